@@ -22,37 +22,37 @@ enum Command {
     /// Start daemons in the background, wait until they are ready, and create S3 keys.
     Up(Up),
     /// Kill a node (SIGKILL).
-    Kill(OneNode),
+    Kill(NodeArgs),
     /// Pause a node (SIGSTOP).
-    Pause(OneNode),
+    Pause(NodeArgs),
     /// Resume a paused node (SIGCONT).
-    Resume(OneNode),
+    Resume(NodeArgs),
     /// Restart a node, stopping it gracefully first if it is running.
-    Restart(OneNode),
+    Restart(NodeArgs),
     /// Kill a node and destroy its data.
-    Wipe(OneNode),
+    Wipe(NodeArgs),
     /// Add one node to a cluster.
     Add(Add),
     /// Show each node and how many live peers it sees.
-    Status(Folder),
+    Status(DirArgs),
     /// Stop all daemons and remove the files that `up` created.
-    Down(Folder),
+    Down(DirArgs),
     #[cfg(feature = "fault-tests")]
     #[command(flatten)]
     Suite(crate::suites::Suite),
 }
 
 #[derive(Debug, ClapArgs)]
-struct Folder {
+struct DirArgs {
     /// Directory that holds the network's state and data.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
 }
 
 #[derive(Debug, ClapArgs)]
-struct OneNode {
+struct NodeArgs {
     #[command(flatten)]
-    folder: Folder,
+    network: DirArgs,
     /// Node name, such as a0.
     node: String,
 }
@@ -60,7 +60,7 @@ struct OneNode {
 #[derive(Debug, ClapArgs)]
 struct Up {
     #[command(flatten)]
-    folder: Folder,
+    network: DirArgs,
     /// Nodes per cluster; a comma-separated list gives each cluster its own size.
     #[arg(long, default_value = "5", value_delimiter = ',')]
     nodes: Vec<usize>,
@@ -93,7 +93,7 @@ struct Up {
 #[derive(Debug, ClapArgs)]
 struct Add {
     #[command(flatten)]
-    folder: Folder,
+    network: DirArgs,
     /// Cluster to join (default: the first).
     #[arg(long)]
     cluster: Option<String>,
@@ -119,9 +119,9 @@ impl Args {
                     lined: None,
                 };
                 let mut net = if up.tls {
-                    runtime.block_on(Testnet::up_with_tls(&up.folder.dir, &options))?
+                    runtime.block_on(Testnet::up_with_tls(&up.network.dir, &options))?
                 } else {
-                    runtime.block_on(Testnet::up(&up.folder.dir, &options))?
+                    runtime.block_on(Testnet::up(&up.network.dir, &options))?
                 };
                 let prepared = runtime.block_on(async {
                     net.create_s3_keys().await?;
@@ -133,21 +133,21 @@ impl Args {
                 }
                 runtime.block_on(status(&net));
             }
-            Command::Kill(one) => Testnet::load(&one.folder.dir)?.kill(&one.node)?,
-            Command::Pause(one) => Testnet::load(&one.folder.dir)?.pause(&one.node)?,
-            Command::Resume(one) => Testnet::load(&one.folder.dir)?.resume(&one.node)?,
-            Command::Wipe(one) => Testnet::load(&one.folder.dir)?.wipe(&one.node)?,
-            Command::Restart(one) => {
-                let mut net = Testnet::load(&one.folder.dir)?;
-                runtime.block_on(net.restart(&one.node))?;
+            Command::Kill(args) => Testnet::load(&args.network.dir)?.kill(&args.node)?,
+            Command::Pause(args) => Testnet::load(&args.network.dir)?.pause(&args.node)?,
+            Command::Resume(args) => Testnet::load(&args.network.dir)?.resume(&args.node)?,
+            Command::Wipe(args) => Testnet::load(&args.network.dir)?.wipe(&args.node)?,
+            Command::Restart(args) => {
+                let mut net = Testnet::load(&args.network.dir)?;
+                runtime.block_on(net.restart(&args.node))?;
             }
             Command::Add(add) => {
-                let mut net = Testnet::load(&add.folder.dir)?;
+                let mut net = Testnet::load(&add.network.dir)?;
                 let name = runtime.block_on(net.add(add.cluster.as_deref(), &add.flags))?;
                 println!("{name}");
             }
-            Command::Status(folder) => runtime.block_on(status(&Testnet::load(&folder.dir)?)),
-            Command::Down(folder) => Testnet::load(&folder.dir)?.down()?,
+            Command::Status(network) => runtime.block_on(status(&Testnet::load(&network.dir)?)),
+            Command::Down(network) => Testnet::load(&network.dir)?.down()?,
             #[cfg(feature = "fault-tests")]
             Command::Suite(suite) => {
                 if !suite.run(runtime)? {

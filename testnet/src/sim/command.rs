@@ -9,10 +9,10 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::agreement;
+use super::consensus;
 use super::oracle::Stats;
 use super::properties::{Property, Violation};
-use super::scenario::{Options, Outcome, Plant, catalogs, run, storage};
+use super::scenario::{InjectedBug, Options, Outcome, catalogs, run, storage};
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -37,7 +37,7 @@ pub enum ScenarioName {
 
 /// A defect that some scenario can find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Defect {
+pub enum BugName {
     /// Blocks are acknowledged before they are synced (faults).
     AckBeforeSync,
     /// Blocks are delivered without being hashed (faults).
@@ -70,16 +70,16 @@ pub enum Defect {
     TrustWallClock,
 }
 
-impl Defect {
+impl BugName {
     /// Returns the bug, if the `faults` scenario covers it.
-    const fn of_blocks(self) -> Option<Plant> {
+    const fn for_faults(self) -> Option<InjectedBug> {
         match self {
-            Self::AckBeforeSync => Some(Plant::AckBeforeSync),
-            Self::SkipHashCheck => Some(Plant::SkipHashCheck),
-            Self::CountTwice => Some(Plant::CountTwice),
-            Self::CollectUploads => Some(Plant::CollectUploads),
-            Self::DropEarly => Some(Plant::DropEarly),
-            Self::SkipPartitions => Some(Plant::SkipPartitions),
+            Self::AckBeforeSync => Some(InjectedBug::AckBeforeSync),
+            Self::SkipHashCheck => Some(InjectedBug::SkipHashCheck),
+            Self::CountTwice => Some(InjectedBug::CountTwice),
+            Self::CollectUploads => Some(InjectedBug::CollectUploads),
+            Self::DropEarly => Some(InjectedBug::DropEarly),
+            Self::SkipPartitions => Some(InjectedBug::SkipPartitions),
             Self::BelieveLagging
             | Self::VoteNotSynced
             | Self::LeaderRestoreOn
@@ -93,13 +93,13 @@ impl Defect {
     }
 
     /// Returns the bug, if the `meta` scenario covers it.
-    const fn of_agreement(self) -> Option<agreement::Plant> {
+    const fn for_meta(self) -> Option<consensus::InjectedBug> {
         match self {
-            Self::VoteNotSynced => Some(agreement::Plant::VoteNotSynced),
-            Self::LeaderRestoreOn => Some(agreement::Plant::LeaderRestoreOn),
-            Self::StaleRead => Some(agreement::Plant::StaleRead),
-            Self::LeaseCutShort => Some(agreement::Plant::LeaseCutShort),
-            Self::ReusedId => Some(agreement::Plant::ReusedId),
+            Self::VoteNotSynced => Some(consensus::InjectedBug::VoteNotSynced),
+            Self::LeaderRestoreOn => Some(consensus::InjectedBug::LeaderRestoreOn),
+            Self::StaleRead => Some(consensus::InjectedBug::StaleRead),
+            Self::LeaseCutShort => Some(consensus::InjectedBug::LeaseCutShort),
+            Self::ReusedId => Some(consensus::InjectedBug::ReusedId),
             Self::AckBeforeSync
             | Self::SkipHashCheck
             | Self::CountTwice
@@ -115,7 +115,7 @@ impl Defect {
 
     /// Returns the bug, if the `storage` scenario covers it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other scenarios cover the other bugs")]
-    const fn of_storage(self) -> Option<Bug> {
+    const fn for_storage(self) -> Option<Bug> {
         match self {
             Self::SkipReferenceRestore => Some(Bug::SkipReferenceRestore),
             Self::SkipManifest => Some(Bug::SkipManifest),
@@ -142,7 +142,7 @@ pub struct SimArgs {
     pub peers: Option<usize>,
     /// Inject this bug, and stop at the first seed that detects it.
     #[arg(long)]
-    pub plant: Option<Defect>,
+    pub plant: Option<BugName>,
     /// Print every event of the trace.
     #[arg(long)]
     pub trace: bool,
@@ -170,14 +170,14 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     if args.log {
         show_logs();
     }
-    let takes_none = matches!(
+    let is_fixed = matches!(
         args.scenario,
         ScenarioName::Placement
             | ScenarioName::Steal
             | ScenarioName::Overlay
             | ScenarioName::Federation
     );
-    if takes_none
+    if is_fixed
         && (args.plant.is_some() || args.peers.is_some() || args.seed != 1 || args.count != 1)
     {
         let detail =
@@ -189,10 +189,10 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         ScenarioName::Steal => super::steal::run(out).map_err(io::Error::other),
         ScenarioName::Overlay => super::overlay::run(out).map_err(io::Error::other),
         ScenarioName::Federation => super::federation::run(out).map_err(io::Error::other),
-        ScenarioName::Faults => seeds(args, out),
-        ScenarioName::Meta => agreement_seeds(args, out),
-        ScenarioName::Catalogs => catalog_seeds(args, out),
-        ScenarioName::Storage => storage_seeds(args, out),
+        ScenarioName::Faults => run_faults(args, out),
+        ScenarioName::Meta => run_meta(args, out),
+        ScenarioName::Catalogs => run_catalogs(args, out),
+        ScenarioName::Storage => run_storage(args, out),
     }
 }
 
@@ -204,15 +204,15 @@ fn show_logs() {
     tracing_subscriber::registry().with(debug).with(lines).init();
 }
 
-fn elsewhere(defect: Defect) -> io::Error {
-    io::Error::other(format!("this scenario does not support the injected bug {defect:?}"))
+fn unsupported_bug(bug: BugName) -> io::Error {
+    io::Error::other(format!("this scenario does not support the injected bug {bug:?}"))
 }
 
-fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
+fn run_catalogs(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     let believe_lagging = match args.plant {
         None => false,
-        Some(Defect::BelieveLagging) => true,
-        Some(other) => return Err(elsewhere(other)),
+        Some(BugName::BelieveLagging) => true,
+        Some(other) => return Err(unsupported_bug(other)),
     };
     let options = catalogs::Options { believe_lagging, verbose: args.trace };
     let mut failed = Vec::new();
@@ -228,8 +228,8 @@ fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         if !outcome.violations.is_empty() {
             failed.push(seed);
         }
-        let is_it = |violation: &Violation| violation.property == Property::Withdrawn;
-        if believe_lagging && outcome.violations.iter().any(is_it) {
+        let detects_bug = |violation: &Violation| violation.property == Property::Withdrawn;
+        if believe_lagging && outcome.violations.iter().any(detects_bug) {
             writeln!(out, "found at seed {seed}, attempt {}", seed - args.seed + 1)?;
             return Ok(true);
         }
@@ -238,8 +238,8 @@ fn catalog_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     Ok(failed.is_empty() && args.plant.is_none())
 }
 
-fn storage_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let bug = args.plant.map(|defect| defect.of_storage().ok_or_else(|| elsewhere(defect)));
+fn run_storage(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
+    let bug = args.plant.map(|bug| bug.for_storage().ok_or_else(|| unsupported_bug(bug)));
     let (peers, bug, verbose) = (args.peers, bug.transpose()?, args.trace);
     let options = storage::Options { peers, bug, verbose, ..storage::Options::default() };
     let (mut failed, mut totals) = (Vec::new(), BTreeMap::<&str, u64>::new());
@@ -270,13 +270,13 @@ fn storage_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     Ok(failed.is_empty() && args.plant.is_none())
 }
 
-fn agreement_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let plant = args.plant.map(|defect| defect.of_agreement().ok_or_else(|| elsewhere(defect)));
+fn run_meta(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
+    let plant = args.plant.map(|bug| bug.for_meta().ok_or_else(|| unsupported_bug(bug)));
     let options =
-        agreement::Options { peers: args.peers, plant: plant.transpose()?, verbose: args.trace };
+        consensus::Options { peers: args.peers, plant: plant.transpose()?, verbose: args.trace };
     let mut failed = Vec::new();
     for seed in args.seed..args.seed.saturating_add(args.count) {
-        let outcome = agreement::run(seed, &options)?;
+        let outcome = consensus::run(seed, &options)?;
         for line in &outcome.lines {
             writeln!(out, "{line}")?;
         }
@@ -287,10 +287,13 @@ fn agreement_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         if !outcome.violations.is_empty() {
             failed.push(seed);
         }
-        let breaks = |plant: agreement::Plant| {
-            outcome.violations.iter().find(|violation| plant.breaks().contains(&violation.property))
+        let detects_bug = |plant: consensus::InjectedBug| {
+            outcome
+                .violations
+                .iter()
+                .find(|violation| plant.violated_properties().contains(&violation.property))
         };
-        if let Some(violation) = options.plant.and_then(breaks) {
+        if let Some(violation) = options.plant.and_then(detects_bug) {
             let name = violation.property.name();
             writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
             return Ok(true);
@@ -300,8 +303,8 @@ fn agreement_seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     Ok(failed.is_empty() && args.plant.is_none())
 }
 
-fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let plant = args.plant.map(|defect| defect.of_blocks().ok_or_else(|| elsewhere(defect)));
+fn run_faults(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
+    let plant = args.plant.map(|bug| bug.for_faults().ok_or_else(|| unsupported_bug(bug)));
     let plant = plant.transpose()?;
     let options = Options { peers: args.peers, plant, verbose: args.trace, ..Options::default() };
     let mut failed = Vec::new();
@@ -313,10 +316,13 @@ fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         if !outcome.violations.is_empty() {
             failed.push(seed);
         }
-        let breaks = |plant: Plant| {
-            outcome.violations.iter().find(|violation| plant.breaks().contains(&violation.property))
+        let detects_bug = |plant: InjectedBug| {
+            outcome
+                .violations
+                .iter()
+                .find(|violation| plant.violated_properties().contains(&violation.property))
         };
-        if let Some(violation) = options.plant.and_then(breaks) {
+        if let Some(violation) = options.plant.and_then(detects_bug) {
             let name = violation.property.name();
             writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
             return Ok(true);
@@ -326,18 +332,23 @@ fn seeds(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         out,
         "uploads: {} acknowledged, refused {}",
         total.acknowledged,
-        list(&total.refused)
+        format_counts(&total.refused)
     )?;
     writeln!(out, "object requests completed: {}", total.named)?;
     writeln!(out, "unnamed content released: {}", total.deleted)?;
-    writeln!(out, "downloads: {} delivered, failed {}", total.delivered, list(&total.failed))?;
+    writeln!(
+        out,
+        "downloads: {} delivered, failed {}",
+        total.delivered,
+        format_counts(&total.failed)
+    )?;
     writeln!(out, "faults: {:?}", total.faults)?;
     writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
     Ok(failed.is_empty() && args.plant.is_none())
 }
 
 /// Formats counts by error kind. Requests that got no response are listed as `gone`.
-fn list(kinds: &BTreeMap<Option<Kind>, u64>) -> String {
+fn format_counts(kinds: &BTreeMap<Option<Kind>, u64>) -> String {
     let name = |kind: &Option<Kind>| kind.map_or("gone", Kind::name);
     kinds.iter().map(|(kind, count)| format!("{} {count} ", name(kind))).collect()
 }

@@ -1,18 +1,30 @@
-//! The history of client requests on object keys, which `properties::named` checks for
+//! The history of client requests on object keys, which `properties::linearizability` checks for
 //! linearizability.
 //!
 //! Each request records its start and end. If its process crashed or its result was indeterminate,
 //! it may have taken effect or may still do so.
 
+use std::fmt;
+
 use protocol::{Cid, Kind};
 
+#[doc(hidden)]
+pub use super::compat::history::*;
+
 /// An object version that a client observed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct ObservedVersion {
     /// The version number.
     pub version: u64,
     /// The root of its content.
     pub root: Cid,
+}
+
+/// Prints the type's earlier name, because the trace digest covers this text.
+impl fmt::Debug for ObservedVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Seen").field("version", &self.version).field("root", &self.root).finish()
+    }
 }
 
 /// The precondition of a write.
@@ -28,7 +40,7 @@ pub enum Condition {
 
 /// The operation that a client requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Operation {
     /// Writes a new version.
     Write {
         /// The content root, if the client knows it in advance.
@@ -44,7 +56,7 @@ pub enum What {
 
 /// The response that a client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Response {
     /// No response, or an indeterminate one. The request may have taken effect or may still do so.
     Nothing,
     /// The request was rejected and had no effect.
@@ -52,14 +64,14 @@ pub enum Told {
     /// The write succeeded.
     Written {
         /// The new version.
-        now: Seen,
+        now: ObservedVersion,
         /// The version that it replaced.
         replaced: Option<u64>,
     },
     /// The version of the delete marker, or `None` if the object did not exist.
     Deleted(Option<u64>),
     /// The current version, or `None` if the object does not exist.
-    Found(Option<Seen>),
+    Found(Option<ObservedVersion>),
 }
 
 /// One request on one key.
@@ -72,16 +84,16 @@ pub struct Request {
     /// When it ended, or `u64::MAX` if it has no definite response.
     pub ended: u64,
     /// The operation.
-    pub what: What,
+    pub what: Operation,
     /// The response.
-    pub told: Told,
+    pub told: Response,
 }
 
 impl Request {
     /// Returns a request that begins now.
     #[must_use]
-    pub fn begin(key: String, begun: u64, what: What) -> Self {
-        Self { key, begun, ended: u64::MAX, what, told: Told::Nothing }
+    pub fn begin(key: String, begun: u64, what: Operation) -> Self {
+        Self { key, begun, ended: u64::MAX, what, told: Response::Nothing }
     }
 
     /// Returns the version that the request is known to have created: an object version or a delete
@@ -89,16 +101,16 @@ impl Request {
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         match self.told {
-            Told::Written { now, .. } => Some(now.version),
-            Told::Deleted(version) => version,
-            Told::Nothing | Told::Refused(_) | Told::Found(_) => None,
+            Response::Written { now, .. } => Some(now.version),
+            Response::Deleted(version) => version,
+            Response::Nothing | Response::Refused(_) | Response::Found(_) => None,
         }
     }
 
     /// Returns whether this is a write or delete with an unknown outcome.
     #[must_use]
-    pub fn is_in_doubt(&self) -> bool {
-        self.told == Told::Nothing && self.what != What::Read
+    pub fn is_indeterminate(&self) -> bool {
+        self.told == Response::Nothing && self.what != Operation::Read
     }
 }
 

@@ -16,11 +16,11 @@ use node::env::Env;
 use protocol::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
-use super::chance::{Chance, nanos};
 use super::clock::Clock;
 use super::disk::{Device, SimDisk};
 use super::lock::lock;
 use super::net::SimNet;
+use super::rng::{SharedRng, nanos};
 use super::world::{World, panic_text};
 
 /// The largest initial error of a machine's wall clock.
@@ -32,7 +32,7 @@ const LONG_SLEEP: Duration = Duration::from_secs(5);
 
 /// The kind of a crash, which determines the data that is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Loss {
+pub enum CrashKind {
     /// The process is killed; what it wrote survives in the kernel's cache.
     Process,
     /// The power fails, and unsynced data may be lost.
@@ -53,18 +53,18 @@ pub struct Machine {
     device: Arc<Device>,
     /// How far its wall clock is ahead of the true date.
     skew_millis: Arc<AtomicI64>,
-    chance: Chance,
-    life: Mutex<Option<Arc<Life>>>,
+    rng: SharedRng,
+    process: Mutex<Option<Arc<SimProcess>>>,
 }
 
 /// One process, from its start to its end.
 #[derive(Debug)]
-pub(crate) struct Life {
+pub(crate) struct SimProcess {
     world: World,
     peer: PeerId,
     origin: u64,
     skew_millis: Arc<AtomicI64>,
-    chance: Chance,
+    rng: SharedRng,
     running: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -80,7 +80,7 @@ impl Machine {
         fill(&mut Prng::new(number.into()), &mut key);
         let address = format!("/sim/{number}");
         let peer = PeerId::from_public_key(key);
-        world.network().install(peer, address.clone());
+        world.network().register(peer, address.clone());
         Self {
             world: world.clone(),
             peer,
@@ -89,8 +89,8 @@ impl Machine {
             skew_millis: Arc::new(AtomicI64::new(
                 prng.below(2 * SKEW_MILLIS_MAX.unsigned_abs()).cast_signed() - SKEW_MILLIS_MAX,
             )),
-            chance: Chance::new(prng),
-            life: Mutex::default(),
+            rng: SharedRng::new(prng),
+            process: Mutex::default(),
         }
     }
 
@@ -127,49 +127,49 @@ impl Machine {
     /// Returns whether a process is running.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        lock(&self.life).as_ref().is_some_and(|life| life.is_running())
+        lock(&self.process).as_ref().is_some_and(|process| process.is_running())
     }
 
     /// Starts a process and returns its environment. Kills the previous process if it is still
     /// running.
     #[must_use]
     pub fn boot(&self) -> SimEnv {
-        self.end(Loss::Process);
+        self.crash(CrashKind::Process);
         // Each monotonic clock has a random origin, which exposes code that compares instants
         // across processes.
-        let lead = self.chance.below(3_600_000_000_000);
-        let life = Arc::new(Life {
+        let clock_offset = self.rng.below(3_600_000_000_000);
+        let process = Arc::new(SimProcess {
             world: self.world.clone(),
             peer: self.peer,
-            origin: lead.wrapping_sub(nanos(self.world.elapsed())),
+            origin: clock_offset.wrapping_sub(nanos(self.world.elapsed())),
             skew_millis: Arc::clone(&self.skew_millis),
-            chance: Chance::new(self.chance.fork()),
+            rng: SharedRng::new(self.rng.fork()),
             running: AtomicBool::new(true),
             tasks: Mutex::default(),
         });
         self.world.record(format_args!("boot {}", self.address), &[]);
-        *lock(&self.life) = Some(Arc::clone(&life));
-        let net = SimNet::attach(&life);
-        SimEnv { net, disk: SimDisk::new(Arc::clone(&self.device), Arc::clone(&life)), life }
+        *lock(&self.process) = Some(Arc::clone(&process));
+        let net = SimNet::attach(&process);
+        SimEnv { net, disk: SimDisk::new(Arc::clone(&self.device), Arc::clone(&process)), process }
     }
 
     /// Crashes the process, if one is running, and applies `loss` to the disk.
-    pub fn end(&self, loss: Loss) {
-        let life = lock(&self.life).take();
-        if let Some(life) = life {
+    pub fn crash(&self, loss: CrashKind) {
+        let process = lock(&self.process).take();
+        if let Some(process) = process {
             self.world.record(format_args!("end {} {loss:?}", self.address), &[]);
-            life.end();
+            process.terminate();
         }
         match loss {
-            Loss::Process => self.device.kill_process(),
-            Loss::Power => self.device.cut_power(),
-            Loss::Disk => self.device.wipe(),
-            Loss::Agreement => self.device.forget_agreement(),
+            CrashKind::Process => self.device.kill_process(),
+            CrashKind::Power => self.device.cut_power(),
+            CrashKind::Disk => self.device.wipe(),
+            CrashKind::Agreement => self.device.erase_raft_state(),
         }
     }
 }
 
-impl Life {
+impl SimProcess {
     pub(crate) fn is_running(&self) -> bool {
         self.running.load(Ordering::Relaxed)
     }
@@ -200,12 +200,12 @@ impl Life {
         if !self.is_running() {
             return;
         }
-        let life = Arc::clone(self);
+        let process = Arc::clone(self);
         let guarded = async move {
             if let Err(panic) = AssertUnwindSafe(task).catch_unwind().await {
                 let text = panic_text(panic.as_ref());
-                life.world.fail(format!("task {name} of {} panicked: {text}", life.peer));
-                life.end();
+                process.world.fail(format!("task {name} of {} panicked: {text}", process.peer));
+                process.terminate();
             }
         };
         let handle = tokio::spawn(guarded).abort_handle();
@@ -218,7 +218,7 @@ impl Life {
         tasks.push(handle);
     }
 
-    fn end(&self) {
+    fn terminate(&self) {
         self.running.store(false, Ordering::Relaxed);
         for task in std::mem::take(&mut *lock(&self.tasks)) {
             task.abort();
@@ -237,7 +237,7 @@ fn fill(prng: &mut Prng, bytes: &mut [u8]) {
 /// The [`Env`] of one simulated process.
 #[derive(Clone, Debug)]
 pub struct SimEnv {
-    life: Arc<Life>,
+    process: Arc<SimProcess>,
     net: SimNet,
     disk: SimDisk,
 }
@@ -246,13 +246,13 @@ impl SimEnv {
     /// Returns the run that the process belongs to.
     #[must_use]
     pub fn world(&self) -> &World {
-        self.life.world()
+        self.process.world()
     }
 
     /// Returns whether the process is still running.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.life.is_running()
+        self.process.is_running()
     }
 }
 
@@ -261,11 +261,11 @@ impl Env for SimEnv {
     type Disk = SimDisk;
 
     fn now(&self) -> Instant {
-        Instant::from_nanos(nanos(self.world().elapsed()).wrapping_add(self.life.origin))
+        Instant::from_nanos(nanos(self.world().elapsed()).wrapping_add(self.process.origin))
     }
 
     fn wall(&self) -> WallTime {
-        let skew = self.life.skew_millis.load(Ordering::Relaxed);
+        let skew = self.process.skew_millis.load(Ordering::Relaxed);
         WallTime::from_unix_millis(self.world().date().as_unix_millis().saturating_add_signed(skew))
     }
 
@@ -273,33 +273,33 @@ impl Env for SimEnv {
         loop {
             let left = at.since(self.now());
             if left < LONG_SLEEP {
-                return self.life.clock().sleep(left).await;
+                return self.process.clock().sleep(left).await;
             }
             tokio::select! {
-                biased; // a deadline that has passed needs no second look
-                () = self.life.clock().sleep(left) => return,
+                biased; // an expired deadline wins over a simultaneous skip
+                () = self.process.clock().sleep(left) => return,
                 () = self.world().next_skip() => {}
             }
         }
     }
 
     fn prng(&self) -> Prng {
-        self.life.chance.fork()
+        self.process.rng.fork()
     }
 
     fn fill_secret(&self, bytes: &mut [u8]) {
-        fill(&mut self.life.chance.fork(), bytes);
+        fill(&mut self.process.rng.fork(), bytes);
     }
 
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.life.spawn(name, task);
+        self.process.spawn(name, task);
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         // Let other tasks run first, and sometimes simulate a busy CPU.
-        if self.life.chance.happens(100_000) {
-            let busy = self.life.chance.between(Duration::ZERO, Duration::from_millis(3));
-            self.life.clock().sleep(busy).await;
+        if self.process.rng.chance_ppm(100_000) {
+            let busy = self.process.rng.between(Duration::ZERO, Duration::from_millis(3));
+            self.process.clock().sleep(busy).await;
         } else {
             tokio::task::yield_now().await;
         }

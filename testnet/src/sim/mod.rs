@@ -4,10 +4,10 @@
 //! Two runs of a seed print the same digest. A simulated daemon never uses the host's clock,
 //! entropy, files or sockets.
 
-pub mod agreement;
-mod chance;
 mod clock;
 mod command;
+mod compat;
+pub mod consensus;
 mod disk;
 pub mod federation;
 pub mod history;
@@ -19,6 +19,7 @@ pub mod overlay;
 pub mod placement;
 pub mod properties;
 pub mod regressions;
+mod rng;
 pub mod scenario;
 pub mod steal;
 mod trace;
@@ -27,10 +28,12 @@ mod world;
 mod world_test;
 
 pub use clock::Clock;
-pub use command::{Defect, SimArgs, main};
-pub use disk::{AgreementCopy, Device, DiskHabits, SimDisk, SimFile, SimView};
-pub use machine::{Loss, Machine, SimEnv};
-pub use net::{LinkHabits, Network, SimNet};
+pub use command::{BugName, SimArgs, main};
+#[doc(hidden)]
+pub use compat::root::*;
+pub use disk::{Device, DiskProfile, MetadataBackup, SimDisk, SimFile, SimView};
+pub use machine::{CrashKind, Machine, SimEnv};
+pub use net::{LinkProfile, Network, SimNet};
 pub use oracle::{Object, Oracle, Stats};
 pub use trace::Trace;
 pub use world::{World, run};

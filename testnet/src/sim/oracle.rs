@@ -9,14 +9,14 @@ use bytes::Bytes;
 use protocol::dag::{Chunker, FileBuilder, Splitter};
 use protocol::{Cid, Codec, Kind};
 
-use super::history::{Request, Seen, Told, What};
+use super::history::{ObservedVersion, Operation, Request, Response};
 use super::lock::lock;
-use super::properties::agreed::Log;
-use super::properties::{Property, Violation, named};
+use super::properties::log_consistency::Log;
+use super::properties::{Property, Violation, linearizability};
 use super::world::World;
 
 /// Virtual nanoseconds after which later uploads have synced any data that an upload left unsynced.
-const SYNCED_BY_THEN: u64 = 2_000_000_000;
+const SYNC_WINDOW_NANOS: u64 = 2_000_000_000;
 
 /// Pinned content whose upload was acknowledged.
 #[derive(Clone, Debug)]
@@ -144,56 +144,62 @@ impl Oracle {
         let shared = lock(&self.shared);
         let mut uploads = shared.uploads.iter().filter(|(uploaded, _, _)| uploaded == root);
         uploads.any(|(_, began, ended)| {
-            let soon = *began..=ended + SYNCED_BY_THEN;
+            let soon = *began..=ended + SYNC_WINDOW_NANOS;
             shared.power_failures.iter().any(|at| soon.contains(at))
         })
     }
 
     /// Records the start of an object request.
-    pub fn begin(&self, key: &str, what: What) -> RequestNumber {
-        let request = Request::begin(key.to_owned(), self.world.clock().nanos(), what);
+    pub fn begin(&self, key: &str, operation: Operation) -> RequestNumber {
+        let request = Request::begin(key.to_owned(), self.world.clock().nanos(), operation);
         let mut shared = lock(&self.shared);
         shared.history.push(request);
         RequestNumber(shared.history.len() - 1)
     }
 
-    /// Records a response. `Told::Nothing` leaves the request open, because it may still take
+    /// Records a response. `Response::Nothing` leaves the request open, because it may still take
     /// effect.
-    pub fn end(&self, RequestNumber(number): RequestNumber, told: Told) {
+    pub fn end(&self, RequestNumber(number): RequestNumber, response: Response) {
         let now = self.world.clock().nanos();
-        self.world.record(format_args!("request {number} {told:?}"), &[]);
+        self.world.record(format_args!("request {number} {response:?}"), &[]);
         let mut shared = lock(&self.shared);
         if let Some(request) = shared.history.get_mut(number)
-            && told != Told::Nothing
+            && response != Response::Nothing
         {
             request.ended = now;
-            request.told = told;
+            request.told = response;
             shared.stats.named += 1;
         }
     }
 
     /// Returns the newest version of a key that any client observed.
     #[must_use]
-    pub fn newest(&self, key: &str) -> Option<Seen> {
+    pub fn newest(&self, key: &str) -> Option<ObservedVersion> {
         let shared = lock(&self.shared);
-        let told = shared.history.iter().filter(|request| request.key == key);
-        let seen = told.filter_map(|request| match request.told {
-            Told::Written { now, .. } | Told::Found(Some(now)) => Some(now),
-            Told::Nothing | Told::Refused(_) | Told::Deleted(_) | Told::Found(None) => None,
+        let requests = shared.history.iter().filter(|request| request.key == key);
+        let observed = requests.filter_map(|request| match request.told {
+            Response::Written { now, .. } | Response::Found(Some(now)) => Some(now),
+            Response::Nothing
+            | Response::Refused(_)
+            | Response::Deleted(_)
+            | Response::Found(None) => None,
         });
-        seen.max_by_key(|seen| seen.version)
+        observed.max_by_key(|observed| observed.version)
     }
 
     /// Returns the content root of a version, if any client observed it.
     #[must_use]
     pub fn root_of(&self, key: &str, version: u64) -> Option<Cid> {
         let shared = lock(&self.shared);
-        let mut told = shared.history.iter().filter(|request| request.key == key);
-        told.find_map(|request| match request.told {
-            Told::Written { now, .. } | Told::Found(Some(now)) => {
+        let mut requests = shared.history.iter().filter(|request| request.key == key);
+        requests.find_map(|request| match request.told {
+            Response::Written { now, .. } | Response::Found(Some(now)) => {
                 (now.version == version).then_some(now.root)
             }
-            Told::Nothing | Told::Refused(_) | Told::Deleted(_) | Told::Found(None) => None,
+            Response::Nothing
+            | Response::Refused(_)
+            | Response::Deleted(_)
+            | Response::Found(None) => None,
         })
     }
 
@@ -209,22 +215,25 @@ impl Oracle {
 
     /// Checks the history of a key. `listed` holds its final versions, or `None` if the listing
     /// failed.
-    pub fn judge_name(&self, key: &str, listed: Option<&[u64]>) {
+    pub fn check_key(&self, key: &str, listed: Option<&[u64]>) {
         let requests: Vec<Request> = {
             let shared = lock(&self.shared);
             shared.history.iter().filter(|request| request.key == key).cloned().collect()
         };
-        let mut wrong = named::judge(&requests);
-        wrong
-            .extend(listed.into_iter().flat_map(|listed| named::judge_versions(&requests, listed)));
-        for detail in wrong {
-            self.violated(Property::Named, format!("name {key}: {detail}"));
+        let mut violations = linearizability::check(&requests);
+        violations.extend(
+            listed
+                .into_iter()
+                .flat_map(|listed| linearizability::check_versions(&requests, listed)),
+        );
+        for detail in violations {
+            self.record_violation(Property::Named, format!("name {key}: {detail}"));
         }
     }
 
     /// Remembers bytes that a client is about to upload, and returns their root.
     #[must_use]
-    pub fn learn(&self, bytes: &Bytes) -> Cid {
+    pub fn record_content(&self, bytes: &Bytes) -> Cid {
         let root = root_of(bytes);
         lock(&self.shared).contents.insert(root, bytes.clone());
         root
@@ -238,9 +247,9 @@ impl Oracle {
 
     /// Records the entry that a peer applied at a log index, and checks it against other peers.
     pub fn applied(&self, index: u64, bytes: &[u8]) {
-        let wrong = lock(&self.shared).log.applied(index, bytes);
-        if let Some(detail) = wrong {
-            self.violated(Property::Agreed, detail);
+        let violations = lock(&self.shared).log.applied(index, bytes);
+        if let Some(detail) = violations {
+            self.record_violation(Property::Agreed, detail);
         }
     }
 
@@ -288,7 +297,7 @@ impl Oracle {
     }
 
     /// Records a property violation.
-    pub fn violated(&self, property: Property, detail: String) {
+    pub fn record_violation(&self, property: Property, detail: String) {
         self.world.record(format_args!("violation {} {detail}", property.name()), &[]);
         let at_millis = self.world.clock().nanos() / 1_000_000;
         lock(&self.shared).violations.push(Violation { property, at_millis, detail });

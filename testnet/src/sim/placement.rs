@@ -18,7 +18,7 @@ const REPLICAS: u8 = 3;
 const PEERS: [usize; 4] = [10, 100, 1_000, 10_000];
 
 /// Target: the load of the fullest peer, relative to its fair share.
-const FULLEST_MAX: f64 = 1.05;
+const LOAD_RATIO_MAX: f64 = 1.05;
 /// Target: the data moved by one join or leave, relative to the minimum.
 const MOVED_MAX: f64 = 1.10;
 
@@ -28,8 +28,8 @@ const CHANGES: u64 = 8;
 /// One row of the table.
 #[derive(Debug, Default)]
 struct Row {
-    fullest: f64,
-    fullest_after: f64,
+    max_load: f64,
+    max_load_after: f64,
     join: f64,
     leave: f64,
     sets_in_shared_zones: usize,
@@ -49,7 +49,7 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     )?;
     writeln!(
         out,
-        "targets: fullest <= {FULLEST_MAX}, moved <= {MOVED_MAX}, shared zones = 0, sets <= {PARTITIONS}"
+        "targets: fullest <= {LOAD_RATIO_MAX}, moved <= {MOVED_MAX}, shared zones = 0, sets <= {PARTITIONS}"
     )?;
     writeln!(
         out,
@@ -66,26 +66,26 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
         "full",
         "incremental"
     )?;
-    let mut all_hold = true;
+    let mut all_met = true;
     for count in PEERS {
-        for spread in [1, 8] {
+        for capacity_ratio in [1, 8] {
             for zones in [1, 5] {
-                let row = measure(count, spread, zones)?;
-                let holds = holds(&row, zones);
-                all_hold &= holds;
+                let row = measure(count, capacity_ratio, zones)?;
+                let is_met = meets_targets(&row, zones);
+                all_met &= is_met;
                 writeln!(
                     out,
                     "{count:>6} {:>8} {zones:>5} | {:>7.3} {:>7.3} | {:>6.3} {:>6.3} | {:>6} {:>7} | {:>7.3} s {:>8.1} ms | {}",
-                    if spread == 1 { "equal" } else { "1:8" },
-                    row.fullest,
-                    row.fullest_after,
+                    if capacity_ratio == 1 { "equal" } else { "1:8" },
+                    row.max_load,
+                    row.max_load_after,
                     row.join,
                     row.leave,
                     row.sets_in_shared_zones,
                     row.distinct_sets,
                     row.full.as_secs_f64(),
                     row.incremental.as_secs_f64() * 1e3,
-                    if holds { "ok" } else { "MISSED" }
+                    if is_met { "ok" } else { "MISSED" }
                 )?;
                 out.flush()?;
             }
@@ -103,44 +103,44 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
         out,
         "shared: replica sets with two copies in one zone (counted with 3 or more zones)"
     )?;
-    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
-    Ok(all_hold)
+    writeln!(out, "{}", if all_met { "all targets met" } else { "a target was missed" })?;
+    Ok(all_met)
 }
 
-fn holds(row: &Row, zones: usize) -> bool {
-    row.fullest <= FULLEST_MAX
+fn meets_targets(row: &Row, zones: usize) -> bool {
+    row.max_load <= LOAD_RATIO_MAX
         && row.join <= MOVED_MAX
         && row.leave <= MOVED_MAX
         && (zones < usize::from(REPLICAS) || row.sets_in_shared_zones == 0)
         && row.distinct_sets <= PARTITIONS as usize
 }
 
-fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
-    let mut prng = Prng::new(count as u64 ^ spread << 32 ^ (zones as u64) << 48);
-    let peers = (0..count).map(|index| peer(&mut prng, index, spread, zones));
+fn measure(count: usize, capacity_ratio: u64, zones: usize) -> anyhow::Result<Row> {
+    let mut prng = Prng::new(count as u64 ^ capacity_ratio << 32 ^ (zones as u64) << 48);
+    let peers = (0..count).map(|index| peer(&mut prng, index, capacity_ratio, zones));
     let peers: Vec<TopologyPeer> = peers.collect::<anyhow::Result<_>>()?;
     let replicas = ReplicaCount::new(REPLICAS).context("the replica count is out of range")?;
     let topology = Topology::new(Epoch(1), replicas, peers.clone());
-    let (founding, full) = timed(|| Placement::new(&topology));
-    let mut row = Row { fullest: fullest(&founding), full, ..Row::default() };
-    count_sets(&founding, zones, &mut row);
+    let (initial, full) = timed(|| Placement::new(&topology));
+    let mut row = Row { max_load: max_load(&initial), full, ..Row::default() };
+    count_sets(&initial, zones, &mut row);
     let mut changed = Duration::ZERO;
     for change in 0..CHANGES {
         // Successive new peers cycle through the capacities and zones.
-        let newcomer = peer(&mut prng, count + usize::try_from(change)?, spread, zones)?;
-        let id = newcomer.id;
-        let (joined, took) = timed(|| founding.with_peer(Epoch(2), newcomer));
+        let new_peer = peer(&mut prng, count + usize::try_from(change)?, capacity_ratio, zones)?;
+        let id = new_peer.id;
+        let (joined, took) = timed(|| initial.with_peer(Epoch(2), new_peer));
         changed += took;
         let load = joined.loads().into_iter().find(|load| load.peer == id);
         let fair = load.map_or(0.0, |load| load.fair_copies_q16 as f64 / 65_536.0);
-        row.join += moved(&founding, &joined).copies_moved() as f64 / fair;
+        row.join += moved(&initial, &joined).copies_moved() as f64 / fair;
 
-        let leaver = &peers[prng.index(peers.len()).context("no peers")?];
-        let (left, took) = timed(|| founding.without_peer(Epoch(2), leaver.id));
+        let departing = &peers[prng.index(peers.len()).context("no peers")?];
+        let (left, took) = timed(|| initial.without_peer(Epoch(2), departing.id));
         changed += took;
-        let held = founding.partitions_of(leaver.id).count();
-        row.leave += moved(&founding, &left).copies_moved() as f64 / held as f64;
-        row.fullest_after += (fullest(&joined) + fullest(&left)) / 2.0;
+        let held = initial.partitions_of(departing.id).count();
+        row.leave += moved(&initial, &left).copies_moved() as f64 / held as f64;
+        row.max_load_after += (max_load(&joined) + max_load(&left)) / 2.0;
         // Also count zone collisions after each change, but not distinct sets.
         let mut after = Row::default();
         count_sets(&joined, zones, &mut after);
@@ -149,24 +149,29 @@ fn measure(count: usize, spread: u64, zones: usize) -> anyhow::Result<Row> {
     }
     row.join /= CHANGES as f64;
     row.leave /= CHANGES as f64;
-    row.fullest_after /= CHANGES as f64;
+    row.max_load_after /= CHANGES as f64;
     row.incremental = changed / (2 * u32::try_from(CHANGES)?);
     Ok(row)
 }
 
 /// Creates a peer. Zones and capacities are assigned round-robin by `index`, with different
 /// periods.
-fn peer(prng: &mut Prng, index: usize, spread: u64, zones: usize) -> anyhow::Result<TopologyPeer> {
+fn peer(
+    prng: &mut Prng,
+    index: usize,
+    capacity_ratio: u64,
+    zones: usize,
+) -> anyhow::Result<TopologyPeer> {
     let mut key = [0; 32];
     for part in key.chunks_exact_mut(8) {
         part.copy_from_slice(&prng.next_u64().to_be_bytes());
     }
     let zone = Zone::new(&format!("zone-{}", index % zones)).context("invalid zone name")?;
-    let capacity_bytes = (1 + index as u64 % spread) << 40;
+    let capacity_bytes = (1 + index as u64 % capacity_ratio) << 40;
     Ok(TopologyPeer { id: PeerId::from_public_key(key), zone, capacity_bytes })
 }
 
-fn fullest(placement: &Placement) -> f64 {
+fn max_load(placement: &Placement) -> f64 {
     let ratio = |copies: u32, fair: u64| f64::from(copies) * 65_536.0 / fair as f64;
     let loads = placement.loads();
     loads.iter().map(|load| ratio(load.copies, load.fair_copies_q16)).fold(0.0, f64::max)

@@ -15,10 +15,10 @@ use futures::FutureExt as _;
 use protocol::{Prng, WallTime};
 use tokio::sync::Notify;
 
-use super::chance::{Chance, nanos};
 use super::clock::Clock;
 use super::lock::lock;
 use super::net::Network;
+use super::rng::{SharedRng, nanos};
 use super::trace::Trace;
 
 /// The true date at the start of every run: 2026-01-01.
@@ -36,7 +36,7 @@ pub struct World {
 #[derive(Debug)]
 struct Shared {
     clock: Clock,
-    chance: Chance,
+    rng: SharedRng,
     trace: Mutex<Trace>,
     failures: Mutex<Vec<String>>,
     network: Network,
@@ -56,7 +56,7 @@ impl World {
         Self {
             shared: Arc::new(Shared {
                 clock,
-                chance: Chance::new(prng),
+                rng: SharedRng::new(prng),
                 trace: Mutex::new(Trace::new(verbose)),
                 failures: Mutex::default(),
                 network,
@@ -128,7 +128,7 @@ impl World {
     /// Returns an independent generator derived from the run's seed.
     #[must_use]
     pub fn prng(&self) -> Prng {
-        self.shared.chance.fork()
+        self.shared.rng.fork()
     }
 
     /// Adds an event to the trace, at the current time, with the bytes it carried.

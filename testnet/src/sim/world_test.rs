@@ -9,23 +9,23 @@ use protocol::ClusterId;
 use protocol::wire::{Class, Frame};
 
 use super::lock::lock;
-use super::{LinkHabits, Loss, Machine, SimEnv, World, run};
+use super::{CrashKind, LinkProfile, Machine, SimEnv, World, run};
 
 /// Floods three machines with frames and writes under faults, and returns the digest.
-fn storm(seed: u64) -> String {
+fn faulty_run(seed: u64) -> String {
     run(seed, false, async |world| {
         let machines: Vec<_> = (0..3).map(|number| Machine::new(&world, number)).collect();
-        let habits = LinkHabits {
+        let profile = LinkProfile {
             losses: 20_000,
             repeats: 50_000,
             overtaken: 50_000,
             resets: 1_000,
             delay: (Duration::from_micros(100), Duration::from_millis(20)),
-            ..LinkHabits::default()
+            ..LinkProfile::default()
         };
         for a in &machines {
             for b in &machines {
-                world.network().set_habits(a.peer(), b.peer(), habits);
+                world.network().set_profile(a.peer(), b.peer(), profile);
             }
             start(a, &machines);
         }
@@ -33,7 +33,7 @@ fn storm(seed: u64) -> String {
         for _ in 0..20 {
             world.clock().sleep(Duration::from_millis(prng.below(2_000))).await;
             let victim = &machines[prng.index(3).unwrap()];
-            victim.end(if prng.chance(1, 2) { Loss::Power } else { Loss::Process });
+            victim.crash(if prng.chance(1, 2) { CrashKind::Power } else { CrashKind::Process });
             start(victim, &machines);
         }
         assert_eq!(world.failures(), Vec::<String>::new());
@@ -82,15 +82,15 @@ fn start(machine: &Machine, machines: &[Machine]) {
 }
 
 #[test]
-fn one_seed_is_one_run_and_another_seed_is_another() {
+fn seed_determines_the_run() {
     for seed in 0..5 {
-        assert_eq!(storm(seed), storm(seed), "seed {seed}");
+        assert_eq!(faulty_run(seed), faulty_run(seed), "seed {seed}");
     }
-    assert_ne!(storm(1), storm(2));
+    assert_ne!(faulty_run(1), faulty_run(2));
 }
 
 #[test]
-fn a_crash_drops_every_task_of_the_process_wherever_it_waits() {
+fn crash_drops_every_task_of_the_process() {
     run(1, false, async |world| {
         let machine = Machine::new(&world, 0);
         let env = machine.boot();
@@ -104,7 +104,7 @@ fn a_crash_drops_every_task_of_the_process_wherever_it_waits() {
             }
         });
         world.clock().sleep(Duration::from_millis(105)).await;
-        machine.end(Loss::Power);
+        machine.crash(CrashKind::Power);
         world.clock().sleep(Duration::from_secs(1)).await;
         assert_eq!(*lock(&steps), 10);
         assert_eq!(Arc::strong_count(&steps), 1, "the task was not dropped");
@@ -114,7 +114,7 @@ fn a_crash_drops_every_task_of_the_process_wherever_it_waits() {
 }
 
 #[test]
-fn a_panic_of_a_task_fails_the_run_and_ends_the_process() {
+fn task_panic_fails_the_run_and_ends_the_process() {
     run(1, false, async |world| {
         let machine = Machine::new(&world, 0);
         let env = machine.boot();
@@ -128,7 +128,7 @@ fn a_panic_of_a_task_fails_the_run_and_ends_the_process() {
 }
 
 #[test]
-fn clocks_of_processes_and_machines_disagree_and_run_on() {
+fn clocks_differ_in_offset_but_not_in_rate() {
     run(1, false, async |world| {
         let machines = [Machine::new(&world, 0), Machine::new(&world, 1)];
         let envs = machines.each_ref().map(Machine::boot);
@@ -136,7 +136,7 @@ fn clocks_of_processes_and_machines_disagree_and_run_on() {
         let before = readings(&envs);
         assert_ne!(before[0].0, before[1].0);
         assert_ne!(before[0].1, before[1].1);
-        nap(&world).await;
+        advance(&world).await;
         let after = readings(&envs);
         for (before, after) in before.into_iter().zip(after) {
             assert_eq!(after.0.since(before.0), Duration::from_micros(2_500_300));
@@ -146,6 +146,6 @@ fn clocks_of_processes_and_machines_disagree_and_run_on() {
     .unwrap();
 }
 
-async fn nap(world: &World) {
+async fn advance(world: &World) {
     world.clock().sleep(Duration::from_micros(2_500_300)).await;
 }

@@ -13,8 +13,8 @@ use protocol::metadata::{
 };
 use protocol::repair::ScrubSettings;
 use protocol::topology::{ReplicaCount, Zone};
-use protocol::transfer::SpreadRule;
-use shoal_testnet::sim::{self, Loss, Machine, SimEnv, World};
+use protocol::transfer::ForwardPolicy;
+use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
 
 use super::{block, holds, put, start_store, store_settings};
 
@@ -48,7 +48,7 @@ impl Peer {
             scrub: ScrubSettings::default(),
             index: None,
             federation: None,
-            spread: SpreadRule::default(),
+            spread: ForwardPolicy::default(),
             placements: Placements::default(),
             planted: Planted::default(),
             meta: MetaProbe::default(),
@@ -147,7 +147,7 @@ fn a_dropped_upload_is_collected_while_its_session_stays_open() {
 }
 
 #[test]
-fn every_kind_of_death_is_collected_without_a_sweep() {
+fn every_kind_of_dead_owner_is_collected_without_a_sweep() {
     with_peer(async |peer| {
         let [sweeps, ..] = peer.reads();
         let (session, other) = (peer.open_session().await, peer.open_session().await);
@@ -229,9 +229,9 @@ fn garbage_from_before_a_restart_is_collected() {
         peer.commit(1, upload_in(session, 1)).await;
         peer.propose(Op::CloseSession { session }).await;
         let Peer { world, machine, .. } = peer;
-        machine.end(Loss::Process);
+        machine.crash(CrashKind::Process);
         put(&start_store(&machine).await, 0, upload_in(session, 0)).await;
-        machine.end(Loss::Process);
+        machine.crash(CrashKind::Process);
         assert_eq!(Peer::start(world, machine).await.remaining().await, [1]);
     });
 }

@@ -1,7 +1,7 @@
 //! Tests that background tasks on a simulated machine react to every change.
 
-mod depart;
 mod gc;
+mod partition_deletion;
 mod summary;
 
 use bytes::Bytes;

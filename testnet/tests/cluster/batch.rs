@@ -13,7 +13,7 @@ use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{self, Oracle};
 
-use super::formed::store;
+use super::helpers::store;
 
 const BLOCKS: u64 = 2_000;
 /// One block in this many is corrupt on each source. No block is corrupt on both.

@@ -16,7 +16,7 @@ use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
 
-use super::formed::on_cluster;
+use super::helpers::on_cluster;
 
 /// Cache size of each peer.
 const CACHE_BYTES: u64 = 16 << 20;
@@ -29,11 +29,11 @@ const OWNER: OwnerId = OwnerId::from_bytes([7; 16]);
 
 /// Runs a test on three nodes with three replicas.
 fn on_nodes(seed: u64, cache_bytes: u64, test: impl AsyncFnOnce(Vec<Node<SimEnv>>)) {
-    let all_hold_all = |plan: &mut Plan| {
+    let full_replication = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(3).expect("three are few");
         plan.cache_bytes = cache_bytes;
     };
-    on_cluster(seed, 3, all_hold_all, async |cluster| {
+    on_cluster(seed, 3, full_replication, async |cluster| {
         test(cluster.hosts().iter().filter_map(|host| host.node()).collect()).await;
     });
 }
@@ -59,10 +59,11 @@ async fn read(node: &Node<SimEnv>, root: Root) -> Result<Vec<u8>, Fault> {
 }
 
 /// Returns a peer's block requests, bytes read from its store, and cache hits.
-fn effort(node: &Node<SimEnv>) -> (u64, u64, u64) {
+fn read_counters(node: &Node<SimEnv>) -> (u64, u64, u64) {
     let context = node.objects();
-    let (asked, hits) = (context.metrics.block_requests.get(), context.cache.metrics().hits.get());
-    (asked, context.store.metrics().read_bytes.get(), hits)
+    let (requests, hits) =
+        (context.metrics.block_requests.get(), context.cache.metrics().hits.get());
+    (requests, context.store.metrics().read_bytes.get(), hits)
 }
 
 /// Deletes every block on one peer, including `root`.
@@ -75,24 +76,27 @@ async fn release(node: &Node<SimEnv>, root: Cid) {
 }
 
 #[test]
-fn a_second_download_asks_nobody_and_reads_no_disk() {
+fn second_download_uses_neither_network_nor_disk() {
     on_nodes(1, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
         assert_eq!(node.objects().cache.metrics().held_bytes.get(), 0, "uploads are not kept");
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
-        let (asked, from_disk, _) = effort(node);
-        assert!(asked > 5 && from_disk >= OBJECT_BYTES as u64, "{asked} asked, {from_disk} read");
-        for again in [Root::Bare(root), Root::Named(root)] {
-            let (_, _, hits) = effort(node);
-            assert_eq!(read(node, again).await, Ok(bytes.clone()));
-            assert_eq!(effort(node), (asked, from_disk, hits + asked), "{again:?}");
+        let (requests, from_disk, _) = read_counters(node);
+        assert!(
+            requests > 5 && from_disk >= OBJECT_BYTES as u64,
+            "{requests} asked, {from_disk} read"
+        );
+        for repeated in [Root::Bare(root), Root::Named(root)] {
+            let (_, _, hits) = read_counters(node);
+            assert_eq!(read(node, repeated).await, Ok(bytes.clone()));
+            assert_eq!(read_counters(node), (requests, from_disk, hits + requests), "{repeated:?}");
         }
     });
 }
 
 #[test]
-fn a_block_that_is_read_alone_is_looked_for_and_kept_as_any_other() {
+fn single_block_reads_use_the_cache() {
     on_nodes(1, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, _) = store(node).await;
@@ -100,9 +104,9 @@ fn a_block_that_is_read_alone_is_looked_for_and_kept_as_any_other() {
         let before = misses();
         let first = node.block(Root::Bare(root)).await.expect("it is held");
         assert_eq!(misses(), before + 1);
-        let (asked, from_disk, hits) = effort(node);
+        let (requests, from_disk, hits) = read_counters(node);
         assert_eq!(node.block(Root::Bare(root)).await, Ok(first));
-        assert_eq!((effort(node), misses()), ((asked, from_disk, hits + 1), before + 1));
+        assert_eq!((read_counters(node), misses()), ((requests, from_disk, hits + 1), before + 1));
     });
 }
 
@@ -112,14 +116,14 @@ fn without_a_cache_every_download_reads_again() {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
-        let (asked, from_disk, _) = effort(node);
+        let (requests, from_disk, _) = read_counters(node);
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes));
-        assert_eq!(effort(node), (2 * asked, 2 * from_disk, 0));
+        assert_eq!(read_counters(node), (2 * requests, 2 * from_disk, 0));
     });
 }
 
 #[test]
-fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
+fn released_content_is_not_served_by_cid_from_the_cache() {
     on_nodes(2, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
@@ -127,10 +131,10 @@ fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
         // While another peer stores the root, it only confirms that. The blocks come from the
         // cache.
         release(node, root).await;
-        let (asked, from_disk, _) = effort(node);
+        let (requests, from_disk, _) = read_counters(node);
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
-        let (now_asked, now_from_disk, _) = effort(node);
-        assert_eq!((now_asked, now_from_disk), (asked, from_disk));
+        let (now_requests, now_from_disk, _) = read_counters(node);
+        assert_eq!((now_requests, now_from_disk), (requests, from_disk));
         // With the pin in place, the missing blocks would be data loss.
         let unpin = node.meta().propose(Op::Unpin { root }, actor(), Duration::from_secs(15));
         unpin.await.expect("it was pinned");
@@ -151,13 +155,13 @@ fn what_was_let_go_of_is_not_found_by_its_cid_although_it_is_in_memory() {
         // A read through an object name is still served from the cache.
         assert_eq!(read(node, Root::Named(root)).await, Ok(bytes));
         // A peer without cached blocks reports the object as unavailable, not as missing.
-        let away = read(&nodes[1], Root::Named(root)).await.expect_err("nobody holds it");
-        assert_eq!(away.kind, Kind::Unavailable);
+        let error = read(&nodes[1], Root::Named(root)).await.expect_err("nobody holds it");
+        assert_eq!(error.kind, Kind::Unavailable);
     });
 }
 
 #[test]
-fn a_wrong_copy_is_neither_delivered_nor_kept() {
+fn corrupt_replica_is_neither_served_nor_cached() {
     on_nodes(3, CACHE_BYTES, async |nodes| {
         let good = Bytes::from(vec![1; 100_000]);
         let cid = Cid::of(Codec::Raw, &good);

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::catalog::{Known, Reach};
+use protocol::catalog::{ClusterStatus, Reachability};
 use shoal_testnet::sim::properties::Property;
-use shoal_testnet::sim::scenario::catalogs::people::{OBJECTS, set_public};
-use shoal_testnet::sim::scenario::catalogs::{Options, found, run};
+use shoal_testnet::sim::scenario::catalogs::clients::{OBJECTS, set_public};
+use shoal_testnet::sim::scenario::catalogs::{Options, form_clusters, run};
 use shoal_testnet::sim::scenario::host::Host;
-use shoal_testnet::sim::{self, Loss, World};
+use shoal_testnet::sim::{self, CrashKind, World};
 
 #[test]
 fn catalogs_converge_under_faults() {
@@ -20,110 +20,112 @@ fn catalogs_converge_under_faults() {
 }
 
 #[test]
-fn a_contact_that_is_behind_and_believed_is_found() {
+fn detects_stale_catalog_from_lagging_peer() {
     let options = Options { believe_lagging: true, ..Options::default() };
-    let is_found = |seed: u64| {
+    let is_detected = |seed: u64| {
         let outcome = run(seed, &options).unwrap();
         outcome.violations.iter().any(|violation| violation.property == Property::Withdrawn)
     };
     // About one seed in 35 detects the bug.
-    assert!((1..=200).any(is_found));
+    assert!((1..=200).any(is_detected));
 }
 
 /// Returns what a peer knows of the only other cluster.
-fn known(at: &Host) -> Option<Known> {
+fn remote_status(at: &Host) -> Option<ClusterStatus> {
     at.node().unwrap().catalogs().known().first().cloned()
 }
 
 /// Returns the peer that leads a cluster.
 fn leader(hosts: &[Arc<Host>]) -> Arc<Host> {
-    let leads = |host: &&Arc<Host>| host.node().is_some_and(|node| node.meta().status().is_leader);
-    hosts.iter().find(leads).expect("one leads").clone()
+    let is_leader =
+        |host: &&Arc<Host>| host.node().is_some_and(|node| node.meta().status().is_leader);
+    hosts.iter().find(is_leader).expect("one leads").clone()
 }
 
 /// A committed change is announced even if the leader crashes before announcing it.
-async fn told_by_the_next_leader(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
+async fn announce_after_failover(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
     world.clock().sleep(Duration::from_secs(40)).await;
-    assert_eq!(known(&others[0]).map(|known| known.entries), Some(OBJECTS));
+    assert_eq!(remote_status(&others[0]).map(|known| known.entries), Some(OBJECTS));
     let first = leader(&hosts);
     assert!(set_public(&first, 3, false).await);
-    first.end(Loss::Power);
+    first.crash(CrashKind::Power);
     // The next periodic announcement would take 30 seconds.
     world.clock().sleep(Duration::from_secs(15)).await;
-    assert_eq!(known(&others[0]).map(|known| known.entries), Some(OBJECTS - 1));
+    assert_eq!(remote_status(&others[0]).map(|known| known.entries), Some(OBJECTS - 1));
 }
 
 #[test]
-fn the_next_leader_tells_of_what_the_last_one_did_not() {
+fn new_leader_announces_unannounced_changes() {
     // A periodic poll could also deliver the change, but not in every seed.
-    (1..=8).for_each(|seed| sim::run(seed, false, told_by_the_next_leader).unwrap());
+    (1..=8).for_each(|seed| sim::run(seed, false, announce_after_failover).unwrap());
 }
 
-async fn falls_silent(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1]).await;
-    let [here, gone] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
+async fn crash_remote_cluster(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 1]).await;
+    let [local, remote] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
     world.clock().sleep(Duration::from_secs(40)).await;
-    assert_eq!(known(&here).map(|known| known.reach), Some(Reach::Reached));
-    gone.end(Loss::Power);
+    assert_eq!(remote_status(&local).map(|known| known.reach), Some(Reachability::Reached));
+    remote.crash(CrashKind::Power);
     world.clock().sleep(Duration::from_secs(150)).await;
-    assert_eq!(known(&here).map(|known| known.reach), Some(Reach::Unreached));
+    assert_eq!(remote_status(&local).map(|known| known.reach), Some(Reachability::Unreached));
 }
 
 #[test]
-fn the_only_other_cluster_is_seen_to_have_gone() {
-    sim::run(7, false, falls_silent).unwrap();
+fn only_remote_cluster_is_marked_unreachable() {
+    sim::run(7, false, crash_remote_cluster).unwrap();
 }
 
 /// Heads are ordered by the signer's wall clock.
-async fn led_by_a_fast_clock(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[3, 1]).await;
+async fn fail_over_from_fast_clock(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[3, 1]).await;
     let [hosts, others] = [0, 1].map(|cluster: usize| clusters[cluster].hosts());
     let first = leader(&hosts);
     first.machine.jump_clock(300_000);
     world.clock().sleep(Duration::from_secs(70)).await;
-    first.end(Loss::Power);
+    first.crash(CrashKind::Power);
     world.clock().sleep(Duration::from_secs(150)).await;
-    assert_eq!(known(&others[0]).map(|known| known.reach), Some(Reach::Reached));
+    assert_eq!(remote_status(&others[0]).map(|known| known.reach), Some(Reachability::Reached));
 }
 
 #[test]
-fn a_cluster_whose_leader_had_a_fast_clock_is_not_taken_for_silent() {
-    sim::run(4, false, led_by_a_fast_clock).unwrap();
+fn cluster_stays_reachable_after_a_leader_with_a_fast_clock() {
+    sim::run(4, false, fail_over_from_fast_clock).unwrap();
 }
 
 /// Peers reject a head dated an hour ahead, and accept the cluster's heads again once its clock is
 /// corrected.
-async fn hears_of_a_clock_that_was_put_right(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1]).await;
+async fn correct_future_clock(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 1]).await;
     let [own, other] = [0, 1].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
     own.machine.jump_clock(3_600_000);
     world.clock().sleep(Duration::from_secs(40)).await;
     own.machine.jump_clock(-3_600_000);
     world.clock().sleep(Duration::from_secs(150)).await;
-    assert_eq!(known(&other).map(|known| known.reach), Some(Reach::Reached));
+    assert_eq!(remote_status(&other).map(|known| known.reach), Some(Reachability::Reached));
 }
 
 #[test]
-fn a_clock_that_was_far_ahead_silences_nobody_for_long() {
-    sim::run(6, false, hears_of_a_clock_that_was_put_right).unwrap();
+fn heads_are_accepted_again_after_a_clock_correction() {
+    sim::run(6, false, correct_future_clock).unwrap();
 }
 
 /// Simulated gossip is not forwarded, so news of an unreachable cluster must come from polling
 /// other peers.
-async fn hears_by_asking(world: World) {
-    let clusters = found(&world, &mut world.prng(), &[1, 1, 1]).await;
-    let [asks, _, changes] = [0, 1, 2].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
-    let id = changes.node().unwrap().cluster();
+async fn poll_for_missed_head(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 1, 1]).await;
+    let [poller, _, publisher] =
+        [0, 1, 2].map(|cluster: usize| clusters[cluster].hosts()[0].clone());
+    let id = publisher.node().unwrap().cluster();
     let entries = || {
-        let known = asks.node().unwrap().catalogs().known();
+        let known = poller.node().unwrap().catalogs().known();
         known.iter().find(|known| known.cluster == id).map(|known| known.entries)
     };
     world.clock().sleep(Duration::from_secs(40)).await;
     assert_eq!(entries(), Some(OBJECTS));
-    world.network().cut(&world, asks.machine.peer(), changes.machine.peer());
-    assert!(set_public(&changes, 3, false).await);
+    world.network().cut(&world, poller.machine.peer(), publisher.machine.peer());
+    assert!(set_public(&publisher, 3, false).await);
     world.clock().sleep(Duration::from_secs(5)).await;
     assert_eq!(entries(), Some(OBJECTS), "it was asked for too soon to show anything");
     // It polls twice a minute, and one of the two other peers has the new head.
@@ -132,6 +134,6 @@ async fn hears_by_asking(world: World) {
 }
 
 #[test]
-fn what_gossip_does_not_bring_is_asked_for() {
-    sim::run(2, false, hears_by_asking).unwrap();
+fn polling_fetches_heads_that_gossip_missed() {
+    sim::run(2, false, poll_for_missed_head).unwrap();
 }

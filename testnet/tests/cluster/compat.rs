@@ -6,7 +6,7 @@ use node::flows::{self, Context, Planted, Root, UploadOptions};
 use protocol::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::scenario::requests::actor;
 
-use super::formed::on_cluster;
+use super::helpers::on_cluster;
 
 #[test]
 fn adapters_share_the_services_and_counters_of_the_node() {
@@ -29,7 +29,7 @@ fn adapters_share_the_services_and_counters_of_the_node() {
 }
 
 #[test]
-fn a_planted_flag_affects_only_its_own_context() {
+fn injected_bug_affects_only_its_own_context() {
     on_cluster(
         1,
         1,

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use shoal_testnet::sim::properties::Violation;
 use shoal_testnet::sim::regressions;
-use shoal_testnet::sim::scenario::{Options, Outcome, Plant, run};
+use shoal_testnet::sim::scenario::{InjectedBug, Options, Outcome, run};
 
 /// The `simulation` step of `testnet/test` runs the seeds before these.
 const SEEDS: RangeInclusive<u64> = 21..=40;
@@ -16,7 +16,7 @@ fn outcome(seed: u64, options: &Options) -> Outcome {
 }
 
 #[test]
-fn every_promise_holds_under_loss_partition_crash_and_a_rotten_disk() {
+fn all_properties_hold_under_faults() {
     let options = Options::default();
     let mut acknowledged = 0;
     for seed in SEEDS {
@@ -32,7 +32,7 @@ fn every_promise_holds_under_loss_partition_crash_and_a_rotten_disk() {
 }
 
 #[test]
-fn seeds_that_once_failed_stay_clean() {
+fn regression_seeds_pass() {
     let options = Options::default();
     for (seed, reason) in regressions::SEEDS {
         let outcome = outcome(*seed, &options);
@@ -41,7 +41,7 @@ fn seeds_that_once_failed_stay_clean() {
 }
 
 #[test]
-fn one_seed_is_one_run_also_after_other_runs() {
+fn seed_determines_the_run_regardless_of_earlier_runs() {
     let (used, fresh) = (Options::default(), Options::default());
     let first: Vec<_> = (1..=4).map(|seed| (seed, outcome(seed, &used))).collect();
     for (seed, first) in first.into_iter().rev() {
@@ -51,35 +51,36 @@ fn one_seed_is_one_run_also_after_other_runs() {
     assert_ne!(outcome(1, &used).digest, outcome(2, &used).digest);
 }
 
-fn finds(plant: Plant) {
+fn assert_detected(plant: InjectedBug) {
     let options = Options { plant: Some(plant), ..Options::default() };
-    let breaks = |violation: &Violation| plant.breaks().contains(&violation.property);
+    let detects_bug =
+        |violation: &Violation| plant.violated_properties().contains(&violation.property);
     let found =
-        (1..=SEARCH_SEEDS).find(|seed| outcome(*seed, &options).violations.iter().any(breaks));
+        (1..=SEARCH_SEEDS).find(|seed| outcome(*seed, &options).violations.iter().any(detects_bug));
     assert!(found.is_some(), "{plant:?} is not found within {SEARCH_SEEDS} seeds");
 }
 
 #[test]
-fn an_acknowledgement_before_the_sync_is_found() {
-    finds(Plant::AckBeforeSync);
+fn detects_ack_before_sync() {
+    assert_detected(InjectedBug::AckBeforeSync);
 }
 
 #[test]
-fn a_download_that_does_not_hash_is_found() {
-    finds(Plant::SkipHashCheck);
+fn detects_skipped_hash_check() {
+    assert_detected(InjectedBug::SkipHashCheck);
 }
 
 #[test]
-fn a_copy_that_is_dropped_before_others_have_it_is_found() {
-    finds(Plant::DropEarly);
+fn detects_early_replica_drop() {
+    assert_detected(InjectedBug::DropEarly);
 }
 
 #[test]
-fn inventories_that_pass_over_partitions_are_found() {
-    finds(Plant::SkipPartitions);
+fn detects_skipped_partitions() {
+    assert_detected(InjectedBug::SkipPartitions);
 }
 
 #[test]
-fn a_holder_that_counts_twice_is_found() {
-    finds(Plant::CountTwice);
+fn detects_double_counted_replica() {
+    assert_detected(InjectedBug::CountTwice);
 }

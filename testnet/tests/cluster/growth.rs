@@ -9,10 +9,10 @@ use protocol::{Cid, Codec, Fault, Kind};
 use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::formed::{join, on_cluster, store, until};
+use super::helpers::{join, on_cluster, store, wait_until};
 
 /// Peers that join. Each join creates a topology epoch.
-const NEWCOMERS: usize = 24;
+const JOINS: usize = 24;
 /// Delays rebalancing past the end of the test, which models a large backlog.
 const SETTLE: Duration = Duration::from_secs(3_600);
 /// Number of objects, each of one block.
@@ -29,26 +29,26 @@ async fn read(node: &Node<SimEnv>, root: Cid) -> Result<usize, Fault> {
 }
 
 #[test]
-fn what_one_peer_held_is_read_while_two_dozen_join() {
-    let unmoved = |plan: &mut Plan| {
+fn data_stays_readable_while_24_peers_join() {
+    let no_rebalancing = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::MIN;
         plan.heal.settle = SETTLE;
         // If the first peer had its own zone, it would rank high for every block.
         plan.zones = vec![Zone::default()];
     };
-    on_cluster(3, 1, unmoved, async |cluster| {
+    on_cluster(3, 1, no_rebalancing, async |cluster| {
         let first = cluster.hosts()[0].node().expect("it runs");
         let mut roots = Vec::new();
         for _ in 0..OBJECTS {
             roots.push(store(&first, OBJECT_BYTES).await);
         }
-        for _ in 0..NEWCOMERS {
+        for _ in 0..JOINS {
             let host = cluster.add(Zone::default());
             join(cluster, &host).await;
             let (node, peers) = (host.node().expect("it runs"), cluster.hosts().len());
             // A new peer's initial topology contains only itself.
             let is_placed = || node.peers().view().placement().topology().peers().len() == peers;
-            until(cluster, "it is in the topology of all", is_placed).await;
+            wait_until(cluster, "it is in the topology of all", is_placed).await;
         }
         let last = cluster.hosts().last().and_then(|host| host.node()).expect("it runs");
         let (view, holder) = (last.peers().view(), first.peers().view().own());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::topology::ReplicaCount;
 use shoal_testnet::sim::scenario::plan::Plan;
 
-use super::formed::{on_cluster, store};
+use super::helpers::{on_cluster, store};
 
 /// Several anti-entropy rounds, and longer than the delay before a repair.
 const ROUNDS: Duration = Duration::from_secs(120);

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use shoal_testnet::sim::LinkHabits;
+use shoal_testnet::sim::LinkProfile;
 
-use super::formed::{leads, on_cluster, store, until, votes};
+use super::helpers::{is_leader, is_voter, on_cluster, store, wait_until};
 
 /// Longer than any Raft RPC timeout.
 const DELAY: Duration = Duration::from_secs(1);
 
 #[test]
-fn others_write_while_their_leader_is_a_second_late() {
+fn followers_replace_a_leader_whose_messages_are_late() {
     for (seed, peers) in (1..=10).zip([3, 5].into_iter().cycle()) {
         on_cluster(
             seed,
@@ -18,21 +18,25 @@ fn others_write_while_their_leader_is_a_second_late() {
             |_| {},
             async |cluster| {
                 let hosts = cluster.hosts();
-                until(cluster, "all vote", || hosts.iter().all(|host| votes(host))).await;
-                let (late, others): (Vec<_>, Vec<_>) = hosts.iter().partition(|host| leads(host));
+                wait_until(cluster, "all vote", || hosts.iter().all(|host| is_voter(host))).await;
+                let (late, others): (Vec<_>, Vec<_>) =
+                    hosts.iter().partition(|host| is_leader(host));
                 let gateway = others[0].node().expect("it runs");
                 store(&gateway, 4_000).await;
-                let habits = LinkHabits { delay: (DELAY, DELAY), ..LinkHabits::default() };
+                let profile = LinkProfile { delay: (DELAY, DELAY), ..LinkProfile::default() };
                 for other in &others {
-                    cluster.world.network().set_habits(
+                    cluster.world.network().set_profile(
                         late[0].machine.peer(),
                         other.machine.peer(),
-                        habits,
+                        profile,
                     );
                 }
                 // The leader keeps resending this entry, which followers also treat as a heartbeat.
                 store(&gateway, 4_000).await;
-                until(cluster, "another one leads", || others.iter().any(|host| leads(host))).await;
+                wait_until(cluster, "another one leads", || {
+                    others.iter().any(|host| is_leader(host))
+                })
+                .await;
             },
         );
     }

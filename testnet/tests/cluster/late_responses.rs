@@ -8,12 +8,12 @@ use node::env::{Env as _, Membership, Net as _, NetEvent};
 use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use protocol::wire::{Class, Frame, Message, Reply, Request};
 use protocol::{ClusterId, Fault, Kind, PeerId};
-use shoal_testnet::sim::{self, Loss, Machine, SimEnv, World};
+use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
 use tokio::sync::mpsc;
 
 /// Delay of each response.
-const ANSWER: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_DELAY: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Echoes each request after a delay.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ impl Handler for Echo {
         let Request::Meta { body } = request else {
             return Err(Fault::new(Kind::Internal, "nothing else is asked here"));
         };
-        self.0.sleep_until(self.0.now().after(ANSWER)).await;
+        self.0.sleep_until(self.0.now().after(RESPONSE_DELAY)).await;
         Ok(Reply::Meta { body })
     }
 }
@@ -38,7 +38,7 @@ async fn boot(machine: &Machine, other: &Machine) -> Rpc<SimEnv> {
     let rpc = Rpc::new(env.clone(), RpcMetrics::default());
     let inbox = env.net().take_inbox(Class::Control).unwrap();
     let mut events = env.net().take_events().unwrap();
-    let (notices, _unheard) = mpsc::channel(1);
+    let (notices, _receiver) = mpsc::channel(1);
     let echo = Echo(env.clone());
     let task = dispatch(env.clone(), Class::Control, inbox, rpc.clone(), echo, notices);
     env.spawn("rpc.dispatch", task);
@@ -52,28 +52,28 @@ async fn boot(machine: &Machine, other: &Machine) -> Rpc<SimEnv> {
     rpc
 }
 
-async fn ask(rpc: &Rpc<SimEnv>, peer: PeerId, body: &'static [u8]) -> Result<Reply, Fault> {
+async fn call(rpc: &Rpc<SimEnv>, peer: PeerId, body: &'static [u8]) -> Result<Reply, Fault> {
     let request = Request::Meta { body: Bytes::from_static(body) };
-    rpc.call(peer, Class::Control, request, PATIENCE).await
+    rpc.call(peer, Class::Control, request, TIMEOUT).await
 }
 
-async fn asks_twice(world: World) {
-    let (asking, answering) = (Machine::new(&world, 0), Machine::new(&world, 1));
-    let _answers = boot(&answering, &asking).await;
-    let rpc = boot(&asking, &answering).await;
-    let peer = answering.peer();
-    world.spawn(async move { drop(ask(&rpc, peer, b"before").await) });
-    world.clock().sleep(ANSWER / 4).await;
-    asking.end(Loss::Process);
-    let rpc = boot(&asking, &answering).await;
-    let answer = ask(&rpc, peer, b"after").await.unwrap();
-    assert_eq!(answer, Reply::Meta { body: Bytes::from_static(b"after") });
+async fn restart_between_requests(world: World) {
+    let (client, server) = (Machine::new(&world, 0), Machine::new(&world, 1));
+    let _server = boot(&server, &client).await;
+    let rpc = boot(&client, &server).await;
+    let peer = server.peer();
+    world.spawn(async move { drop(call(&rpc, peer, b"before").await) });
+    world.clock().sleep(RESPONSE_DELAY / 4).await;
+    client.crash(CrashKind::Process);
+    let rpc = boot(&client, &server).await;
+    let response = call(&rpc, peer, b"after").await.unwrap();
+    assert_eq!(response, Reply::Meta { body: Bytes::from_static(b"after") });
 }
 
 #[test]
-fn an_answer_to_an_earlier_process_is_nobodys() {
+fn response_to_an_earlier_process_is_ignored() {
     for seed in 1..=3 {
-        sim::run(seed, false, asks_twice).unwrap();
+        sim::run(seed, false, restart_between_requests).unwrap();
     }
 }
 
@@ -92,7 +92,7 @@ async fn sends_unknown_request(world: World) {
     for head in [&[0x0a, 5, 0x08, 42, 0x9a, 0x06, 0][..], &[0x0a, 4, 0x08, 42, 0x2a, 0]] {
         let frame = Frame { head: Bytes::from_static(head), body: Bytes::new() };
         env.net().send(server.peer(), Class::Control, frame).await.unwrap();
-        let response = env.within(PATIENCE, inbox.recv()).await.flatten().expect("no response");
+        let response = env.within(TIMEOUT, inbox.recv()).await.flatten().expect("no response");
         let Ok(Message::Reply { id, outcome }) = Message::decode(&response.frame) else {
             panic!("not a reply");
         };

@@ -14,9 +14,9 @@ use protocol::{Cid, Fault, Kind};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::{self, Loss, Oracle, SimEnv};
+use shoal_testnet::sim::{self, CrashKind, Oracle, SimEnv};
 
-use super::formed::{on_cluster, store, until, votes};
+use super::helpers::{is_voter, on_cluster, store, wait_until};
 
 const SEEDS: u64 = 6;
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -31,7 +31,7 @@ fn three_replicas(plan: &mut Plan) {
 
 async fn start(cluster: &Cluster, host: &Arc<Host>) -> Node<SimEnv> {
     host.boot();
-    until(cluster, "the peer starts", || host.node().is_some()).await;
+    wait_until(cluster, "the peer starts", || host.node().is_some()).await;
     host.node().expect("it runs")
 }
 
@@ -68,7 +68,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         assert!(operator::form(&cluster).await, "the cluster forms");
 
         // The learner goes last: the voters alone must not be enough.
-        hosts.sort_by_key(|host| !votes(host));
+        hosts.sort_by_key(|host| !is_voter(host));
         let pause = || Op::Control(ControlOp::PauseGc { paused: true });
         let mut roots = Vec::new();
         for (done, host) in hosts.iter().enumerate() {
@@ -79,7 +79,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
             let early = first.meta().propose(pause(), Actor::System, TIMEOUT).await;
             assert_eq!(early.unwrap_err().kind, Kind::Conflict);
             roots.push(store(&first, 4_000).await);
-            host.end(Loss::Power);
+            host.crash(CrashKind::Power);
             host.set_level(FeatureLevel::LATEST);
             start(&cluster, host).await;
             world.clock().sleep(TIMEOUT).await;
@@ -87,8 +87,8 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
 
         // The power fails at a random point of the upgrade, which is then repeated.
         let cut = Duration::from_micros(prng.below(40_000));
-        hosts[0].ask(cut, async |node| upgrade(&node).await).await;
-        hosts.iter().for_each(|host| host.end(Loss::Power));
+        hosts[0].call(cut, async |node| upgrade(&node).await).await;
+        hosts.iter().for_each(|host| host.crash(CrashKind::Power));
         hosts.iter().for_each(Host::boot);
         world.clock().sleep(TIMEOUT).await;
         let first = hosts[0].node().expect("it runs");
@@ -127,7 +127,7 @@ async fn recover(cluster: &Cluster, host: &Host, member: Member, limit: Duration
         outcome = recovery::recover(env.disk(), survivor) => outcome.expect("it recovers"),
         () = cluster.world.clock().sleep(limit) => {}
     }
-    host.machine.end(Loss::Power);
+    host.machine.crash(CrashKind::Power);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             let mut known = members(&gateway).await.into_iter();
             let member = known.find(|member| member.peer == survivor.machine.peer());
             let member = member.expect("it is a member");
-            hosts.iter().for_each(|host| host.end(Loss::Power));
+            hosts.iter().for_each(|host| host.crash(CrashKind::Power));
 
             // The first attempt may be interrupted anywhere.
             let interrupted = Duration::from_micros(prng.below(5_000));
@@ -172,7 +172,7 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             assert_eq!(node.meta().read(Freshness::Latest, read).await, Ok(Vec::new()));
 
             // One of them rejoins. It keeps the forked block until garbage collection resumes.
-            second.end(Loss::Process);
+            second.crash(CrashKind::Process);
             second.machine.device().discard_metadata();
             second.set_rejoining();
             operator::invite(cluster, survivor, second).await;

@@ -16,9 +16,9 @@ use protocol::wire::{Class, Request};
 use protocol::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::{LinkHabits, SimEnv};
+use shoal_testnet::sim::{LinkProfile, SimEnv};
 
-use super::formed::{on_cluster, store, until};
+use super::helpers::{on_cluster, store, wait_until};
 
 /// More than the upload and download windows.
 const OBJECT_BYTES: usize = 40 << 20;
@@ -31,13 +31,13 @@ async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
     let set = nodes[0].meta().propose(op, Actor::System, Duration::from_secs(10));
     set.await.expect("it commits");
     let is_wan = || nodes.iter().all(|node| node.meta().timeouts() == TimeoutPreset::Wan);
-    until(cluster, "every peer applies the preset", is_wan).await;
+    wait_until(cluster, "every peer applies the preset", is_wan).await;
     // Two such links share an uplink of 2 Mbit/s.
     let delay = (Duration::from_millis(150), Duration::from_millis(150));
-    let habits = LinkHabits { delay, bytes_per_second: 125_000, ..LinkHabits::default() };
+    let profile = LinkProfile { delay, bytes_per_second: 125_000, ..LinkProfile::default() };
     for from in &hosts {
         for to in &hosts {
-            cluster.world.network().set_habits(from.machine.peer(), to.machine.peer(), habits);
+            cluster.world.network().set_profile(from.machine.peer(), to.machine.peer(), profile);
         }
     }
     cluster.world.clock().sleep(Duration::from_secs(5)).await;

@@ -1,10 +1,10 @@
 //! The `meta` scenario is deterministic, passes on correct code and detects injected bugs.
 
-use shoal_testnet::sim::agreement::{Options, Plant, run};
+use shoal_testnet::sim::consensus::{InjectedBug, Options, run};
 use shoal_testnet::sim::properties::Violation;
 
 #[test]
-fn one_seed_is_one_run_and_another_seed_is_another() {
+fn seed_determines_the_run() {
     let options = Options::default();
     for seed in [1, 2] {
         assert_eq!(run(seed, &options).unwrap(), run(seed, &options).unwrap(), "seed {seed}");
@@ -14,7 +14,7 @@ fn one_seed_is_one_run_and_another_seed_is_another() {
 
 /// The `simulation` step of `testnet/test` runs the seeds before these.
 #[test]
-fn nothing_is_lost_or_old_under_faults() {
+fn no_lost_writes_or_stale_reads_under_faults() {
     let (mut writes, mut reads) = (0, 0);
     for seed in 21..=24 {
         let outcome = run(seed, &Options::default()).unwrap();
@@ -29,40 +29,41 @@ fn nothing_is_lost_or_old_under_faults() {
 /// In this seed, the leader crashes while promoting a peer that has voted but has no log entries.
 /// No election succeeds without that peer's vote.
 #[test]
-fn a_voter_that_has_no_entries_yet_votes() {
+fn voter_with_an_empty_log_can_vote() {
     let outcome = run(328, &Options::default()).unwrap();
     assert_eq!(outcome.violations, [], "{}", outcome.summary());
 }
 
-fn finds(plant: Plant, first: u64, count: u64) {
+fn assert_detected(plant: InjectedBug, first: u64, count: u64) {
     let options = Options { plant: Some(plant), ..Options::default() };
-    let breaks = |violation: &Violation| plant.breaks().contains(&violation.property);
+    let detects_bug =
+        |violation: &Violation| plant.violated_properties().contains(&violation.property);
     let found = (first..first + count)
-        .find(|seed| run(*seed, &options).unwrap().violations.iter().any(breaks));
+        .find(|seed| run(*seed, &options).unwrap().violations.iter().any(detects_bug));
     assert!(found.is_some(), "{plant:?} is not found in {count} seeds from {first} on");
 }
 
 #[test]
-fn a_leader_that_leads_on_after_a_crash_is_found() {
-    finds(Plant::LeaderRestoreOn, 1, 20);
+fn detects_leadership_resumed_after_restart() {
+    assert_detected(InjectedBug::LeaderRestoreOn, 1, 20);
 }
 
 #[test]
-fn a_stale_read_is_found() {
-    finds(Plant::StaleRead, 1, 20);
+fn detects_stale_read() {
+    assert_detected(InjectedBug::StaleRead, 1, 20);
 }
 
 #[test]
-fn a_vote_that_is_forgotten_is_found() {
-    finds(Plant::VoteNotSynced, 1, 100);
+fn detects_unsynced_vote() {
+    assert_detected(InjectedBug::VoteNotSynced, 1, 100);
 }
 
 #[test]
-fn a_peer_that_votes_under_an_id_whose_past_it_lost_is_found() {
-    finds(Plant::ReusedId, 1, 20);
+fn detects_reused_raft_id() {
+    assert_detected(InjectedBug::ReusedId, 1, 20);
 }
 
 #[test]
-fn a_lock_that_two_hold_is_found() {
-    finds(Plant::LeaseCutShort, 1, 100);
+fn detects_lock_with_two_holders() {
+    assert_detected(InjectedBug::LeaseCutShort, 1, 100);
 }

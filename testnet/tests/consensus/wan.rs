@@ -8,22 +8,22 @@ use node::meta::Meta;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
 use protocol::{Fault, WallTime};
-use shoal_testnet::sim::agreement::clients::{read, write};
-use shoal_testnet::sim::agreement::group::{Group, Host, within};
-use shoal_testnet::sim::agreement::history::History;
-use shoal_testnet::sim::agreement::plan::Plan;
-use shoal_testnet::sim::{self, LinkHabits, Loss, SimEnv, World};
+use shoal_testnet::sim::consensus::clients::{read, write};
+use shoal_testnet::sim::consensus::group::{Group, Host, run_on};
+use shoal_testnet::sim::consensus::history::History;
+use shoal_testnet::sim::consensus::plan::Plan;
+use shoal_testnet::sim::{self, CrashKind, LinkProfile, SimEnv, World};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TWO_MBIT: u64 = 250_000;
 const GIGABIT: u64 = 125_000_000;
 
 /// Founds a cluster of three on a LAN. Returns its hosts with the leader first.
-async fn found(world: &World, snapshot_entries: u64) -> (Group, Vec<Arc<Host>>) {
+async fn form(world: &World, snapshot_entries: u64) -> (Group, Vec<Arc<Host>>) {
     let drawn = Plan::draw(&mut world.prng(), Some(3));
-    let plan = Plan { ambushes: false, churn: false, snapshot_entries, ..drawn };
+    let plan = Plan { isolates_new_leaders: false, churn: false, snapshot_entries, ..drawn };
     let group = Group::new(world, &History::new(world), plan, None);
-    group.found().await;
+    group.form().await;
     let members = group.hosts().iter().map(|host| meta(host).raft_id().0).collect();
     let raise = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members };
     group.command(Op::Control(raise)).await.expect("the level rises");
@@ -38,10 +38,10 @@ fn meta(host: &Host) -> Meta<SimEnv> {
 
 fn set_links(group: &Group, round_trip_ms: u64, bytes_per_second: u64) {
     let delay = Duration::from_millis(round_trip_ms / 2);
-    let habits = LinkHabits { delay: (delay, delay), bytes_per_second, ..LinkHabits::default() };
+    let profile = LinkProfile { delay: (delay, delay), bytes_per_second, ..LinkProfile::default() };
     for from in group.hosts() {
         for to in group.hosts() {
-            group.world.network().set_habits(from.machine.peer(), to.machine.peer(), habits);
+            group.world.network().set_profile(from.machine.peer(), to.machine.peer(), profile);
         }
     }
 }
@@ -66,7 +66,7 @@ async fn assert_stable(group: &Group, first_value: u64) {
 /// Adds about 200 kB to the log and to the state.
 async fn add_tickets(leader: &Host) {
     let meta = meta(leader);
-    let added = within(leader, async move {
+    let added = run_on(leader, async move {
         for _ in 0..1_000 {
             let mut secret_hash = [0; 32];
             meta.env().fill_secret(&mut secret_hash);
@@ -84,10 +84,10 @@ async fn add_tickets(leader: &Host) {
 }
 
 #[test]
-fn a_cluster_that_moves_apart_can_still_change_its_preset() {
+fn preset_can_change_after_latency_rises() {
     for seed in 1..=3 {
         let test = async |world: World| {
-            let (group, _) = found(&world, 100).await;
+            let (group, _) = form(&world, 100).await;
             set_links(&group, 300, GIGABIT);
             assert_stable(&group, 7_000).await;
             set_preset(&group, Wan).await;
@@ -102,17 +102,17 @@ fn a_cluster_that_moves_apart_can_still_change_its_preset() {
 fn the_preset_sets_the_failover_time_and_survives_a_restart() {
     for (preset, is_replaced) in [(Wan, false), (Lan, true)] {
         let test = async |world: World| {
-            let (group, hosts) = found(&world, 100).await;
+            let (group, hosts) = form(&world, 100).await;
             set_preset(&group, Wan).await;
             set_preset(&group, preset).await;
             let has_leader = || hosts[1..].iter().any(|host| meta(host).status().is_leader);
-            hosts[0].end(Loss::Process);
+            hosts[0].crash(CrashKind::Process);
             world.clock().sleep(Duration::from_millis(3_500)).await;
             assert_eq!(has_leader(), is_replaced, "{preset}");
             world.clock().sleep(Duration::from_secs(7)).await;
             assert!(has_leader(), "{preset}");
             group.boot(&hosts[0]);
-            assert_eq!(group.started(&hosts[0]).await.expect("it starts").timeouts(), preset);
+            assert_eq!(group.wait_started(&hosts[0]).await.expect("it starts").timeouts(), preset);
         };
         sim::run(1, false, test).expect("there is a runtime");
     }
@@ -125,11 +125,10 @@ fn a_follower_catches_up_over_a_slow_link() {
     for (preset, round_trip_ms, rate) in cases {
         for needs_snapshot in [false, true] {
             let test = async |world: World| {
-                let (group, hosts) =
-                    found(&world, if needs_snapshot { 100 } else { 100_000 }).await;
+                let (group, hosts) = form(&world, if needs_snapshot { 100 } else { 100_000 }).await;
                 set_preset(&group, preset).await;
                 let (leader, follower) = (&hosts[0], &hosts[1]);
-                follower.end(Loss::Process);
+                follower.crash(CrashKind::Process);
                 add_tickets(leader).await;
                 let before = meta(leader).status();
                 set_links(&group, round_trip_ms, rate);

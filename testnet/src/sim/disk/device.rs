@@ -8,22 +8,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::env::{Batch, DiskError, Durability, Home, Map, Space};
-use protocol::index::{self, Place, TOTALS_KEY, Totals, footprint};
+use protocol::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint};
 use protocol::record::checksum;
 use protocol::{OwnerId, Prng};
 use tokio::sync::oneshot;
 
 use super::file::FileContent;
 use super::maps::Maps;
-use crate::sim::chance::Chance;
 use crate::sim::lock::lock;
+use crate::sim::rng::SharedRng;
 
 /// Default capacity of a device.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// Latency and failure rate of a device. The default is a healthy SSD.
 #[derive(Clone, Copy, Debug)]
-pub struct DiskHabits {
+pub struct DiskProfile {
     /// Minimum and maximum latency of a read.
     pub read: (Duration, Duration),
     /// Minimum and maximum latency of a write to the page cache.
@@ -36,7 +36,7 @@ pub struct DiskHabits {
     pub sync_failures: u64,
 }
 
-impl Default for DiskHabits {
+impl Default for DiskProfile {
     fn default() -> Self {
         let us = Duration::from_micros;
         Self {
@@ -53,18 +53,18 @@ impl Default for DiskHabits {
 #[derive(Debug)]
 pub struct Device {
     name: String,
-    pub(super) chance: Chance,
+    pub(super) rng: SharedRng,
     pub(super) state: Mutex<State>,
 }
 
 /// A backup of a device's metadata database.
 #[derive(Debug)]
-pub struct AgreementCopy(Maps);
+pub struct MetadataBackup(Maps);
 
-impl AgreementCopy {
+impl MetadataBackup {
     /// Returns the Raft vote and log entries, which other peers rely on being durable.
     #[must_use]
-    pub fn promises(&self) -> Vec<(Bytes, Bytes)> {
+    pub fn vote_and_log(&self) -> Vec<(Bytes, Bytes)> {
         let vote: &[u8] = b"vote";
         let votes = self.0.entries(Map::RaftState, vote, Some(b"votf"), usize::MAX);
         let log = self.0.entries(Map::RaftLog, &[], None, usize::MAX);
@@ -74,7 +74,7 @@ impl AgreementCopy {
 
 /// A batch queued for the write-ahead log.
 #[derive(Debug)]
-pub(super) struct Queued {
+pub(super) struct QueuedBatch {
     pub(super) batch: Batch,
     pub(super) durability: Durability,
     pub(super) reply: oneshot::Sender<Result<(), DiskError>>,
@@ -86,14 +86,14 @@ pub(super) type File = Arc<Mutex<FileContent>>;
 #[derive(Debug, Default)]
 pub(super) struct Database {
     pub(super) maps: Maps,
-    pub(super) queue: Vec<Queued>,
+    pub(super) queue: Vec<QueuedBatch>,
     /// Whether a task is writing the log.
     pub(super) writing: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct State {
-    pub(super) habits: DiskHabits,
+    pub(super) profile: DiskProfile,
     pub(super) capacity_bytes: u64,
     pub(super) blocks: Database,
     pub(super) metadata: Database,
@@ -101,19 +101,19 @@ pub(super) struct State {
     /// Files removed since the last directory sync. A power cut may bring them back.
     pub(super) unlinked: BTreeMap<String, File>,
     /// Set by a failed sync. Every operation then fails until the process restarts.
-    pub(super) broken: bool,
+    pub(super) has_failed: bool,
 }
 
 impl State {
-    fn empty(habits: DiskHabits, capacity_bytes: u64) -> Self {
+    fn empty(profile: DiskProfile, capacity_bytes: u64) -> Self {
         Self {
-            habits,
+            profile,
             capacity_bytes,
             blocks: Database::default(),
             metadata: Database::default(),
             files: BTreeMap::new(),
             unlinked: BTreeMap::new(),
-            broken: false,
+            has_failed: false,
         }
     }
 
@@ -148,15 +148,15 @@ impl State {
             database.queue.clear();
             database.writing = false;
         }
-        self.broken = false;
+        self.has_failed = false;
     }
 }
 
 impl Device {
     /// Returns an empty device.
     pub(crate) fn new(name: String, prng: Prng) -> Self {
-        let state = State::empty(DiskHabits::default(), CAPACITY_BYTES);
-        Self { name, chance: Chance::new(prng), state: Mutex::new(state) }
+        let state = State::empty(DiskProfile::default(), CAPACITY_BYTES);
+        Self { name, rng: SharedRng::new(prng), state: Mutex::new(state) }
     }
 
     /// Returns the device's name in the trace.
@@ -166,8 +166,8 @@ impl Device {
     }
 
     /// Changes how the device behaves from now on.
-    pub fn set_habits(&self, habits: DiskHabits) {
-        lock(&self.state).habits = habits;
+    pub fn set_profile(&self, profile: DiskProfile) {
+        lock(&self.state).profile = profile;
     }
 
     /// Sets the capacity. Stored data is kept even if it exceeds the new capacity.
@@ -186,15 +186,15 @@ impl Device {
         let mut state = lock(&self.state);
         state.detach();
         for home in Home::ALL {
-            state.database_mut(home).maps.cut(&self.chance);
+            state.database_mut(home).maps.cut_power(&self.rng);
         }
         for (name, file) in std::mem::take(&mut state.unlinked) {
-            if self.chance.happens(250_000) {
+            if self.rng.chance_ppm(250_000) {
                 state.files.entry(name).or_insert(file);
             }
         }
         for file in state.files.values() {
-            lock(file).cut(&self.chance);
+            lock(file).cut_power(&self.rng);
         }
     }
 
@@ -211,12 +211,12 @@ impl Device {
     /// Erases the device.
     pub fn wipe(&self) {
         let mut state = lock(&self.state);
-        *state = State::empty(state.habits, state.capacity_bytes);
+        *state = State::empty(state.profile, state.capacity_bytes);
     }
 
     /// Erases the Raft log, vote and state but keeps the data directory's identity. To other peers
     /// this looks like a daemon that reused its Raft ID.
-    pub fn forget_agreement(&self) {
+    pub fn erase_raft_state(&self) {
         let mut state = lock(&self.state);
         state.detach();
         state.metadata.maps.keep_only(Map::RaftState, &[b"home", b"identity"]);
@@ -240,11 +240,11 @@ impl Device {
             };
             totals.blocks += 1;
             totals.small_bytes += footprint(length.into());
-            let place = Place::Small { bytes: length, checksum: checksum(&bytes) };
+            let location = BlockLocation::Small { bytes: length, checksum: checksum(&bytes) };
             for key in index::reference_keys(&cid, &OwnerId::REPAIR) {
                 batch.put(Map::References, key, Bytes::new());
             }
-            batch.put(Map::Blocks, key.clone(), place.encode());
+            batch.put(Map::Blocks, key.clone(), location.encode());
             batch.put(Map::Small, key, bytes);
             batch.put(Map::Segments, TOTALS_KEY, totals.encode());
         }
@@ -254,25 +254,25 @@ impl Device {
 
     /// Returns a backup of the metadata database, including the Raft log and vote.
     #[must_use]
-    pub fn copy_agreement(&self) -> AgreementCopy {
-        AgreementCopy(lock(&self.state).metadata.maps.frozen())
+    pub fn backup_metadata(&self) -> MetadataBackup {
+        MetadataBackup(lock(&self.state).metadata.maps.snapshot())
     }
 
     /// Replaces the metadata database with a backup. No process may be running.
-    pub fn restore_agreement(&self, copy: &AgreementCopy) {
-        lock(&self.state).metadata.maps = copy.0.frozen();
+    pub fn restore_metadata(&self, backup: &MetadataBackup) {
+        lock(&self.state).metadata.maps = backup.0.snapshot();
     }
 
     /// Flips one synced bit in a random file. Returns its location, or `None` if the file has no
     /// synced bytes.
-    pub fn rot(&self) -> Option<String> {
+    pub fn corrupt_file(&self) -> Option<String> {
         let state = lock(&self.state);
         let total: u64 = state.files.values().map(|file| lock(file).len()).sum();
-        let mut at = self.chance.below(total);
+        let mut at = self.rng.below(total);
         for (name, file) in &state.files {
             let mut file = lock(file);
             if at < file.len() {
-                let offset = file.rot(&self.chance)?;
+                let offset = file.corrupt(&self.rng)?;
                 return Some(format!("{name}:{offset}"));
             }
             at -= file.len();
@@ -281,22 +281,25 @@ impl Device {
     }
 
     /// Corrupts one small block in the maps. Returns whether an intact block was hit.
-    pub fn rot_small(&self) -> bool {
-        lock(&self.state).blocks.maps.rot(&self.chance)
+    pub fn corrupt_small_block(&self) -> bool {
+        lock(&self.state).blocks.maps.corrupt(&self.rng)
     }
 
-    /// Draws a latency from the range that `of` selects.
-    pub(super) fn latency(&self, of: impl FnOnce(&DiskHabits) -> (Duration, Duration)) -> Duration {
-        let habits = lock(&self.state).habits;
-        let (least, most) = of(&habits);
-        self.chance.between(least, most) * habits.slowness
+    /// Draws a latency from the range that `select` selects.
+    pub(super) fn latency(
+        &self,
+        select: impl FnOnce(&DiskProfile) -> (Duration, Duration),
+    ) -> Duration {
+        let profile = lock(&self.state).profile;
+        let (min, max) = select(&profile);
+        self.rng.between(min, max) * profile.slowness
     }
 
     /// Draws whether a sync fails. A failure makes the device unusable until the process restarts.
     pub(super) fn sync_fails(&self) -> bool {
         let mut state = lock(&self.state);
-        let fails = self.chance.happens(state.habits.sync_failures);
-        state.broken |= fails;
+        let fails = self.rng.chance_ppm(state.profile.sync_failures);
+        state.has_failed |= fails;
         fails
     }
 }

@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 
-use crate::sim::chance::Chance;
+use crate::sim::rng::SharedRng;
 
 /// An unsynced write.
 #[derive(Debug)]
-struct Pending {
+struct PendingWrite {
     number: u64,
     offset: usize,
     bytes: Bytes,
@@ -20,7 +20,7 @@ struct Pending {
 pub(super) struct FileContent {
     visible: Vec<u8>,
     durable: Vec<u8>,
-    pending: Vec<Pending>,
+    pending: Vec<PendingWrite>,
     /// Sequence number of the next write.
     next: u64,
 }
@@ -42,7 +42,7 @@ impl FileContent {
             return;
         }
         put(&mut self.visible, offset, &bytes);
-        self.pending.push(Pending { number: self.next, offset, bytes });
+        self.pending.push(PendingWrite { number: self.next, offset, bytes });
         self.next += 1;
     }
 
@@ -54,13 +54,13 @@ impl FileContent {
     }
 
     /// Returns a position that covers all writes so far, for [`Self::sync`].
-    pub(super) const fn mark(&self) -> u64 {
+    pub(super) const fn position(&self) -> u64 {
         self.next
     }
 
-    /// Makes the writes before `mark` durable.
-    pub(super) fn sync(&mut self, mark: u64) {
-        let covered = self.pending.partition_point(|write| write.number < mark);
+    /// Makes the writes before `position` durable.
+    pub(super) fn sync(&mut self, position: u64) {
+        let covered = self.pending.partition_point(|write| write.number < position);
         for write in self.pending.drain(..covered) {
             put(&mut self.durable, write.offset, &write.bytes);
         }
@@ -68,7 +68,7 @@ impl FileContent {
 
     /// Marks unsynced writes as clean without persisting them, as the kernel does after a failed
     /// sync.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn drop_unsynced(&mut self) {
         self.pending.clear();
     }
 
@@ -84,45 +84,45 @@ impl FileContent {
     }
 
     /// Simulates a power cut.
-    pub(super) fn cut(&mut self, chance: &Chance) {
+    pub(super) fn cut_power(&mut self, rng: &SharedRng) {
         let pending = std::mem::take(&mut self.pending);
         let count = pending.len() as u64;
         // Nothing, everything, a prefix, or any subset of the writes survives.
-        let (prefix, picked) = match chance.below(4) {
+        let (prefix, survival_ppm) = match rng.below(4) {
             0 => (0, 0),
             1 => (count, 0),
-            2 => (chance.below(count + 1), 0),
+            2 => (rng.below(count + 1), 0),
             _ => (0, 500_000),
         };
         for (index, write) in (0..).zip(pending) {
-            if index < prefix || chance.happens(picked) {
-                self.settle(&write, chance, index + 1 == prefix || picked > 0);
+            if index < prefix || rng.chance_ppm(survival_ppm) {
+                self.persist(&write, rng, index + 1 == prefix || survival_ppm > 0);
             }
         }
         self.visible.clone_from(&self.durable);
     }
 
     /// Makes a write durable. If `torn` is set, only a prefix may survive.
-    fn settle(&mut self, write: &Pending, chance: &Chance, torn: bool) {
+    fn persist(&mut self, write: &PendingWrite, rng: &SharedRng, torn: bool) {
         let len = write.bytes.len() as u64;
-        let kept = match chance.below(3) {
-            0 if torn => usize::try_from(chance.below(len)).unwrap_or(0),
+        let kept = match rng.below(3) {
+            0 if torn => usize::try_from(rng.below(len)).unwrap_or(0),
             _ => write.bytes.len(),
         };
         let (head, tail) = write.bytes.split_at(kept);
         put(&mut self.durable, write.offset, head);
         // The file system may have extended the file before writing the data.
-        if chance.happens(300_000) {
+        if rng.chance_ppm(300_000) {
             let end = write.offset + kept;
-            let room = self.durable.len().max(end + tail.len());
-            self.durable.resize(room, 0);
+            let new_len = self.durable.len().max(end + tail.len());
+            self.durable.resize(new_len, 0);
         }
     }
 
     /// Flips one durable bit. Returns its byte offset, or `None` if there are no durable bytes.
-    pub(super) fn rot(&mut self, chance: &Chance) -> Option<u64> {
-        let at = chance.below(self.durable.len() as u64);
-        let bit = 1 << chance.below(8);
+    pub(super) fn corrupt(&mut self, rng: &SharedRng) -> Option<u64> {
+        let at = rng.below(self.durable.len() as u64);
+        let bit = 1 << rng.below(8);
         let index = usize::try_from(at).ok()?;
         *self.durable.get_mut(index)? ^= bit;
         if let Some(byte) = self.visible.get_mut(index) {
@@ -144,7 +144,7 @@ fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::FileContent;
-    use crate::sim::chance::Chance;
+    use crate::sim::rng::SharedRng;
     use bytes::Bytes;
     use protocol::Prng;
     use std::collections::BTreeSet;
@@ -152,7 +152,7 @@ mod tests {
     fn file(synced: &'static [u8], unsynced: &[&'static [u8]]) -> FileContent {
         let mut file = FileContent::default();
         file.write(0, Bytes::from_static(synced));
-        file.sync(file.mark());
+        file.sync(file.position());
         for bytes in unsynced {
             let end = usize::try_from(file.len()).unwrap();
             file.write(end, Bytes::from_static(bytes));
@@ -161,12 +161,12 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_keeps_synced_bytes_and_any_part_of_the_rest() {
+    fn power_cut_keeps_synced_bytes_and_may_tear_the_rest() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..500 {
             let mut file = file(b"synced", &[b"AAA", b"BBB"]);
             assert_eq!(file.read(0, 100), "syncedAAABBB");
-            file.cut(&Chance::new(Prng::new(seed)));
+            file.cut_power(&SharedRng::new(Prng::new(seed)));
             let left = file.read(0, 100);
             assert!(left.starts_with(b"synced"), "{left:?}");
             outcomes.insert(left);
@@ -185,18 +185,18 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_what_was_written_before_it_began() {
+    fn sync_covers_only_earlier_writes() {
         let mut file = file(b"", &[b"one"]);
-        let mark = file.mark();
+        let position = file.position();
         file.write(3, Bytes::from_static(b"two"));
-        file.sync(mark);
+        file.sync(position);
         let mut lost = 0;
         for seed in 0..50 {
             let mut again = self::file(b"", &[b"one"]);
-            let mark = again.mark();
+            let position = again.position();
             again.write(3, Bytes::from_static(b"two"));
-            again.sync(mark);
-            again.cut(&Chance::new(Prng::new(seed)));
+            again.sync(position);
+            again.cut_power(&SharedRng::new(Prng::new(seed)));
             let left = again.read(0, 100);
             assert!(left.starts_with(b"one"));
             lost += u32::from(left == "one");
@@ -205,23 +205,23 @@ mod tests {
     }
 
     #[test]
-    fn truncation_is_durable_and_pending_writes_behind_it_are_gone() {
+    fn truncation_is_durable_and_drops_pending_writes() {
         for seed in 0..50 {
             let mut file = file(b"synced", &[b"AAA"]);
             file.truncate(4);
-            file.cut(&Chance::new(Prng::new(seed)));
+            file.cut_power(&SharedRng::new(Prng::new(seed)));
             assert_eq!(file.read(0, 100), "sync");
         }
     }
 
     #[test]
-    fn rot_flips_one_bit_of_what_is_read_and_what_is_stored() {
+    fn corruption_flips_one_bit() {
         let mut file = file(b"synced", &[]);
-        let at = file.rot(&Chance::new(Prng::new(3))).unwrap();
+        let at = file.corrupt(&SharedRng::new(Prng::new(3))).unwrap();
         let flipped: u32 =
             file.read(0, 6).iter().zip(b"synced").map(|(a, b)| (a ^ b).count_ones()).sum();
         assert_eq!(flipped, 1);
         assert!(at < 6);
-        assert_eq!(FileContent::default().rot(&Chance::new(Prng::new(3))), None);
+        assert_eq!(FileContent::default().corrupt(&SharedRng::new(Prng::new(3))), None);
     }
 }

@@ -11,16 +11,16 @@ use node::env::{
 };
 use tokio::sync::oneshot;
 
-use super::device::{Device, File, Queued};
+use super::device::{Device, File, QueuedBatch};
 use super::maps::{Maps, batch_bytes};
 use crate::sim::lock::lock;
-use crate::sim::machine::Life;
+use crate::sim::machine::SimProcess;
 
 /// A process's handle to its disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk {
     device: Arc<Device>,
-    life: Arc<Life>,
+    process: Arc<SimProcess>,
 }
 
 /// A process's handle to an open file.
@@ -52,35 +52,35 @@ fn change_parts(change: &Change) -> [&[u8]; 3] {
 }
 
 impl SimDisk {
-    /// Returns the handle of the process `life` to `device`.
-    pub(crate) fn new(device: Arc<Device>, life: Arc<Life>) -> Self {
-        Self { device, life }
+    /// Returns the handle of `process` to `device`.
+    pub(crate) fn new(device: Arc<Device>, process: Arc<SimProcess>) -> Self {
+        Self { device, process }
     }
 
     fn check(&self) -> Result<(), DiskError> {
-        if !self.life.is_running() {
+        if !self.process.is_running() {
             return Err(DiskError::Closed);
         }
-        if lock(&self.device.state).broken {
+        if lock(&self.device.state).has_failed {
             return Err(failed("an earlier sync failed"));
         }
         Ok(())
     }
 
-    async fn read_time(&self) -> Result<(), DiskError> {
+    async fn delay_read(&self) -> Result<(), DiskError> {
         self.check()?;
-        self.life.clock().sleep(self.device.latency(|habits| habits.read)).await;
+        self.process.clock().sleep(self.device.latency(|profile| profile.read)).await;
         self.check()
     }
 
-    async fn write_time(&self) -> Result<(), DiskError> {
-        self.life.clock().sleep(self.device.latency(|habits| habits.write)).await;
+    async fn delay_write(&self) -> Result<(), DiskError> {
+        self.process.clock().sleep(self.device.latency(|profile| profile.write)).await;
         self.check()
     }
 
     /// Waits for the latency of a sync, and draws whether it fails.
-    async fn sync_time(&self) -> Result<(), DiskError> {
-        self.life.clock().sleep(self.device.latency(|habits| habits.sync)).await;
+    async fn delay_sync(&self) -> Result<(), DiskError> {
+        self.process.clock().sleep(self.device.latency(|profile| profile.sync)).await;
         self.check()?;
         if self.device.sync_fails() {
             self.record("sync failed", "", &[]);
@@ -90,7 +90,7 @@ impl SimDisk {
     }
 
     fn record(&self, what: &str, file: &str, payload: &[&[u8]]) {
-        self.life.record(format_args!("disk {} {what} {file}", self.device.name()), payload);
+        self.process.record(format_args!("disk {} {what} {file}", self.device.name()), payload);
     }
 
     /// Commits a database's queued batches in groups until the queue is empty.
@@ -108,9 +108,9 @@ impl SimDisk {
                 return;
             }
             let synced = group.iter().any(|queued| queued.durability == Durability::Synced);
-            let mut outcome = self.write_time().await;
+            let mut outcome = self.delay_write().await;
             if synced && outcome.is_ok() {
-                outcome = self.sync_time().await;
+                outcome = self.delay_sync().await;
             }
             if outcome.is_ok() {
                 lock(&self.device.state).database_mut(home).maps.finish(synced);
@@ -119,9 +119,9 @@ impl SimDisk {
                 for change in &queued.batch.changes {
                     self.record("log", "", &change_parts(change));
                 }
-                let answer = if outcome.is_ok() { Ok(()) } else { Err(failed("log write failed")) };
+                let result = if outcome.is_ok() { Ok(()) } else { Err(failed("log write failed")) };
                 // The caller may have stopped waiting. Its batch is written regardless.
-                drop(queued.reply.send(answer));
+                drop(queued.reply.send(result));
             }
         }
     }
@@ -133,16 +133,16 @@ impl Disk for SimDisk {
 
     /// The simulated maps free deleted entries at once, so there is nothing to compact.
     async fn settle(&self, _home: Home) -> Result<(), DiskError> {
-        self.read_time().await
+        self.delay_read().await
     }
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
-        self.read_time().await?;
+        self.delay_read().await?;
         lock(&self.device.state).database(map.home()).maps.get(map, &key)
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
-        self.read_time().await?;
+        self.delay_read().await?;
         let state = lock(&self.device.state);
         let maps = &state.database(map.home()).maps;
         keys.iter().map(|key| maps.get(map, key)).collect()
@@ -155,7 +155,7 @@ impl Disk for SimDisk {
         until: Option<Bytes>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        self.read_time().await?;
+        self.delay_read().await?;
         let state = lock(&self.device.state);
         Ok(state.database(map.home()).maps.entries(map, &from, until.as_deref(), limit))
     }
@@ -163,15 +163,15 @@ impl Disk for SimDisk {
     async fn query<T: Send + 'static>(
         &self,
         home: Home,
-        question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
+        read: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        self.read_time().await?;
-        question(&lock(&self.device.state).database(home).maps)
+        self.delay_read().await?;
+        read(&lock(&self.device.state).database(home).maps)
     }
 
     async fn freeze(&self, home: Home) -> Result<SimView, DiskError> {
-        self.read_time().await?;
-        let maps = lock(&self.device.state).database(home).maps.frozen();
+        self.delay_read().await?;
+        let maps = lock(&self.device.state).database(home).maps.snapshot();
         Ok(SimView { disk: self.clone(), maps: Arc::new(maps) })
     }
 
@@ -182,7 +182,7 @@ impl Disk for SimDisk {
             if let Change::Put { map: Map::RaftLog, key, .. } = change
                 && let Ok(index) = key[..].try_into()
             {
-                self.life.world().note_append(u64::from_be_bytes(index));
+                self.process.world().note_append(u64::from_be_bytes(index));
             }
         }
         let (reply, done) = oneshot::channel();
@@ -195,11 +195,11 @@ impl Disk for SimDisk {
             if bytes > 0 && waiting + bytes > free_bytes {
                 return Err(DiskError::Full);
             }
-            database.queue.push(Queued { batch, durability, reply });
+            database.queue.push(QueuedBatch { batch, durability, reply });
             !std::mem::replace(&mut database.writing, true)
         };
         if idle {
-            self.life.spawn("disk", self.clone().write_log(home));
+            self.process.spawn("disk", self.clone().write_log(home));
         }
         done.await.unwrap_or(Err(DiskError::Closed))
     }
@@ -220,13 +220,13 @@ impl Disk for SimDisk {
                 None => return Err(DiskError::Missing { name: name.to_owned() }),
             }
         };
-        self.write_time().await?;
+        self.delay_write().await?;
         self.record("open", name, &[]);
         Ok(SimFile { disk: self.clone(), name: name.into(), content })
     }
 
     async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
-        self.read_time().await?;
+        self.delay_read().await?;
         let state = lock(&self.device.state);
         Ok(state.files.iter().map(|(name, file)| (name.clone(), lock(file).len())).collect())
     }
@@ -241,7 +241,7 @@ impl Disk for SimDisk {
             state.unlinked.insert(name.to_owned(), content);
         }
         self.record("remove", name, &[]);
-        self.write_time().await
+        self.delay_write().await
     }
 
     async fn space(&self) -> Result<Space, DiskError> {
@@ -259,7 +259,7 @@ impl DiskView for SimView {
         limit: usize,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        self.disk.read_time().await?;
+        self.disk.delay_read().await?;
         let mut page = self.maps.entries(map, &from, until.as_deref(), limit);
         let mut size = 0;
         let fits = page.iter().take_while(|(key, value)| {
@@ -289,24 +289,24 @@ impl DiskFile for SimFile {
             missing > 0
         };
         self.disk.record("write", &self.name, &[&offset.to_le_bytes(), &bytes]);
-        self.disk.write_time().await?;
+        self.disk.delay_write().await?;
         if full { Err(DiskError::Full) } else { Ok(()) }
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
-        self.disk.read_time().await?;
+        self.disk.delay_read().await?;
         Ok(lock(&self.content).read(offset, len))
     }
 
     async fn sync(&self) -> Result<(), DiskError> {
         self.disk.check()?;
-        let mark = lock(&self.content).mark();
-        if let Err(error) = self.disk.sync_time().await {
-            lock(&self.content).forget();
+        let position = lock(&self.content).position();
+        if let Err(error) = self.disk.delay_sync().await {
+            lock(&self.content).drop_unsynced();
             return Err(error);
         }
-        lock(&self.content).sync(mark);
-        self.disk.record("sync", &self.name, &[&mark.to_le_bytes()]);
+        lock(&self.content).sync(position);
+        self.disk.record("sync", &self.name, &[&position.to_le_bytes()]);
         Ok(())
     }
 
@@ -318,7 +318,7 @@ impl DiskFile for SimFile {
     async fn truncate(&self, len: u64) -> Result<(), DiskError> {
         self.disk.check()?;
         let len = usize::try_from(len).map_err(|_| failed("length beyond memory"))?;
-        self.disk.sync_time().await?;
+        self.disk.delay_sync().await?;
         lock(&self.content).truncate(len);
         self.disk.record("truncate", &self.name, &[&len.to_le_bytes()]);
         Ok(())

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use node::env::{Batch, Change, DiskError, Map, MapReader};
 
-use crate::sim::chance::Chance;
+use crate::sim::rng::SharedRng;
 
 /// The values that a batch replaced, for rolling it back.
 type Undo = Vec<(Map, Bytes, Option<Bytes>)>;
@@ -20,7 +20,7 @@ pub(super) struct Maps {
     maps: BTreeMap<Map, BTreeMap<Bytes, Bytes>>,
     bytes: u64,
     /// Keys whose values fail the database's checksum.
-    rotten: BTreeSet<(Map, Bytes)>,
+    corrupt_keys: BTreeSet<(Map, Bytes)>,
     /// Visible and not yet synced, oldest first.
     unsynced: VecDeque<Undo>,
     /// Submitted but not yet visible, oldest first. These can still survive a power cut.
@@ -38,7 +38,7 @@ impl Maps {
     /// # Errors
     /// [`DiskError::Corrupt`] when the value is corrupt.
     pub(super) fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        if self.rotten.contains(&(map, Bytes::copy_from_slice(key))) {
+        if self.corrupt_keys.contains(&(map, Bytes::copy_from_slice(key))) {
             let detail = format!("a value of map {} is rotten", map.name());
             return Err(DiskError::Corrupt { detail });
         }
@@ -46,11 +46,11 @@ impl Maps {
     }
 
     /// Corrupts a random small block. Returns whether an intact block was hit.
-    pub(super) fn rot(&mut self, chance: &Chance) -> bool {
+    pub(super) fn corrupt(&mut self, rng: &SharedRng) -> bool {
         let entries = self.maps.entry(Map::Small).or_default();
-        let at = usize::try_from(chance.below(entries.len() as u64)).unwrap_or(0);
+        let at = usize::try_from(rng.below(entries.len() as u64)).unwrap_or(0);
         let key = entries.keys().nth(at).cloned();
-        key.is_some_and(|key| self.rotten.insert((Map::Small, key)))
+        key.is_some_and(|key| self.corrupt_keys.insert((Map::Small, key)))
     }
 
     /// Returns at most `limit` entries with `from <= key < until`.
@@ -71,9 +71,9 @@ impl Maps {
     }
 
     /// Returns a copy of what is visible now.
-    pub(super) fn frozen(&self) -> Self {
-        let rotten = self.rotten.clone();
-        Self { maps: self.maps.clone(), bytes: self.bytes, rotten, ..Self::default() }
+    pub(super) fn snapshot(&self) -> Self {
+        let corrupt_keys = self.corrupt_keys.clone();
+        Self { maps: self.maps.clone(), bytes: self.bytes, corrupt_keys, ..Self::default() }
     }
 
     /// Starts writing `batches` to the log.
@@ -98,17 +98,17 @@ impl Maps {
     }
 
     /// Simulates a power cut, which keeps a random prefix of the unsynced batches.
-    pub(super) fn cut(&mut self, chance: &Chance) {
-        let doubtful = self.unsynced.len() + self.in_flight.len();
-        let kept = match chance.below(4) {
+    pub(super) fn cut_power(&mut self, rng: &SharedRng) {
+        let at_risk = self.unsynced.len() + self.in_flight.len();
+        let kept = match rng.below(4) {
             0 => 0,
-            1 => doubtful,
-            _ => usize::try_from(chance.below(doubtful as u64 + 1)).unwrap_or(0),
+            1 => at_risk,
+            _ => usize::try_from(rng.below(at_risk as u64 + 1)).unwrap_or(0),
         };
         let survivors = kept.saturating_sub(self.unsynced.len());
         while self.unsynced.len() > kept {
             let undo = self.unsynced.pop_back();
-            self.take_back(undo.unwrap_or_default());
+            self.roll_back(undo.unwrap_or_default());
         }
         self.in_flight.truncate(survivors);
         self.finish(true);
@@ -147,7 +147,7 @@ impl Maps {
         undo
     }
 
-    fn take_back(&mut self, undo: Undo) {
+    fn roll_back(&mut self, undo: Undo) {
         for (map, key, old) in undo.into_iter().rev() {
             self.set(map, key, old);
         }
@@ -155,7 +155,7 @@ impl Maps {
 
     /// Sets or removes a key and returns its old value.
     fn set(&mut self, map: Map, key: Bytes, value: Option<Bytes>) -> Option<Bytes> {
-        self.rotten.remove(&(map, key.clone()));
+        self.corrupt_keys.remove(&(map, key.clone()));
         let entries = self.maps.entry(map).or_default();
         let key_bytes = key.len() as u64;
         self.bytes += value.as_ref().map_or(0, |value| key_bytes + value.len() as u64);
@@ -186,17 +186,17 @@ impl MapReader for Maps {
 
 /// Returns an upper bound on the bytes that a batch adds.
 pub(super) fn batch_bytes(batch: &Batch) -> u64 {
-    let one = |change: &Change| match change {
+    let added_bytes = |change: &Change| match change {
         Change::Put { key, value, .. } => key.len() + value.len(),
         Change::Delete { .. } | Change::DeleteRange { .. } => 0,
     };
-    batch.changes.iter().map(|change| one(change) as u64).sum()
+    batch.changes.iter().map(|change| added_bytes(change) as u64).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use super::Maps;
-    use crate::sim::chance::Chance;
+    use crate::sim::rng::SharedRng;
     use bytes::Bytes;
     use node::env::{Batch, Map};
     use protocol::Prng;
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_keeps_a_prefix_of_what_was_not_synced() {
+    fn power_cut_keeps_a_prefix_of_unsynced_batches() {
         let mut lengths = [0; 7];
         for seed in 0..400 {
             // Two synced batches, three buffered ones and one in flight.
@@ -231,7 +231,7 @@ mod tests {
             maps.submit(vec![put(5, "d")]);
             assert_eq!(keys(&maps), [0, 1, 2, 3, 4], "what is on its way is not visible");
 
-            maps.cut(&Chance::new(Prng::new(seed)));
+            maps.cut_power(&SharedRng::new(Prng::new(seed)));
 
             let left = keys(&maps);
             assert!(
@@ -243,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_lost_batch_replaced_comes_back_and_the_bytes_are_counted() {
+    fn lost_batch_restores_old_value_and_size() {
         for seed in 0..50 {
             let mut maps = Maps::default();
             write(&mut maps, put(1, "old"), true);
             write(&mut maps, put(1, "newer"), false);
-            maps.cut(&Chance::new(Prng::new(seed)));
+            maps.cut_power(&SharedRng::new(Prng::new(seed)));
             let value = maps.get(Map::Blocks, &Bytes::from_static(&[1])).unwrap().unwrap();
             assert!(value == "old" || value == "newer");
             assert_eq!(maps.bytes(), 1 + value.len() as u64);
@@ -256,14 +256,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rotten_value_cannot_be_read_until_it_is_written_anew() {
+    fn corrupt_value_is_unreadable_until_rewritten() {
         let mut maps = Maps::default();
-        let chance = Chance::new(Prng::new(1));
-        assert!(!maps.rot(&chance));
+        let rng = SharedRng::new(Prng::new(1));
+        assert!(!maps.corrupt(&rng));
         let mut batch = Batch::default();
         batch.put(Map::Small, vec![1], "value");
         write(&mut maps, batch.clone(), true);
-        assert!(maps.rot(&chance));
+        assert!(maps.corrupt(&rng));
         assert!(maps.get(Map::Small, &Bytes::from_static(&[1])).is_err());
         write(&mut maps, batch, true);
         assert_eq!(maps.get(Map::Small, &Bytes::from_static(&[1])).unwrap().unwrap(), "value");

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::env::{Batch, Disk as _, DiskError, DiskFile as _, Durability, Env as _, Map};
 
-use crate::sim::{DiskHabits, Loss, Machine, World, run};
+use crate::sim::{CrashKind, DiskProfile, Machine, World, run};
 
 fn batch(key: u8, bytes: usize) -> Batch {
     let mut batch = Batch::default();
@@ -23,7 +23,7 @@ fn on_machine<T>(seed: u64, body: impl AsyncFnOnce(World, Machine) -> T) -> T {
 }
 
 #[test]
-fn what_was_synced_survives_a_power_cut_and_the_old_handles_are_closed() {
+fn power_cut_keeps_synced_data_and_closes_handles() {
     for seed in 0..50 {
         on_machine(seed, async |_, machine| {
             // Write a mix of synced and unsynced data.
@@ -38,7 +38,7 @@ fn what_was_synced_survives_a_power_cut_and_the_old_handles_are_closed() {
             disk.write(batch(2, 10), Durability::Synced).await.unwrap();
             disk.write(batch(3, 10), Durability::Buffered).await.unwrap();
 
-            machine.end(Loss::Power);
+            machine.crash(CrashKind::Power);
 
             assert!(matches!(file.read_at(0, 1).await, Err(DiskError::Closed)));
             assert!(matches!(disk.get(Map::Small, Bytes::new()).await, Err(DiskError::Closed)));
@@ -53,18 +53,18 @@ fn what_was_synced_survives_a_power_cut_and_the_old_handles_are_closed() {
 }
 
 #[test]
-fn a_killed_process_leaves_its_writes_in_the_cache_where_a_later_power_cut_can_take_them() {
+fn unsynced_writes_survive_a_kill_but_not_a_power_cut() {
     let mut lost = 0;
     for seed in 0..50 {
         lost += on_machine(seed, async |_, machine| {
             let file = machine.boot().disk().open("segment", true).await.unwrap();
             file.write_at(0, vec![Bytes::from_static(b"cached")]).await.unwrap();
 
-            machine.end(Loss::Process);
+            machine.crash(CrashKind::Process);
             let file = machine.boot().disk().open("segment", false).await.unwrap();
             assert_eq!(file.read_at(0, 100).await.unwrap(), "cached");
 
-            machine.end(Loss::Power);
+            machine.crash(CrashKind::Power);
             let file = machine.boot().disk().open("segment", false).await.unwrap();
             u32::from(file.read_at(0, 100).await.unwrap() != "cached")
         });
@@ -73,7 +73,7 @@ fn a_killed_process_leaves_its_writes_in_the_cache_where_a_later_power_cut_can_t
 }
 
 #[test]
-fn a_full_disk_refuses_and_may_keep_the_beginning_of_a_write() {
+fn full_disk_rejects_writes_and_may_keep_a_prefix() {
     on_machine(1, async |_, machine| {
         machine.device().set_capacity(100);
         let disk = machine.boot().disk().clone();
@@ -93,19 +93,19 @@ fn a_full_disk_refuses_and_may_keep_the_beginning_of_a_write() {
 }
 
 #[test]
-fn after_a_failed_sync_nothing_works_until_the_process_is_started_again() {
+fn failed_sync_fails_all_operations_until_restart() {
     on_machine(1, async |_, machine| {
         let disk = machine.boot().disk().clone();
         let file = disk.open("segment", true).await.unwrap();
         file.write_at(0, vec![Bytes::from_static(b"doubt")]).await.unwrap();
-        let failing = DiskHabits { sync_failures: 1_000_000, ..DiskHabits::default() };
-        machine.device().set_habits(failing);
+        let failing = DiskProfile { sync_failures: 1_000_000, ..DiskProfile::default() };
+        machine.device().set_profile(failing);
         assert!(matches!(file.sync().await, Err(DiskError::Failed { .. })));
-        machine.device().set_habits(DiskHabits::default());
+        machine.device().set_profile(DiskProfile::default());
         assert!(matches!(file.sync().await, Err(DiskError::Failed { .. })));
         assert!(matches!(file.read_at(0, 9).await, Err(DiskError::Failed { .. })));
 
-        machine.end(Loss::Power);
+        machine.crash(CrashKind::Power);
 
         let file = machine.boot().disk().open("segment", false).await.unwrap();
         assert_eq!(file.len().await.unwrap(), 0, "a failed sync must not have synced");
@@ -125,7 +125,7 @@ fn a_batch_is_written_even_if_the_caller_stops_waiting() {
 }
 
 #[test]
-fn scans_are_ordered_and_bounded_and_a_slow_disk_is_slow() {
+fn scans_are_ordered_and_bounded_and_slowness_adds_latency() {
     on_machine(1, async |world, machine| {
         let disk = machine.boot().disk().clone();
         for key in [3, 1, 2, 9] {
@@ -140,7 +140,7 @@ fn scans_are_ordered_and_bounded_and_a_slow_disk_is_slow() {
         assert_eq!(keys(2, Some(9), 10).await, [2, 3]);
         assert_eq!(keys(0, None, 2).await, [1, 2]);
 
-        machine.device().set_habits(DiskHabits { slowness: 100, ..DiskHabits::default() });
+        machine.device().set_profile(DiskProfile { slowness: 100, ..DiskProfile::default() });
         let before = world.clock().nanos();
         disk.get(Map::Small, Bytes::new()).await.unwrap();
         assert!(world.clock().nanos() - before >= 5_000_000);
@@ -148,13 +148,13 @@ fn scans_are_ordered_and_bounded_and_a_slow_disk_is_slow() {
 }
 
 #[test]
-fn rot_hits_a_synced_byte_of_a_file() {
+fn corruption_hits_a_synced_byte() {
     on_machine(1, async |_, machine| {
-        assert_eq!(machine.device().rot(), None);
+        assert_eq!(machine.device().corrupt_file(), None);
         let file = machine.boot().disk().open("segment", true).await.unwrap();
         file.write_at(0, vec![Bytes::from(vec![0; 64])]).await.unwrap();
         file.sync().await.unwrap();
-        assert!(machine.device().rot().unwrap().starts_with("segment:"));
+        assert!(machine.device().corrupt_file().unwrap().starts_with("segment:"));
         let read = file.read_at(0, 64).await.unwrap();
         assert_eq!(read.iter().map(|byte| byte.count_ones()).sum::<u32>(), 1);
     });

@@ -4,19 +4,19 @@
 //! crash. The gossipsub model is deterministic and uses the daemon's settings and message sizes,
 //! but not its networking code.
 
-mod costs;
 mod mesh;
+mod model;
 mod network;
-mod spread;
+mod sizes;
 
 use std::io::Write;
 
 use node::net::gossip_habits;
 use protocol::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
 
-use costs::Costs;
+use model::{DEADLINE_MS, DELIVERED_MIN, Plan, Row, measure};
 use network::MEMBERS;
-use spread::{DELIVERED_MIN, IN_TIME_MS, Plan, Row, measure};
+use sizes::MessageSizes;
 
 /// The network sizes to measure, in clusters.
 const CLUSTERS: [u32; 3] = [100, 1_000, 5_000];
@@ -53,13 +53,13 @@ pub(crate) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
 }
 
 fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::Result<bool> {
-    let habits = gossip_habits()?;
+    let config = gossip_habits()?;
     writeln!(out, "heads: clusters of {MEMBERS} peers, 30 % of which die at once")?;
     writeln!(
         out,
         "targets: {} % receive a head within {} s; at most {HEAD_BUDGET_BYTES} bytes per peer per second",
         DELIVERED_MIN * 100.0,
-        IN_TIME_MS / 1_000
+        DEADLINE_MS / 1_000
     )?;
     writeln!(
         out,
@@ -78,13 +78,13 @@ fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::
         "(1/4)",
         "per head"
     )?;
-    let mut all_hold = true;
+    let mut all_met = true;
     for clusters in clusters {
-        let costs = Costs::measure(*clusters)?;
+        let sizes = MessageSizes::measure(*clusters)?;
         for connections in connections {
             let plan = Plan { clusters: *clusters, connections: *connections, seed: SEED };
-            let row = measure(plan, habits, &costs);
-            all_hold &= row.holds();
+            let row = measure(plan, config, &sizes);
+            all_met &= row.meets_targets();
             print_row(*clusters, &row, out)?;
             out.flush()?;
         }
@@ -92,13 +92,13 @@ fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::
     for note in NOTES {
         writeln!(out, "{note}")?;
     }
-    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
-    Ok(all_hold)
+    writeln!(out, "{}", if all_met { "all targets met" } else { "a target was missed" })?;
+    Ok(all_met)
 }
 
 fn print_row(clusters: u32, row: &Row, out: &mut dyn Write) -> anyhow::Result<()> {
     let percent = |share: f64| format!("{:.4} %", share * 100.0);
-    let background = row.background;
+    let traffic = row.traffic;
     writeln!(
         out,
         "{clusters:>8} {:>6} {:>5.0} {:>4.1} | {:>5} {:>10} {:>10} | {:>6.0} {:>6.0} {:>6.0} {:>6.0} {:>6.0} | {:>14} | {}",
@@ -108,13 +108,13 @@ fn print_row(clusters: u32, row: &Row, out: &mut dyn Write) -> anyhow::Result<()
         row.heads,
         percent(row.delivered),
         percent(row.in_a_second),
-        background.heads,
-        background.hints,
-        background.asked,
-        background.sum(),
-        background.hints_to_quarter,
-        format!("{:.0} of {HEAD_COST_BYTES}", row.of_one_head),
-        if row.holds() { "ok" } else { "MISSED" }
+        traffic.heads,
+        traffic.hints,
+        traffic.polls,
+        traffic.sum(),
+        traffic.hints_to_quarter,
+        format!("{:.0} of {HEAD_COST_BYTES}", row.bytes_per_head),
+        if row.meets_targets() { "ok" } else { "MISSED" }
     )?;
     Ok(())
 }
@@ -124,15 +124,15 @@ mod tests {
     use super::print;
 
     #[test]
-    fn the_same_is_printed_twice_with_a_row_for_each_overlay() {
+    fn output_is_deterministic_with_one_row_per_size() {
         let run = || {
             let mut out = Vec::new();
-            let holds = print(&[30, 100], &[40], &mut out).unwrap();
-            (holds, String::from_utf8(out).unwrap())
+            let is_met = print(&[30, 100], &[40], &mut out).unwrap();
+            (is_met, String::from_utf8(out).unwrap())
         };
-        let (holds, text) = run();
-        assert!(holds, "{text}");
+        let (is_met, text) = run();
+        assert!(is_met, "{text}");
         assert_eq!(text.lines().filter(|line| line.ends_with("| ok")).count(), 2, "{text}");
-        assert_eq!(run(), (holds, text));
+        assert_eq!(run(), (is_met, text));
     }
 }

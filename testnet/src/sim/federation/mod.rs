@@ -1,14 +1,14 @@
 //! Deterministic models of catalog gossip and search routing among thousands of clusters.
 //!
-//! `heads` measures gossip delivery. For search, `names` and `questions` generate catalogs and
-//! queries, and `truth` ranks them exhaustively. `recall` compares that ranking with the results of
-//! routing by the daemon's catalog summaries.
+//! `heads` measures gossip delivery. For search, `names` and `queries` generate catalogs and
+//! queries, and `reference` ranks them exhaustively. `recall` compares that ranking with the
+//! results of routing by the daemon's catalog summaries.
 
 mod heads;
 mod names;
-mod questions;
+mod queries;
 mod recall;
-mod truth;
+mod reference;
 
 use std::io::Write;
 

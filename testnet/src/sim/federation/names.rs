@@ -13,10 +13,10 @@ use crate::words::{WORDS, rank, word};
 pub(super) type Word = u32;
 
 /// Number of distinct numerals in names, such as counters, years and months.
-const NUMBERS: u64 = 10_000;
+const NUMERALS: u64 = 10_000;
 
 /// File extensions, with the two parts of their content types.
-const KINDS: [[&str; 3]; 6] = [
+const FILE_TYPES: [[&str; 3]; 6] = [
     ["jpg", "image", "jpeg"],
     ["pdf", "application", "pdf"],
     ["txt", "text", "plain"],
@@ -31,7 +31,7 @@ const TAGS: [&str; 3] = ["place", "project", "by"];
 /// Total number of topics.
 const TOPICS: u64 = 300;
 /// Topics per cluster.
-const TOPICS_OF_ONE: u64 = 3;
+const TOPICS_PER_CLUSTER: u64 = 3;
 
 /// Bits in the ID of a folder that several clusters share. One folder in eight is shared, and half
 /// of those have one of the first hundred IDs.
@@ -43,9 +43,9 @@ const NAMES_MIN: u64 = 50;
 const NAMES_MAX: f64 = 2_000.0;
 
 /// The vocabulary, without duplicates.
-pub(super) struct Language {
+pub(super) struct Vocabulary {
     pub(super) texts: Vec<String>,
-    numbers: BTreeMap<String, Word>,
+    indexes: BTreeMap<String, Word>,
     /// The word at each frequency rank. Several ranks can have the same word.
     ranks: Vec<Word>,
 }
@@ -58,22 +58,23 @@ pub(super) struct Name {
     pub(super) rest: Vec<Word>,
 }
 
-impl Language {
+impl Vocabulary {
     pub(super) fn new() -> Self {
-        let mut language = Self { texts: Vec::new(), numbers: BTreeMap::new(), ranks: Vec::new() };
-        language.ranks = (0..WORDS).map(|rank| language.learn(word(rank))).collect();
-        for number in 0..NUMBERS {
-            language.learn(format!("{number:04}"));
+        let mut vocabulary =
+            Self { texts: Vec::new(), indexes: BTreeMap::new(), ranks: Vec::new() };
+        vocabulary.ranks = (0..WORDS).map(|rank| vocabulary.intern(word(rank))).collect();
+        for number in 0..NUMERALS {
+            vocabulary.intern(format!("{number:04}"));
         }
-        for text in KINDS.iter().flatten().chain(&TAGS) {
-            language.learn((*text).to_owned());
+        for text in FILE_TYPES.iter().flatten().chain(&TAGS) {
+            vocabulary.intern((*text).to_owned());
         }
-        language
+        vocabulary
     }
 
-    fn learn(&mut self, text: String) -> Word {
+    fn intern(&mut self, text: String) -> Word {
         let next = Word::try_from(self.texts.len()).unwrap_or(Word::MAX);
-        let word = *self.numbers.entry(text.clone()).or_insert(next);
+        let word = *self.indexes.entry(text.clone()).or_insert(next);
         if word == next {
             self.texts.push(text);
         }
@@ -81,7 +82,7 @@ impl Language {
     }
 
     fn word(&self, text: &str) -> Word {
-        self.numbers.get(text).copied().unwrap_or_default()
+        self.indexes.get(text).copied().unwrap_or_default()
     }
 
     pub(super) fn text(&self, word: Word) -> &str {
@@ -89,14 +90,14 @@ impl Language {
     }
 
     /// Draws a word from the global distribution.
-    pub(super) fn any(&self, prng: &mut Prng) -> Word {
+    pub(super) fn draw_word(&self, prng: &mut Prng) -> Word {
         self.ranks[usize::try_from(rank(prng)).unwrap_or_default()]
     }
 
     /// Draws a word from a topic's distribution, or sometimes from the global one.
-    fn about(&self, topic: u64, prng: &mut Prng) -> Word {
+    fn draw_topic_word(&self, topic: u64, prng: &mut Prng) -> Word {
         if prng.chance(2, 5) {
-            return self.any(prng);
+            return self.draw_word(prng);
         }
         // Each topic ranks the words differently.
         let mut of_topic = Prng::new(topic << 32 | rank(prng));
@@ -107,8 +108,8 @@ impl Language {
     pub(super) fn names_of(&self, cluster: u64) -> Vec<Name> {
         let mut prng = Prng::new(cluster ^ 0xC105_17E5);
         let size = size(&mut prng);
-        let topics: Vec<u64> = (0..TOPICS_OF_ONE).map(|_| prng.below(TOPICS)).collect();
-        let buckets: Vec<Word> = (0..=prng.below(4)).map(|_| self.any(&mut prng)).collect();
+        let topics: Vec<u64> = (0..TOPICS_PER_CLUSTER).map(|_| prng.below(TOPICS)).collect();
+        let buckets: Vec<Word> = (0..=prng.below(4)).map(|_| self.draw_word(&mut prng)).collect();
         let mut all = Vec::new();
         while all.len() < size {
             let bucket = buckets[prng.index(buckets.len()).unwrap_or_default()];
@@ -127,21 +128,21 @@ impl Language {
 
     /// Generates the names in one folder.
     fn folder(&self, bucket: Word, topic: u64, prng: &mut Prng) -> Vec<Name> {
-        let [ends, types @ ..] = KINDS[prng.index(KINDS.len()).unwrap_or_default()];
-        let mut above = vec![bucket];
-        above.extend((0..=prng.below(2)).map(|_| self.about(topic, prng)));
+        let [extension, types @ ..] = FILE_TYPES[prng.index(FILE_TYPES.len()).unwrap_or_default()];
+        let mut prefix = vec![bucket];
+        prefix.extend((0..=prng.below(2)).map(|_| self.draw_topic_word(topic, prng)));
         let mut rest: Vec<Word> = types.map(|text| self.word(text)).to_vec();
         if prng.chance(1, 3) {
             rest.push(self.word(TAGS[prng.index(TAGS.len()).unwrap_or_default()]));
-            rest.push(self.about(topic, prng));
+            rest.push(self.draw_topic_word(topic, prng));
         }
         let style = prng.below(3);
-        let title = self.about(topic, prng);
+        let title = self.draw_topic_word(topic, prng);
         let first = prng.below(2_000);
         let count = 1 << prng.below(7);
         let name = |number: u64| {
-            let counter = |number: u64| self.word(&format!("{:04}", number % NUMBERS));
-            let mut name = above.clone();
+            let counter = |number: u64| self.word(&format!("{:04}", number % NUMERALS));
+            let mut name = prefix.clone();
             match style {
                 // Numbered files, as from a camera or scanner.
                 0 => name.extend([title, counter(first + number)]),
@@ -149,12 +150,12 @@ impl Language {
                 1 => name.extend([
                     counter(1990 + first % 35),
                     counter(1 + number % 12),
-                    self.about(topic, prng),
+                    self.draw_topic_word(topic, prng),
                 ]),
                 // Titles.
-                _ => name.extend((0..2 + prng.below(3)).map(|_| self.about(topic, prng))),
+                _ => name.extend((0..2 + prng.below(3)).map(|_| self.draw_topic_word(topic, prng))),
             }
-            name.push(self.word(ends));
+            name.push(self.word(extension));
             Name { name, rest: rest.clone() }
         };
         (0..count).map(name).collect()
@@ -169,6 +170,6 @@ impl Language {
 )]
 fn size(prng: &mut Prng) -> usize {
     let unit = prng.below(1 << 32) as f64 / (1_u64 << 32) as f64;
-    let least = NAMES_MIN as f64;
-    (least * (NAMES_MAX / least).powf(unit)) as usize
+    let min = NAMES_MIN as f64;
+    (min * (NAMES_MAX / min).powf(unit)) as usize
 }

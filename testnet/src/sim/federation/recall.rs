@@ -7,18 +7,18 @@ use std::io::Write;
 
 use anyhow::Context as _;
 use protocol::Prng;
-use protocol::limits::ROUTE_PLACES;
-use protocol::search::{Estimate, Outline, Query, Statistics, Summary, Wish, route};
+use protocol::limits::ROUTE_TOP_HITS;
+use protocol::search::{Estimate, Query, Statistics, Summary, SummaryBuilder, SummaryQuery, route};
 
-use super::names::{Language, Name};
-use super::questions::{Question, question};
-use super::truth::{Best, Score, Truth};
+use super::names::{Name, Vocabulary};
+use super::queries::{TestQuery, draw_query};
+use super::reference::{Reference, Score, TopHits};
 
 /// For each row: the number of clusters, the number queried and the recall target.
 const SIZES: [(u64, usize, f64); 3] = [(100, 8, 0.99), (1_000, 12, 0.98), (5_000, 20, 0.95)];
 
 /// Queries per size. This is enough to measure a miss rate of 2% to within half of its value.
-const QUESTIONS: usize = 300;
+const QUERIES: usize = 300;
 
 /// Number of clusters whose names are combined to measure the summary of one large catalog.
 const LARGE: u64 = 500;
@@ -27,7 +27,7 @@ const SEED: u64 = 1;
 
 /// A strategy for selecting the clusters to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Strategy {
     /// By catalog summary, as in the daemon.
     Summary,
     /// By the number of query terms that the catalog contains.
@@ -37,11 +37,12 @@ enum Way {
     /// By catalog size.
     Largest,
     /// By the actual results, which gives an upper bound.
-    Truth,
+    Reference,
 }
 
-impl Way {
-    const ALL: [Self; 5] = [Self::Summary, Self::Words, Self::Counts, Self::Largest, Self::Truth];
+impl Strategy {
+    const ALL: [Self; 5] =
+        [Self::Summary, Self::Words, Self::Counts, Self::Largest, Self::Reference];
 
     const fn name(self) -> &'static str {
         match self {
@@ -49,7 +50,7 @@ impl Way {
             Self::Words => "words",
             Self::Counts => "counts",
             Self::Largest => "largest",
-            Self::Truth => "truth",
+            Self::Reference => "truth",
         }
     }
 }
@@ -81,58 +82,58 @@ struct Row {
 #[derive(Clone, Copy, Debug, Default)]
 struct Recall {
     /// Mean share of the global top hits that were found.
-    places: f64,
+    top_hits: f64,
     /// Share of queries for which all top hits were found.
-    whole: f64,
+    complete: f64,
 }
 
 /// See [`super::run`].
 pub(super) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
-    print(&SIZES, QUESTIONS, LARGE, out)
+    print(&SIZES, QUERIES, LARGE, out)
 }
 
 fn print(
     sizes: &[(u64, usize, f64)],
-    questions: usize,
+    queries: usize,
     large: u64,
     out: &mut dyn Write,
 ) -> anyhow::Result<bool> {
     writeln!(
         out,
-        "federation: recall of searches routed to a few clusters, {questions} queries at each size"
+        "federation: recall of searches routed to a few clusters, {queries} queries at each size"
     )?;
     write!(
         out,
         "{:>8} {:>6} {:>9} {:>6} | {:>7} |",
         "clusters", "asked", "names", "bits", "target"
     )?;
-    Way::ALL.iter().try_for_each(|way| write!(out, " {:>8}", way.name()))?;
+    Strategy::ALL.iter().try_for_each(|strategy| write!(out, " {:>8}", strategy.name()))?;
     writeln!(out, " | {:>8} |", "whole")?;
-    let language = Language::new();
-    let mut all_hold = true;
-    for (clusters, asked, wanted) in sizes {
-        let world = World::new(&language, *clusters, questions)?;
-        let recalls = Way::ALL.map(|way| world.recall(way, *asked));
+    let vocabulary = Vocabulary::new();
+    let mut all_met = true;
+    for (clusters, fan_out, target) in sizes {
+        let results = Results::new(&vocabulary, *clusters, queries)?;
+        let recalls = Strategy::ALL.map(|strategy| results.recall(strategy, *fan_out));
         let [by_summary, ..] = recalls;
-        let holds = by_summary.places >= *wanted;
-        all_hold &= holds;
+        let is_met = by_summary.top_hits >= *target;
+        all_met &= is_met;
         write!(
             out,
-            "{clusters:>8} {asked:>6} {:>9} {:>6.1} | {:>5.1} % |",
-            world.names,
-            world.bits as f64 / world.names as f64,
-            wanted * 100.0
+            "{clusters:>8} {fan_out:>6} {:>9} {:>6.1} | {:>5.1} % |",
+            results.names,
+            results.bits as f64 / results.names as f64,
+            target * 100.0
         )?;
-        recalls.iter().try_for_each(|recall| write!(out, " {:>6.2} %", recall.places * 100.0))?;
-        let verdict = if holds { "ok" } else { "MISSED" };
-        writeln!(out, " | {:>6.2} % | {verdict}", by_summary.whole * 100.0)?;
+        recalls.iter().try_for_each(|recall| write!(out, " {:>6.2} %", recall.top_hits * 100.0))?;
+        let status = if is_met { "ok" } else { "MISSED" };
+        writeln!(out, " | {:>6.2} % | {status}", by_summary.complete * 100.0)?;
         out.flush()?;
     }
     for note in NOTES {
         writeln!(out, "{note}")?;
     }
-    let names: Vec<Name> = (0..large).flat_map(|cluster| language.names_of(cluster)).collect();
-    let summary = summary_of(&language, &names)?;
+    let names: Vec<Name> = (0..large).flat_map(|cluster| vocabulary.names_of(cluster)).collect();
+    let summary = summary_of(&vocabulary, &names)?;
     writeln!(
         out,
         "one catalog of {} names: {:.1} bits per name, and {:.1} in memory",
@@ -140,23 +141,23 @@ fn print(
         summary.0 as f64 * 8.0 / names.len() as f64,
         summary.1.memory() as f64 * 8.0 / names.len() as f64
     )?;
-    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
-    Ok(all_hold)
+    writeln!(out, "{}", if all_met { "all targets met" } else { "a target was missed" })?;
+    Ok(all_met)
 }
 
 /// Encodes and decodes the summary of `names`. Returns its encoded size and the decoded summary.
-fn summary_of(language: &Language, names: &[Name]) -> anyhow::Result<(usize, Summary)> {
-    let mut outline = Outline::default();
+fn summary_of(vocabulary: &Vocabulary, names: &[Name]) -> anyhow::Result<(usize, Summary)> {
+    let mut builder = SummaryBuilder::default();
     for Name { name, rest } in names {
-        let text = |word: &u32| language.text(*word).to_owned();
-        outline.add(name.iter().map(text), rest.iter().map(text));
+        let text = |word: &u32| vocabulary.text(*word).to_owned();
+        builder.add(name.iter().map(text), rest.iter().map(text));
     }
-    let bytes = outline.encode()?;
+    let bytes = builder.encode()?;
     Ok((bytes.len(), Summary::decode(bytes)?))
 }
 
 /// The results of every query on every cluster.
-struct World {
+struct Results {
     names: u64,
     /// Total size of all summaries.
     bits: u64,
@@ -164,41 +165,48 @@ struct World {
     rows: Vec<Vec<Row>>,
 }
 
-impl World {
-    fn new(language: &Language, clusters: u64, questions: usize) -> anyhow::Result<Self> {
+impl Results {
+    fn new(vocabulary: &Vocabulary, clusters: u64, queries: usize) -> anyhow::Result<Self> {
         let mut prng = Prng::new(SEED ^ clusters);
-        let questions: Vec<Question> =
-            (0..questions).map(|_| question(language, clusters, &mut prng)).collect();
-        let wish = |question: &Question| -> anyhow::Result<Wish> {
-            let query = Query::parse(&question.text).context("invalid query")?;
-            Ok(Wish::of(&query, |text| text.split_whitespace().map(str::to_owned).collect()))
+        let queries: Vec<TestQuery> =
+            (0..queries).map(|_| draw_query(vocabulary, clusters, &mut prng)).collect();
+        let summary_query = |test_query: &TestQuery| -> anyhow::Result<SummaryQuery> {
+            let query = Query::parse(&test_query.text).context("invalid query")?;
+            Ok(SummaryQuery::of(&query, |text| {
+                text.split_whitespace().map(str::to_owned).collect()
+            }))
         };
-        let wishes: Vec<Wish> = questions.iter().map(wish).collect::<anyhow::Result<_>>()?;
-        let mut truth = Truth::new(language, &questions);
-        let mut statistics = vec![Statistics::default(); wishes.len()];
+        let summary_queries: Vec<SummaryQuery> =
+            queries.iter().map(summary_query).collect::<anyhow::Result<_>>()?;
+        let mut reference = Reference::new(vocabulary, &queries);
+        let mut statistics = vec![Statistics::default(); summary_queries.len()];
         let (mut summaries, mut bits) = (Vec::new(), 0);
         for cluster in 0..clusters {
-            let names = language.names_of(cluster);
-            truth.count(&names);
-            let (bytes, summary) = summary_of(language, &names)?;
+            let names = vocabulary.names_of(cluster);
+            reference.count(&names);
+            let (bytes, summary) = summary_of(vocabulary, &names)?;
             bits += bytes as u64 * 8;
-            for (statistics, wish) in statistics.iter_mut().zip(&wishes) {
-                statistics.add(&summary, wish);
+            for (statistics, summary_query) in statistics.iter_mut().zip(&summary_queries) {
+                statistics.add(&summary, summary_query);
             }
             summaries.push(summary);
         }
-        let mut rows: Vec<Vec<Row>> = wishes.iter().map(|_| Vec::new()).collect();
+        let mut rows: Vec<Vec<Row>> = summary_queries.iter().map(|_| Vec::new()).collect();
         for (cluster, summary) in (0..clusters).zip(&summaries) {
-            let best = truth.best_of(&language.names_of(cluster));
-            for (at, Best { scores, having }) in best.into_iter().enumerate() {
+            let best = reference.top_hits(&vocabulary.names_of(cluster));
+            for (at, TopHits { scores, document_counts }) in best.into_iter().enumerate() {
                 let names = summary.names();
-                let share = |having: &u32| f64::from(*having) / f64::from(names.max(1));
+                let share =
+                    |document_counts: &u32| f64::from(*document_counts) / f64::from(names.max(1));
                 rows[at].push(Row {
                     names,
-                    words: having.iter().filter(|having| **having > 0).count(),
-                    expected: f64::from(names) * having.iter().map(share).product::<f64>(),
+                    words: document_counts
+                        .iter()
+                        .filter(|document_counts| **document_counts > 0)
+                        .count(),
+                    expected: f64::from(names) * document_counts.iter().map(share).product::<f64>(),
                     scores,
-                    estimate: summary.estimate(&wishes[at], &statistics[at]),
+                    estimate: summary.estimate(&summary_queries[at], &statistics[at]),
                 });
             }
         }
@@ -206,51 +214,51 @@ impl World {
         Ok(Self { names, bits, rows })
     }
 
-    /// Returns the recall when `way` selects `asked` clusters for each query.
-    fn recall(&self, way: Way, asked: usize) -> Recall {
+    /// Returns the recall when `strategy` selects `fan_out` clusters for each query.
+    fn recall(&self, strategy: Strategy, fan_out: usize) -> Recall {
         let (mut recall, mut counted) = (Recall::default(), 0.0);
         for rows in &self.rows {
             let mut best: Vec<Score> = rows.iter().flat_map(|row| &row.scores).copied().collect();
             best.sort_unstable();
             best.reverse();
-            best.truncate(ROUTE_PLACES);
+            best.truncate(ROUTE_TOP_HITS);
             let Some(last) = best.last() else { continue };
-            let chosen = choose(way, rows, asked);
+            let chosen = choose(strategy, rows, fan_out);
             let found: Vec<&Score> = chosen.into_iter().flat_map(|at| &rows[at].scores).collect();
             // Hits tied with the last top hit are interchangeable, but cannot replace a better one.
             let equal = |scores: &[&Score]| scores.iter().filter(|score| **score == last).count();
             let above = found.iter().filter(|score| **score > last).count();
             let filled = above + equal(&found).min(equal(&best.iter().collect::<Vec<_>>()));
             counted += 1.0;
-            recall.places += filled as f64 / best.len() as f64;
-            recall.whole += f64::from(u8::from(filled == best.len()));
+            recall.top_hits += filled as f64 / best.len() as f64;
+            recall.complete += f64::from(u8::from(filled == best.len()));
         }
-        let Recall { places, whole } = recall;
-        Recall { places: places / counted, whole: whole / counted }
+        let Recall { top_hits, complete } = recall;
+        Recall { top_hits: top_hits / counted, complete: complete / counted }
     }
 }
 
 /// Returns the indexes of the clusters to query.
-fn choose(way: Way, rows: &[Row], asked: usize) -> Vec<usize> {
-    let by = |worth: &dyn Fn(&Row) -> f64| {
+fn choose(strategy: Strategy, rows: &[Row], fan_out: usize) -> Vec<usize> {
+    let by = |score: &dyn Fn(&Row) -> f64| {
         let mut all: Vec<usize> = (0..rows.len()).collect();
-        all.sort_by(|a, b| worth(&rows[*b]).total_cmp(&worth(&rows[*a])));
-        all.truncate(asked);
+        all.sort_by(|a, b| score(&rows[*b]).total_cmp(&score(&rows[*a])));
+        all.truncate(fan_out);
         all
     };
-    match way {
-        Way::Summary => {
-            route(&rows.iter().map(|row| row.estimate.clone()).collect::<Vec<_>>(), asked)
+    match strategy {
+        Strategy::Summary => {
+            route(&rows.iter().map(|row| row.estimate.clone()).collect::<Vec<_>>(), fan_out)
         }
-        Way::Words => by(&|row| row.words as f64 * 1e9 + f64::from(row.names)),
-        Way::Counts => by(&|row| row.expected),
-        Way::Largest => by(&|row| f64::from(row.names)),
-        Way::Truth => {
+        Strategy::Words => by(&|row| row.words as f64 * 1e9 + f64::from(row.names)),
+        Strategy::Counts => by(&|row| row.expected),
+        Strategy::Largest => by(&|row| f64::from(row.names)),
+        Strategy::Reference => {
             let known = |row: &Row| Estimate {
                 found: 0,
                 best: row.scores.iter().map(|score| *score as f32).collect(),
             };
-            route(&rows.iter().map(known).collect::<Vec<_>>(), asked)
+            route(&rows.iter().map(known).collect::<Vec<_>>(), fan_out)
         }
     }
 }
@@ -260,14 +268,14 @@ mod tests {
     use super::print;
 
     #[test]
-    fn few_clusters_are_all_asked_and_the_same_is_printed_twice() {
+    fn small_networks_meet_targets_deterministically() {
         let run = || {
             let mut out = Vec::new();
-            let holds = print(&[(8, 8, 1.0), (40, 8, 0.95)], 60, 3, &mut out).unwrap();
-            (holds, String::from_utf8(out).unwrap())
+            let is_met = print(&[(8, 8, 1.0), (40, 8, 0.95)], 60, 3, &mut out).unwrap();
+            (is_met, String::from_utf8(out).unwrap())
         };
-        let (holds, text) = run();
-        assert!(holds, "{text}");
-        assert_eq!(run(), (holds, text));
+        let (is_met, text) = run();
+        assert!(is_met, "{text}");
+        assert_eq!(run(), (is_met, text));
     }
 }

@@ -12,34 +12,34 @@ use node::env::{
 use protocol::PeerId;
 use protocol::catalog::ProviderKey;
 use protocol::limits::{
-    GUEST_ANSWER_BYTES_MAX, GUEST_PATIENCE, GUEST_QUESTION_BYTES_MAX, OVERLAY_ANSWER_BYTES_MAX,
-    OVERLAY_QUESTION_BYTES_MAX,
+    JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX, NON_MEMBER_REQUEST_TIMEOUT,
+    OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX,
 };
 use protocol::wire::{Class, Frame};
 use tokio::sync::{mpsc, oneshot};
 
-use super::hub::Network;
-use super::station::Admission;
-use crate::sim::machine::Life;
+use super::endpoint::Admission;
+use super::network::Network;
+use crate::sim::machine::SimProcess;
 
 /// Minimum and maximum time until an unanswered dial times out.
-const DIAL_PATIENCE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+const DIAL_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
 /// A process's handle to the network.
 #[derive(Clone, Debug)]
 pub struct SimNet {
-    life: Arc<Life>,
+    process: Arc<SimProcess>,
 }
 
 impl SimNet {
-    /// Connects the process `life` to the network and returns its handle.
-    pub(crate) fn attach(life: &Arc<Life>) -> Self {
-        life.world().network().attach(life);
-        Self { life: Arc::clone(life) }
+    /// Connects `process` to the network and returns its handle.
+    pub(crate) fn attach(process: &Arc<SimProcess>) -> Self {
+        process.world().network().attach(process);
+        Self { process: Arc::clone(process) }
     }
 
     fn network(&self) -> &Network {
-        self.life.world().network()
+        self.process.world().network()
     }
 
     /// Connects to a peer if necessary. Returns whether there is a connection.
@@ -49,77 +49,77 @@ impl SimNet {
         if network.is_connected(local, to) {
             return true;
         }
-        if !network.knows(local, to) {
+        if !network.has_address(local, to) {
             return false;
         }
-        let (least, most) = network.habits(local, to).delay;
-        self.life.clock().sleep(2 * network.chance().between(least, most)).await;
-        if !self.life.is_running() {
+        let (min, max) = network.profile(local, to).delay;
+        self.process.clock().sleep(2 * network.rng().between(min, max)).await;
+        if !self.process.is_running() {
             return false;
         }
         if network.connect(local, to) {
             return true;
         }
-        if !network.refuses(local, to) || network.chance().happens(300_000) {
-            let (least, most) = DIAL_PATIENCE;
-            self.life.clock().sleep(network.chance().between(least, most)).await;
+        if !network.refuses_at_once(local, to) || network.rng().chance_ppm(300_000) {
+            let (min, max) = DIAL_TIMEOUT;
+            self.process.clock().sleep(network.rng().between(min, max)).await;
         }
         false
     }
 
     /// Waits for a message's latency. Returns false if the message is lost.
-    async fn travel(&self, from: PeerId, to: PeerId, bytes: &Bytes) -> bool {
-        let habits = self.network().habits(from, to);
-        let (least, most) = habits.delay;
-        self.life.clock().sleep(self.network().chance().between(least, most)).await;
-        self.life.record(format_args!("guest {from} {to}"), &[bytes]);
-        !self.network().chance().happens(habits.losses)
+    async fn transmit(&self, from: PeerId, to: PeerId, bytes: &Bytes) -> bool {
+        let profile = self.network().profile(from, to);
+        let (min, max) = profile.delay;
+        self.process.clock().sleep(self.network().rng().between(min, max)).await;
+        self.process.record(format_args!("guest {from} {to}"), &[bytes]);
+        !self.network().rng().chance_ppm(profile.losses)
     }
 
     /// Sends a non-member request to one address. Never returns if the request or response is lost.
-    async fn ask_at(
+    async fn request_at(
         &self,
         protocol: GuestProtocol,
         to: PeerId,
         address: &str,
-        question: &Bytes,
+        request: &Bytes,
     ) -> Option<Bytes> {
         let local = self.local_peer();
-        let (question_max, answer_max) = match protocol {
-            GuestProtocol::Join => (GUEST_QUESTION_BYTES_MAX, GUEST_ANSWER_BYTES_MAX),
-            GuestProtocol::Overlay => (OVERLAY_QUESTION_BYTES_MAX, OVERLAY_ANSWER_BYTES_MAX),
+        let (request_max, response_max) = match protocol {
+            GuestProtocol::Join => (JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX),
+            GuestProtocol::Overlay => (OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX),
         };
-        if question.len() > question_max {
+        if request.len() > request_max {
             return None;
         }
-        if !self.travel(local, to, question).await {
+        if !self.transmit(local, to, request).await {
             return std::future::pending().await;
         }
-        let (answer, answered) = oneshot::channel();
-        let asked = GuestQuestion { from: local, question: question.clone(), answer };
-        self.network().guests_at(local, to, protocol, address)?.try_send(asked).ok()?;
-        let answer = answered.await.ok().filter(|a| a.len() <= answer_max)?;
-        let arrives = self.travel(to, local, &answer).await;
-        if !arrives || self.network().guests_at(local, to, protocol, address).is_none() {
+        let (sender, receiver) = oneshot::channel();
+        let incoming = GuestQuestion { from: local, question: request.clone(), answer: sender };
+        self.network().request_queue(local, to, protocol, address)?.try_send(incoming).ok()?;
+        let response = receiver.await.ok().filter(|a| a.len() <= response_max)?;
+        let arrives = self.transmit(to, local, &response).await;
+        if !arrives || self.network().request_queue(local, to, protocol, address).is_none() {
             return std::future::pending().await;
         }
-        Some(answer)
+        Some(response)
     }
 }
 
 impl Net for SimNet {
     fn local_peer(&self) -> PeerId {
-        self.life.peer()
+        self.process.peer()
     }
 
     async fn send(&self, to: PeerId, class: Class, frame: Frame) -> Result<(), NetError> {
-        if !self.life.is_running() {
+        if !self.process.is_running() {
             return Err(NetError::Stopped);
         }
         let unreachable = Err(NetError::Unreachable { peer: to });
         if !self.connect(to).await {
-            if self.network().knows(self.local_peer(), to) {
-                self.network().unreachable(self.local_peer(), to);
+            if self.network().has_address(self.local_peer(), to) {
+                self.network().report_unreachable(self.local_peer(), to);
             }
             return unreachable;
         }
@@ -133,11 +133,11 @@ impl Net for SimNet {
     }
 
     fn dial(&self, peer: PeerId, addresses: Vec<String>) {
-        self.network().learn(self.local_peer(), peer, addresses);
+        self.network().add_addresses(self.local_peer(), peer, addresses);
         let net = self.clone();
-        self.life.spawn("dial", async move {
+        self.process.spawn("dial", async move {
             if !net.connect(peer).await {
-                net.network().unreachable(net.local_peer(), peer);
+                net.network().report_unreachable(net.local_peer(), peer);
             }
         });
     }
@@ -151,29 +151,29 @@ impl Net for SimNet {
     }
 
     fn set_membership(&self, membership: Option<Membership>) {
-        let admission = membership.map_or(Admission::Nobody, Admission::Members);
-        self.network().admit(self.life.world(), self.local_peer(), admission);
+        let admission = membership.map_or(Admission::Closed, Admission::Members);
+        self.network().admit(self.process.world(), self.local_peer(), admission);
     }
 
     async fn ask_guest(
         &self,
         protocol: GuestProtocol,
         addresses: Vec<String>,
-        question: Bytes,
+        request: Bytes,
     ) -> Result<(PeerId, Bytes), NetError> {
-        for named in &addresses {
-            if !self.life.is_running() {
+        for full_address in &addresses {
+            if !self.process.is_running() {
                 return Err(NetError::Stopped);
             }
-            let Some((address, peer)) = named.rsplit_once("/p2p/") else { continue };
+            let Some((address, peer)) = full_address.rsplit_once("/p2p/") else { continue };
             let Ok(peer) = peer.parse() else { continue };
-            let answer = tokio::select! {
-                biased; // the answer, which may come at the last moment
-                answer = self.ask_at(protocol, peer, address, &question) => answer,
-                () = self.life.clock().sleep(GUEST_PATIENCE) => None,
+            let response = tokio::select! {
+                biased; // a response wins over a simultaneous timeout
+                response = self.request_at(protocol, peer, address, &request) => response,
+                () = self.process.clock().sleep(NON_MEMBER_REQUEST_TIMEOUT) => None,
             };
-            if let Some(answer) = answer {
-                return Ok((peer, answer));
+            if let Some(response) = response {
+                return Ok((peer, response));
             }
         }
         Err(NetError::Unanswered { addresses: addresses.len() })
@@ -187,17 +187,17 @@ impl Net for SimNet {
     /// job and is not simulated.
     fn gossip(&self, bytes: Bytes) {
         let local = self.local_peer();
-        for (to, heard) in self.network().gossips_of(local) {
+        for (to, queue) in self.network().gossip_queues(local) {
             let (net, bytes) = (self.clone(), bytes.clone());
-            self.life.spawn("gossip", async move {
-                if !net.travel(local, to, &bytes).await {
+            self.process.spawn("gossip", async move {
+                if !net.transmit(local, to, &bytes).await {
                     return;
                 }
-                let (verdict, judged) = oneshot::channel();
-                if heard.try_send(Gossip { from: local, bytes, verdict }).is_ok()
-                    && judged.await == Ok(Verdict::Blame)
+                let (verdict, validation) = oneshot::channel();
+                if queue.try_send(Gossip { from: local, bytes, verdict }).is_ok()
+                    && validation.await == Ok(Verdict::Blame)
                 {
-                    net.life.world().fail(format!("{to} blames {local} for gossip"));
+                    net.process.world().fail(format!("{to} blames {local} for gossip"));
                 }
             });
         }
@@ -217,6 +217,6 @@ impl Net for SimNet {
     }
 
     fn strangers(&self) -> Vec<String> {
-        self.network().strangers_to(self.local_peer())
+        self.network().non_members_of(self.local_peer())
     }
 }

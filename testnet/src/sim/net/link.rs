@@ -14,17 +14,17 @@ use protocol::PeerId;
 use protocol::wire::{Class, Frame};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::sim::chance::{Chance, nanos};
+use crate::sim::rng::{SharedRng, nanos};
 use crate::sim::world::World;
 
 /// Frames in flight per direction and class. This models a connection's buffers.
 const IN_FLIGHT_FRAMES_MAX: usize = 64;
 /// Maximum extra delay of a reordered or duplicated frame.
-const LATE_MAX: Duration = Duration::from_millis(200);
+const EXTRA_DELAY_MAX: Duration = Duration::from_millis(200);
 
 /// Latency, bandwidth and fault rates of one direction of a link. The default is a fault-free LAN.
 #[derive(Clone, Copy, Debug)]
-pub struct LinkHabits {
+pub struct LinkProfile {
     /// Minimum and maximum latency.
     pub delay: (Duration, Duration),
     /// Bytes per second.
@@ -42,7 +42,7 @@ pub struct LinkHabits {
     pub garbles: u64,
 }
 
-impl Default for LinkHabits {
+impl Default for LinkProfile {
     fn default() -> Self {
         Self {
             delay: (Duration::from_micros(100), Duration::from_micros(300)),
@@ -58,7 +58,7 @@ impl Default for LinkHabits {
 
 /// One direction of a connection, for one class.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lane {
+pub(super) struct Stream {
     pub(super) from: PeerId,
     pub(super) to: PeerId,
     pub(super) class: Class,
@@ -67,71 +67,71 @@ pub(super) struct Lane {
 }
 
 /// The delivery outcome of one frame.
-struct Fate {
+struct Delivery {
     /// The arrival time of each copy. Empty if the frame is lost.
     arrivals: Vec<u64>,
-    breaks: bool,
+    resets_connection: bool,
 }
 
-impl LinkHabits {
+impl LinkProfile {
     /// Draws the outcome of a frame sent at `now`. `earliest` tracks the latest in-order arrival,
     /// which only a reordered frame ignores.
-    fn fate(&self, chance: &Chance, now: u64, earliest: &mut u64) -> Fate {
-        let breaks = chance.happens(self.resets);
-        if chance.happens(self.losses) {
-            return Fate { arrivals: Vec::new(), breaks };
+    fn delivery(&self, rng: &SharedRng, now: u64, earliest: &mut u64) -> Delivery {
+        let resets_connection = rng.chance_ppm(self.resets);
+        if rng.chance_ppm(self.losses) {
+            return Delivery { arrivals: Vec::new(), resets_connection };
         }
-        let (least, most) = self.delay;
-        let mut at = now + nanos(chance.between(least, most));
-        let late = || nanos(chance.between(Duration::ZERO, LATE_MAX));
-        if chance.happens(self.overtaken) {
+        let (min, max) = self.delay;
+        let mut at = now + nanos(rng.between(min, max));
+        let late = || nanos(rng.between(Duration::ZERO, EXTRA_DELAY_MAX));
+        if rng.chance_ppm(self.overtaken) {
             at += late();
         } else {
             at = at.max(*earliest);
             *earliest = at;
         }
         let mut arrivals = vec![at];
-        if chance.happens(self.repeats) {
+        if rng.chance_ppm(self.repeats) {
             arrivals.push(at + late());
         }
-        Fate { arrivals, breaks }
+        Delivery { arrivals, resets_connection }
     }
 }
 
 /// Carries frames from an outbox to the receiver's inbox until the outbox closes.
-pub(super) async fn carry(world: World, lane: Lane, mut outbox: mpsc::Receiver<Frame>) {
-    let room = Arc::new(Semaphore::new(IN_FLIGHT_FRAMES_MAX));
+pub(super) async fn carry(world: World, stream: Stream, mut outbox: mpsc::Receiver<Frame>) {
+    let window = Arc::new(Semaphore::new(IN_FLIGHT_FRAMES_MAX));
     let mut earliest = 0;
     while let Some(mut frame) = outbox.recv().await {
-        let habits = world.network().habits(lane.from, lane.to);
-        if world.network().chance().happens(habits.garbles) {
-            frame.body = garbled(&frame.body, world.network().chance());
+        let profile = world.network().profile(stream.from, stream.to);
+        if world.network().rng().chance_ppm(profile.garbles) {
+            frame.body = flip_bit(&frame.body, world.network().rng());
         }
         let bytes = frame.wire_bytes() as u64;
-        let occupied = bytes.saturating_mul(1_000_000_000) / habits.bytes_per_second.max(1);
+        let occupied = bytes.saturating_mul(1_000_000_000) / profile.bytes_per_second.max(1);
         if occupied > 0 {
             world.clock().sleep(Duration::from_nanos(occupied)).await;
         }
-        let Ok(permit) = Arc::clone(&room).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&window).acquire_owned().await else { return };
         let now = world.clock().nanos();
-        let fate = habits.fate(world.network().chance(), now, &mut earliest);
-        if fate.breaks {
-            world.network().break_connection(&world, lane);
+        let delivery = profile.delivery(world.network().rng(), now, &mut earliest);
+        if delivery.resets_connection {
+            world.network().break_connection(&world, stream);
         }
         let permit = Arc::new(permit);
-        for at in fate.arrivals {
-            let arrival = arrive(world.clone(), lane, frame.clone(), at, Arc::clone(&permit));
+        for at in delivery.arrivals {
+            let arrival = arrive(world.clone(), stream, frame.clone(), at, Arc::clone(&permit));
             tokio::spawn(arrival);
         }
     }
 }
 
 /// Returns the bytes with one bit flipped.
-fn garbled(body: &Bytes, chance: &Chance) -> Bytes {
+fn flip_bit(body: &Bytes, rng: &SharedRng) -> Bytes {
     let mut bytes = body.to_vec();
-    let at = usize::try_from(chance.below(bytes.len() as u64)).unwrap_or(0);
+    let at = usize::try_from(rng.below(bytes.len() as u64)).unwrap_or(0);
     if let Some(byte) = bytes.get_mut(at) {
-        *byte ^= 1 << chance.below(8);
+        *byte ^= 1 << rng.below(8);
     }
     bytes.into()
 }
@@ -139,16 +139,16 @@ fn garbled(body: &Bytes, chance: &Chance) -> Bytes {
 /// Delivers a frame at time `at`, waiting if the inbox is full.
 async fn arrive(
     world: World,
-    lane: Lane,
+    stream: Stream,
     frame: Frame,
     at: u64,
     permit: Arc<OwnedSemaphorePermit>,
 ) {
     world.clock().sleep_until_nanos(at).await;
-    let Some(inbox) = world.network().inbox_of(&world, lane) else { return };
-    let Ok(place) = inbox.reserve().await else { return };
-    let Lane { from, to, class, .. } = lane;
+    let Some(inbox) = world.network().inbox_of(&world, stream) else { return };
+    let Ok(slot) = inbox.reserve().await else { return };
+    let Stream { from, to, class, .. } = stream;
     world.record(format_args!("frame {from} {to} {}", class.name()), &[&frame.head, &frame.body]);
-    place.send(Inbound { from, frame });
+    slot.send(Inbound { from, frame });
     drop(permit);
 }

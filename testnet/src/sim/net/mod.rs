@@ -1,14 +1,14 @@
 //! A simulated network that loses, duplicates, delays and reorders frames, and partitions peers.
 
-mod handle;
-mod hub;
-mod link;
 #[cfg(test)]
-mod members_tests;
-mod station;
+mod admission_tests;
+mod endpoint;
+mod handle;
+mod link;
+mod network;
 #[cfg(test)]
 mod tests;
 
 pub use handle::SimNet;
-pub use hub::Network;
-pub use link::LinkHabits;
+pub use link::LinkProfile;
+pub use network::Network;

@@ -7,7 +7,7 @@ use node::env::{Env as _, Membership, Net as _, NetError, NetEvent};
 use protocol::wire::{Class, Frame};
 use protocol::{ClusterId, PeerId};
 
-use crate::sim::{LinkHabits, Loss, Machine, SimEnv, World, run};
+use crate::sim::{CrashKind, LinkProfile, Machine, SimEnv, World, run};
 
 /// Runs `body` on two machines after the first has dialled the second.
 fn on_pair(seed: u64, body: impl AsyncFnOnce(&World, [&Machine; 2], [SimEnv; 2])) {
@@ -17,7 +17,7 @@ fn on_pair(seed: u64, body: impl AsyncFnOnce(&World, [&Machine; 2], [SimEnv; 2])
         let peers = [machines[0].peer(), machines[1].peer()];
         envs.iter().for_each(|env| admit(env, peers));
         envs[0].net().dial(machines[1].peer(), vec![machines[1].address().to_owned()]);
-        pause(&world, 100).await;
+        sleep_ms(&world, 100).await;
         body(&world, [&machines[0], &machines[1]], envs).await;
         assert_eq!(world.failures(), Vec::<String>::new());
     })
@@ -31,7 +31,7 @@ fn admit(env: &SimEnv, members: impl IntoIterator<Item = PeerId>) {
     env.net().set_membership(Some(Membership { cluster, members }));
 }
 
-async fn pause(world: &World, millis: u64) {
+async fn sleep_ms(world: &World, millis: u64) {
     world.clock().sleep(Duration::from_millis(millis)).await;
 }
 
@@ -70,26 +70,26 @@ fn events(env: &SimEnv) -> Vec<NetEvent> {
 }
 
 #[test]
-fn a_quiet_link_delivers_every_frame_once_and_in_order() {
+fn healthy_link_delivers_frames_once_and_in_order() {
     on_pair(1, async |world, [a, b], envs| {
         assert_eq!(exchange(world, &envs, 200).await, (0..200).collect::<Vec<_>>());
-        let told = events(&envs[0]);
-        assert_eq!(told[0], NetEvent::Listening(vec![a.address().to_owned()]));
-        assert_eq!(told[1], NetEvent::Connected(b.peer()));
+        let received = events(&envs[0]);
+        assert_eq!(received[0], NetEvent::Listening(vec![a.address().to_owned()]));
+        assert_eq!(received[1], NetEvent::Connected(b.peer()));
         assert!(events(&envs[1]).contains(&NetEvent::Connected(a.peer())));
     });
 }
 
 #[test]
-fn a_bad_link_loses_repeats_and_reorders() {
+fn faulty_link_loses_duplicates_and_reorders() {
     on_pair(2, async |world, [a, b], envs| {
-        let habits = LinkHabits {
+        let profile = LinkProfile {
             losses: 100_000,
             repeats: 100_000,
             overtaken: 100_000,
-            ..LinkHabits::default()
+            ..LinkProfile::default()
         };
-        world.network().set_habits(a.peer(), b.peer(), habits);
+        world.network().set_profile(a.peer(), b.peer(), profile);
         let arrived = exchange(world, &envs, 200).await;
         let mut distinct = arrived.clone();
         distinct.sort_unstable();
@@ -101,7 +101,7 @@ fn a_bad_link_loses_repeats_and_reorders() {
 }
 
 #[test]
-fn a_receiver_that_does_not_read_holds_the_sender_up_and_nothing_is_lost() {
+fn slow_receiver_applies_backpressure_without_loss() {
     on_pair(3, async |world, _, envs| {
         let [a, b] = &envs;
         let to = b.net().local_peer();
@@ -114,7 +114,7 @@ fn a_receiver_that_does_not_read_holds_the_sender_up_and_nothing_is_lost() {
                 progress.store(number + 1, std::sync::atomic::Ordering::Relaxed);
             }
         });
-        pause(world, 10_000).await;
+        sleep_ms(world, 10_000).await;
         let waiting = sent.load(std::sync::atomic::Ordering::Relaxed);
         assert!(waiting < 150, "{waiting} frames were taken although nobody reads");
         // Other classes are not held up.
@@ -129,7 +129,7 @@ fn a_receiver_that_does_not_read_holds_the_sender_up_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_cut_stops_one_direction_and_both_ends_notice() {
+fn one_way_cut_disconnects_both_ends() {
     on_pair(4, async |world, [a, b], envs| {
         world.network().cut(world, a.peer(), b.peer());
         let (to_b, to_a) = (envs[0].net(), envs[1].net());
@@ -138,36 +138,36 @@ fn a_cut_stops_one_direction_and_both_ends_notice() {
         let mut at_a = envs[0].net().take_inbox(Class::Bulk).unwrap();
         let mut at_b = envs[1].net().take_inbox(Class::Bulk).unwrap();
         assert_eq!(at_a.recv().await.unwrap().frame, frame(2));
-        pause(world, 12_000).await;
+        sleep_ms(world, 12_000).await;
         assert!(at_b.try_recv().is_err(), "the frame crossed the cut");
         let failed = to_b.send(b.peer(), Class::Bulk, frame(3)).await;
         assert_eq!(failed, Err(NetError::Unreachable { peer: b.peer() }));
 
-        world.network().mend(world, a.peer(), b.peer());
+        world.network().restore(world, a.peer(), b.peer());
         to_b.send(b.peer(), Class::Bulk, frame(4)).await.unwrap();
         assert_eq!(at_b.recv().await.unwrap().frame, frame(4));
-        let told = events(&envs[0]);
+        let received = events(&envs[0]);
         for event in [
             NetEvent::Disconnected(b.peer()),
             NetEvent::Unreachable(b.peer()),
             NetEvent::Connected(b.peer()),
         ] {
-            assert!(told.contains(&event), "{event:?} is missing in {told:?}");
+            assert!(received.contains(&event), "{event:?} is missing in {received:?}");
         }
     });
 }
 
 #[test]
-fn a_crashed_peer_swallows_frames_until_its_next_process_is_dialled() {
+fn frames_to_a_crashed_peer_are_lost_until_it_restarts() {
     on_pair(5, async |world, [a, b], envs| {
-        b.end(Loss::Power);
+        b.crash(CrashKind::Power);
         // The sender has not yet detected the crash.
         assert_eq!(envs[0].net().send(b.peer(), Class::Bulk, frame(1)).await, Ok(()));
         assert_eq!(
             envs[1].net().send(b.peer(), Class::Bulk, frame(9)).await,
             Err(NetError::Stopped)
         );
-        pause(world, 12_000).await;
+        sleep_ms(world, 12_000).await;
         assert!(envs[0].net().send(b.peer(), Class::Bulk, frame(2)).await.is_err());
         let next = b.boot();
         admit(&next, [a.peer()]);
@@ -179,22 +179,22 @@ fn a_crashed_peer_swallows_frames_until_its_next_process_is_dialled() {
 }
 
 #[test]
-fn a_dial_to_the_wrong_peer_or_nowhere_is_told() {
+fn dial_to_a_wrong_or_unknown_address_reports_unreachable() {
     on_pair(6, async |world, [a, b], envs| {
         let third = Machine::new(world, 2);
-        let stranger = third.boot();
-        admit(&stranger, [a.peer(), b.peer()]);
+        let non_member = third.boot();
+        admit(&non_member, [a.peer(), b.peer()]);
         // Dial one peer at another peer's address.
-        stranger.net().dial(a.peer(), vec![b.address().to_owned()]);
-        pause(world, 6_000).await;
-        assert_eq!(events(&stranger)[1..], [NetEvent::Unreachable(a.peer())]);
+        non_member.net().dial(a.peer(), vec![b.address().to_owned()]);
+        sleep_ms(world, 6_000).await;
+        assert_eq!(events(&non_member)[1..], [NetEvent::Unreachable(a.peer())]);
         let unknown = envs[0].net().send(third.peer(), Class::Bulk, frame(1)).await;
         assert_eq!(unknown, Err(NetError::Unreachable { peer: third.peer() }));
     });
 }
 
 #[test]
-fn who_connects_while_it_is_dialled_is_not_called_unreachable() {
+fn inbound_connection_during_a_dial_suppresses_unreachable() {
     on_pair(7, async |world, [a, b], envs| {
         let third = Machine::new(world, 2);
         let other = third.boot();
@@ -202,12 +202,12 @@ fn who_connects_while_it_is_dialled_is_not_called_unreachable() {
         admit(&other, [a.peer()]);
         world.network().cut(world, a.peer(), third.peer());
         envs[0].net().dial(third.peer(), vec![third.address().to_owned()]);
-        pause(world, 500).await;
-        world.network().mend(world, a.peer(), third.peer());
+        sleep_ms(world, 500).await;
+        world.network().restore(world, a.peer(), third.peer());
         other.net().dial(a.peer(), vec![a.address().to_owned()]);
-        pause(world, 6_000).await;
-        let told = events(&envs[0]);
-        assert!(told.contains(&NetEvent::Connected(third.peer())), "{told:?}");
-        assert!(!told.contains(&NetEvent::Unreachable(third.peer())), "{told:?}");
+        sleep_ms(world, 6_000).await;
+        let received = events(&envs[0]);
+        assert!(received.contains(&NetEvent::Connected(third.peer())), "{received:?}");
+        assert!(!received.contains(&NetEvent::Unreachable(third.peer())), "{received:?}");
     });
 }

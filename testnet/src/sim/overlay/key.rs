@@ -47,7 +47,7 @@ impl Peer {
 
 /// A peer and its distance from a target. Sorts closest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Near {
+pub(super) struct Contact {
     pub(super) distance: u64,
     pub(super) peer: Peer,
 }

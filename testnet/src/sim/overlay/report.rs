@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::row::{FOUND_MIN, PATIENCE_MS, Plan, Row, STALE_MIN, Spread, measure};
+use super::row::{FOUND_MIN, LOOKUP_TIMEOUT_MS, Plan, Quantiles, Row, STALE_MIN, measure};
 
 /// The network sizes to measure, in peers remaining after the departures.
 const PEERS: [u32; 3] = [1_000, 10_000, 100_000];
@@ -66,24 +66,25 @@ fn print(sizes: &[u32], lookups: u32, out: &mut dyn Write) -> anyhow::Result<boo
         "closest",
         "all 20",
         "record",
-        format!("in {} s", PATIENCE_MS / 1_000)
+        format!("in {} s", LOOKUP_TIMEOUT_MS / 1_000)
     )?;
-    let mut all_hold = true;
-    for living in sizes {
-        let row = measure(&Plan::a_quarter_gone(*living, lookups, SEED));
-        all_hold &= row.holds();
+    let mut all_met = true;
+    for live in sizes {
+        let row = measure(&Plan::with_stale_quarter(*live, lookups, SEED));
+        all_met &= row.meets_targets();
         print_row(&row, out)?;
         out.flush()?;
     }
     for note in NOTES {
         writeln!(out, "{note}")?;
     }
-    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
-    Ok(all_hold)
+    writeln!(out, "{}", if all_met { "all targets met" } else { "a target was missed" })?;
+    Ok(all_met)
 }
 
 fn print_row(row: &Row, out: &mut dyn Write) -> anyhow::Result<()> {
-    let counts = |spread: Spread| format!("{}/{}/{}", spread.median, spread.p99, spread.max);
+    let counts =
+        |quantiles: Quantiles| format!("{}/{}/{}", quantiles.median, quantiles.p99, quantiles.max);
     let seconds = |millis: u64| millis as f64 / 1e3;
     let took = row.took_ms;
     let took = format!("{}/{}/{}", seconds(took.median), seconds(took.p99), seconds(took.max));
@@ -91,11 +92,11 @@ fn print_row(row: &Row, out: &mut dyn Write) -> anyhow::Result<()> {
     writeln!(
         out,
         "{:>7} {:>7.1} {:>4.1} % | {:>8} {:>8.1} | {:>12} {:>10} {:>16} | {:>8} {:>8} {:>8} | {:>15} | {}",
-        row.living,
+        row.live,
         row.entries,
         row.stale * 100.0,
         counts(row.hops),
-        f64::from(row.living).log2(),
+        f64::from(row.live).log2(),
         counts(row.requests),
         counts(row.timeouts),
         took,
@@ -103,7 +104,7 @@ fn print_row(row: &Row, out: &mut dyn Write) -> anyhow::Result<()> {
         percent(row.all),
         percent(row.record),
         format!("{} {}", percent(row.closest_in_time), percent(row.record_in_time)),
-        if row.holds() { "ok" } else { "MISSED" }
+        if row.meets_targets() { "ok" } else { "MISSED" }
     )?;
     Ok(())
 }
@@ -113,20 +114,20 @@ mod tests {
     use super::print;
 
     #[test]
-    fn the_same_is_printed_twice_with_a_row_for_each_size() {
+    fn output_is_deterministic_with_one_row_per_size() {
         let run = || {
             let mut out = Vec::new();
-            let holds = print(&[100, 300], 200, &mut out).unwrap();
-            (holds, String::from_utf8(out).unwrap())
+            let is_met = print(&[100, 300], 200, &mut out).unwrap();
+            (is_met, String::from_utf8(out).unwrap())
         };
-        let (holds, text) = run();
-        assert!(holds, "{text}");
+        let (is_met, text) = run();
+        assert!(is_met, "{text}");
         assert_eq!(text.lines().filter(|line| line.ends_with("| ok")).count(), 2, "{text}");
-        assert_eq!(run(), (holds, text));
+        assert_eq!(run(), (is_met, text));
     }
 
     #[test]
-    fn networks_too_small_to_look_things_up_in_are_no_error() {
+    fn tiny_networks_are_not_an_error() {
         let mut out = Vec::new();
         assert!(print(&[1, 2], 10, &mut out).is_ok());
     }

@@ -3,15 +3,15 @@
 //! Unlike libp2p, the model never evicts an unresponsive peer, so the share of stale entries is
 //! known.
 
-use super::key::{Key, Near, Peer};
+use super::key::{Contact, Key, Peer};
 
 /// The bucket size, which also limits a response and a lookup result. This is k in the paper and in
 /// libp2p.
-pub(super) const CLOSEST: usize = 20;
+pub(super) const BUCKET_SIZE: usize = 20;
 
 #[derive(Clone, Debug, Default)]
 struct Bucket {
-    peers: [Peer; CLOSEST],
+    peers: [Peer; BUCKET_SIZE],
     count: usize,
 }
 
@@ -36,14 +36,14 @@ impl Table {
             self.buckets.resize_with(shared_bits + 1, Bucket::default);
         }
         let bucket = &mut self.buckets[shared_bits];
-        if bucket.count < CLOSEST && !bucket.peers().contains(&peer) {
+        if bucket.count < BUCKET_SIZE && !bucket.peers().contains(&peer) {
             bucket.peers[bucket.count] = peer;
             bucket.count += 1;
         }
     }
 
-    /// Replaces the content of `found` with the [`CLOSEST`] peers nearest to `target`, closest
-    /// first, excluding `without`.
+    /// Replaces the content of `found` with the [`BUCKET_SIZE`] peers nearest to `target`, closest
+    /// first, excluding `excluded`.
     ///
     /// `own` is the key of the table's owner, and `keys` holds every peer's key. It usually sorts
     /// only one or two buckets.
@@ -51,9 +51,9 @@ impl Table {
         &self,
         own: Key,
         target: Key,
-        without: Peer,
+        excluded: Peer,
         keys: &[Key],
-        found: &mut Vec<Near>,
+        found: &mut Vec<Contact>,
     ) {
         found.clear();
         let differs = |bits: &usize| own.bit(*bits) != target.bit(*bits);
@@ -63,20 +63,18 @@ impl Table {
         let nearer = (0..self.buckets.len()).filter(differs);
         let farther = (0..self.buckets.len()).rev().filter(|bits| !differs(bits));
         for bits in nearer.chain(farther) {
-            if found.len() >= CLOSEST {
+            if found.len() >= BUCKET_SIZE {
                 break;
             }
             let start = found.len();
-            let peers = self.buckets[bits].peers().iter().filter(|peer| **peer != without);
-            found.extend(
-                peers.map(|peer| Near {
-                    distance: keys[peer.index()].distance(target),
-                    peer: *peer,
-                }),
-            );
+            let peers = self.buckets[bits].peers().iter().filter(|peer| **peer != excluded);
+            found.extend(peers.map(|peer| Contact {
+                distance: keys[peer.index()].distance(target),
+                peer: *peer,
+            }));
             found[start..].sort_unstable();
         }
-        found.truncate(CLOSEST);
+        found.truncate(BUCKET_SIZE);
     }
 
     /// Returns the peers of all buckets.
@@ -92,27 +90,27 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use super::{CLOSEST, Table};
-    use crate::sim::overlay::key::{Key, Near, Peer};
+    use super::{BUCKET_SIZE, Table};
+    use crate::sim::overlay::key::{Contact, Key, Peer};
     use protocol::Prng;
 
-    /// [`CLOSEST`] as a `u32`.
-    const CLOSEST_COUNT: u32 = 20;
-    const _: () = assert!(CLOSEST_COUNT as usize == CLOSEST);
+    /// [`BUCKET_SIZE`] as a `u32`.
+    const BUCKET_SIZE_U32: u32 = 20;
+    const _: () = assert!(BUCKET_SIZE_U32 as usize == BUCKET_SIZE);
 
     #[test]
-    fn a_full_bucket_keeps_those_that_came_first_and_nobody_stands_in_it_twice() {
+    fn full_bucket_keeps_oldest_entries_without_duplicates() {
         let mut table = Table::default();
-        for peer in (0..CLOSEST_COUNT + 5).flat_map(|number| [Peer(number); 2]) {
+        for peer in (0..BUCKET_SIZE_U32 + 5).flat_map(|number| [Peer(number); 2]) {
             table.put(3, peer);
         }
         let kept: Vec<Peer> = table.peers().collect();
-        assert_eq!(kept, (0..CLOSEST_COUNT).map(Peer).collect::<Vec<Peer>>());
+        assert_eq!(kept, (0..BUCKET_SIZE_U32).map(Peer).collect::<Vec<Peer>>());
         assert_eq!(table.bucket_count(), 4);
     }
 
     #[test]
-    fn the_closest_are_those_that_looking_at_all_finds() {
+    fn closest_matches_brute_force() {
         let mut prng = Prng::new(3);
         let keys: Vec<Key> = (0..500).map(|_| Key::draw(&mut prng)).collect();
         let (own, mut table) = (keys[0], Table::default());
@@ -124,13 +122,13 @@ mod tests {
         for close_bits in [0, 4, 9, 63] {
             for _ in 0..200 {
                 let target = Key(own.0 ^ (prng.next_u64() >> close_bits));
-                let near =
-                    |peer: Peer| Near { distance: keys[peer.index()].distance(target), peer };
-                let mut all: Vec<Near> = table.peers().map(near).collect();
+                let contact =
+                    |peer: Peer| Contact { distance: keys[peer.index()].distance(target), peer };
+                let mut all: Vec<Contact> = table.peers().map(contact).collect();
                 all.sort_unstable();
-                let without = all.remove(1).peer;
-                table.closest(own, target, without, &keys, &mut found);
-                assert_eq!(found, all[..CLOSEST]);
+                let excluded = all.remove(1).peer;
+                table.closest(own, target, excluded, &keys, &mut found);
+                assert_eq!(found, all[..BUCKET_SIZE]);
             }
         }
     }

@@ -2,14 +2,16 @@
 //!
 //! Each check is a pure function of what the scenario observed.
 
-pub mod agreed;
-pub mod genuine;
-pub mod heals;
-pub mod kept;
-pub mod named;
-pub mod readable;
-pub mod redundant;
-pub mod synced;
+pub mod durability;
+pub mod gc_safety;
+pub mod integrity;
+pub mod linearizability;
+pub mod liveness;
+pub mod log_consistency;
+pub mod replication;
+pub mod sync_before_ack;
 mod violation;
 
+#[doc(hidden)]
+pub use super::compat::properties::*;
 pub use violation::{Property, Violation};

@@ -10,19 +10,20 @@ use bytes::Bytes;
 use protocol::Prng;
 
 use super::cluster::{Cluster, Host};
-use super::requests::{self, Asker};
+use super::requests::{self, Client};
 use crate::sim::history::Condition;
 
 /// Number of contents that are uploaded repeatedly, so that uploads share blocks.
 const SHARED_CONTENTS: u64 = 4;
-/// Number of keys. It is small, so that clients conflict. The first `KEPT_NAMES` are never deleted.
-const NAMES: u64 = 6;
-const KEPT_NAMES: u64 = 3;
+/// Number of keys. It is small, so that clients conflict. The first `UNDELETED_KEYS` are never
+/// deleted.
+const KEYS: u64 = 6;
+const UNDELETED_KEYS: u64 = 3;
 /// Interval at which clients start racing to create a new key.
-const RACE_EVERY: Duration = Duration::from_secs(3);
+const RACE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Runs one client until `until`, in virtual nanoseconds.
-pub(super) async fn work(cluster: Arc<Cluster>, mut prng: Prng, until: u64) {
+pub(super) async fn run_client(cluster: Arc<Cluster>, mut prng: Prng, until: u64) {
     let clock = cluster.world.clock();
     while clock.nanos() < until {
         let hosts = cluster.hosts();
@@ -30,56 +31,56 @@ pub(super) async fn work(cluster: Arc<Cluster>, mut prng: Prng, until: u64) {
         if let Some(host) = host
             && host.node().is_some()
         {
-            ask(&cluster, host, prng.fork()).await;
+            send_request(&cluster, host, prng.fork()).await;
         }
         clock.sleep(Duration::from_millis(prng.below(400))).await;
     }
 }
 
-async fn ask(cluster: &Arc<Cluster>, host: Arc<Host>, mut prng: Prng) {
+async fn send_request(cluster: &Arc<Cluster>, host: Arc<Host>, mut prng: Prng) {
     let objects = cluster.oracle.objects();
     let object = prng.index(objects.len()).and_then(|index| objects.get(index)).cloned();
-    let asker = Asker { cluster: Arc::clone(cluster), host };
-    let wish = prng.below(24);
-    match (wish, object) {
-        (0..=5, _) => asker.read(name(&mut prng), prng).await,
-        (6..=11, _) => write(asker, prng).await,
-        (12 | 13, _) => asker.append(name(&mut prng), small(&mut prng), prng).await,
-        (14, _) => asker.delete(fleeting_name(&mut prng)).await,
-        (15, _) => asker.copy(name(&mut prng), fleeting_name(&mut prng)).await,
-        (16, _) => asker.rename(fleeting_name(&mut prng), name(&mut prng)).await,
-        (17 | 18, Some(object)) => asker.download(object, prng).await,
-        (19, Some(object)) => asker.unpin(object.cid).await,
-        _ => asker.pin(content(&mut prng.fork()), prng).await,
+    let client = Client { cluster: Arc::clone(cluster), host };
+    let choice = prng.below(24);
+    match (choice, object) {
+        (0..=5, _) => client.read(any_key(&mut prng), prng).await,
+        (6..=11, _) => write(client, prng).await,
+        (12 | 13, _) => client.append(any_key(&mut prng), small_content(&mut prng), prng).await,
+        (14, _) => client.delete(deletable_key(&mut prng)).await,
+        (15, _) => client.copy(any_key(&mut prng), deletable_key(&mut prng)).await,
+        (16, _) => client.rename(deletable_key(&mut prng), any_key(&mut prng)).await,
+        (17 | 18, Some(object)) => client.download(object, prng).await,
+        (19, Some(object)) => client.unpin(object.cid).await,
+        _ => client.pin(content(&mut prng.fork()), prng).await,
     }
 }
 
 /// Writes a key, with or without a precondition.
-async fn write(asker: Asker, mut prng: Prng) {
+async fn write(client: Client, mut prng: Prng) {
     let bytes = content(&mut prng.fork());
     let (key, condition) = match prng.below(10) {
-        0..=3 => (name(&mut prng), Condition::Anyhow),
+        0..=3 => (any_key(&mut prng), Condition::Anyhow),
         4 | 5 => {
-            let seconds = asker.cluster.world.clock().nanos() / 1_000_000_000;
-            (format!("race-{}", seconds / RACE_EVERY.as_secs()), Condition::Absent)
+            let seconds = client.cluster.world.clock().nanos() / 1_000_000_000;
+            (format!("race-{}", seconds / RACE_INTERVAL.as_secs()), Condition::Absent)
         }
-        6 => (name(&mut prng), Condition::Absent),
+        6 => (any_key(&mut prng), Condition::Absent),
         _ => {
-            let key = name(&mut prng);
-            let newest = asker.cluster.oracle.newest(&key);
-            (key, newest.map_or(Condition::Absent, |seen| Condition::Version(seen.version)))
+            let key = any_key(&mut prng);
+            let newest = client.cluster.oracle.newest(&key);
+            (key, newest.map_or(Condition::Absent, |observed| Condition::Version(observed.version)))
         }
     };
-    asker.put(key, condition, bytes, prng).await;
+    client.put(key, condition, bytes, prng).await;
 }
 
-fn name(prng: &mut Prng) -> String {
-    requests::key(prng.below(NAMES))
+fn any_key(prng: &mut Prng) -> String {
+    requests::key(prng.below(KEYS))
 }
 
 /// Returns a key that may be deleted.
-fn fleeting_name(prng: &mut Prng) -> String {
-    requests::key(KEPT_NAMES + prng.below(NAMES - KEPT_NAMES))
+fn deletable_key(prng: &mut Prng) -> String {
+    requests::key(UNDELETED_KEYS + prng.below(KEYS - UNDELETED_KEYS))
 }
 
 /// Draws the bytes of an object: mostly small, some of several chunks, some that were uploaded before.
@@ -93,15 +94,15 @@ pub(super) fn content(prng: &mut Prng) -> Bytes {
         15..=17 => drawn.below(300 << 10),
         _ => drawn.below(5 << 19),
     };
-    filled(&mut drawn, size)
+    random_bytes(&mut drawn, size)
 }
 
-fn small(prng: &mut Prng) -> Bytes {
+fn small_content(prng: &mut Prng) -> Bytes {
     let size = 1 + prng.below(4 << 10);
-    filled(&mut prng.fork(), size)
+    random_bytes(&mut prng.fork(), size)
 }
 
-pub(super) fn filled(prng: &mut Prng, size: u64) -> Bytes {
+pub(super) fn random_bytes(prng: &mut Prng, size: u64) -> Bytes {
     let size = usize::try_from(size).unwrap_or(0);
     let mut bytes = Vec::with_capacity(size + 8);
     while bytes.len() < size {

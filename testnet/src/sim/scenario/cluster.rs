@@ -19,7 +19,7 @@ use super::operator;
 use super::plan::Plan;
 use crate::sim::lock::lock;
 use crate::sim::oracle::Oracle;
-use crate::sim::{Loss, Machine, SimEnv, World};
+use crate::sim::{CrashKind, Machine, SimEnv, World};
 
 const TICK_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -47,9 +47,9 @@ pub struct Cluster {
     /// Disk losses and corruptions so far.
     pub losses: AtomicU64,
     placements: Placements,
-    ambushed: AtomicBool,
+    gateway_disk_lost: AtomicBool,
     /// Set when the fault phase ends. Later acknowledgements trigger no faults.
-    pub calm: AtomicBool,
+    pub faults_stopped: AtomicBool,
 }
 
 impl Cluster {
@@ -61,8 +61,8 @@ impl Cluster {
             hosts: Mutex::default(),
             losses: AtomicU64::new(0),
             placements,
-            ambushed: AtomicBool::new(false),
-            calm: AtomicBool::new(false),
+            gateway_disk_lost: AtomicBool::new(false),
+            faults_stopped: AtomicBool::new(false),
             plan,
         };
         for zone in cluster.plan.zones.clone() {
@@ -75,8 +75,8 @@ impl Cluster {
     pub fn add(&self, zone: Zone) -> Arc<Host> {
         let mut hosts = lock(&self.hosts);
         let number = hosts.len();
-        let place = self.plan.first_machine + u32::try_from(number).unwrap_or(0);
-        let machine = Machine::new(&self.world, place);
+        let machine_number = self.plan.first_machine + u32::try_from(number).unwrap_or(0);
+        let machine = Machine::new(&self.world, machine_number);
         let settings = NodeSettings {
             entry: Entry::Stay,
             name: DisplayName::new(&format!("n{number}")).expect("it keeps the rules"),
@@ -95,9 +95,9 @@ impl Cluster {
         };
         let host = Arc::new(Host::new(number, machine, settings, self.oracle.clone()));
         if number == 0 {
-            host.invite(operator::founding(&self.plan));
+            host.invite(operator::founding_entry(&self.plan));
         }
-        host.mend_disk();
+        host.reset_disk();
         hosts.push(Arc::clone(&host));
         host
     }
@@ -129,7 +129,7 @@ impl Cluster {
             let op = Op::Purge { entries: Vec::new() };
             node.meta().propose(op, Actor::System, TICK_TIMEOUT).await
         };
-        leader.ask(TICK_TIMEOUT, tick).await;
+        leader.call(TICK_TIMEOUT, tick).await;
     }
 
     /// Cuts the power of every machine at once.
@@ -137,25 +137,25 @@ impl Cluster {
         self.oracle.fault("blackout");
         for host in self.hosts() {
             if !host.is_retired() {
-                host.end(Loss::Power);
+                host.crash(CrashKind::Power);
             }
         }
     }
 
-    /// Destroys the disk of the first machine in `Plan::doomed` that still has one, and adds a
+    /// Destroys the disk of the first machine in `Plan::damageable` that still has one, and adds a
     /// replacement machine.
     pub fn lose_disk(&self) {
         let hosts = self.hosts();
-        let doomed = self.plan.doomed.iter().filter_map(|number| hosts.get(*number));
-        if let Some(host) = doomed.into_iter().find(|host| !host.is_retired()) {
-            self.lose(host);
+        let damageable = self.plan.damageable.iter().filter_map(|number| hosts.get(*number));
+        if let Some(host) = damageable.into_iter().find(|host| !host.is_retired()) {
+            self.replace_host(host);
         }
     }
 
-    fn lose(&self, host: &Host) {
+    fn replace_host(&self, host: &Host) {
         self.oracle.fault("disk lost");
         self.losses.fetch_add(1, Ordering::Relaxed);
-        host.end(Loss::Disk);
+        host.crash(CrashKind::Disk);
         let zone = self.plan.zones.get(host.number).cloned().unwrap_or_default();
         self.add(zone);
     }
@@ -163,13 +163,13 @@ impl Cluster {
     /// Permanently shuts down a machine that has finished draining.
     pub fn retire(&self, host: &Host) {
         self.oracle.fault("drained peer gone");
-        host.end(Loss::Disk);
+        host.crash(CrashKind::Disk);
     }
 
     /// Injects the faults that the plan ties to acknowledgement number `count`. `gateway` sent it
     /// after an upload that took `elapsed`.
-    pub fn ambush(&self, gateway: &Host, count: u64, elapsed: Duration) {
-        if self.calm.load(Ordering::Relaxed) {
+    pub fn inject_after_ack(&self, gateway: &Host, count: u64, elapsed: Duration) {
+        if self.faults_stopped.load(Ordering::Relaxed) {
             return;
         }
         if self.plan.blackouts.contains(&count) {
@@ -177,23 +177,23 @@ impl Cluster {
         }
         let due = self.plan.disk_loss_from.is_some_and(|from| count >= from);
         // An upload that stopped waiting for a slow replica is under-replicated.
-        let is_short = elapsed >= LATE_REPLICA_WAIT_MIN
+        let is_under_replicated = elapsed >= LATE_REPLICA_WAIT_MIN
             && gateway.node().is_some_and(|node| node.objects().has_slow_replica());
-        if due && is_short && !self.ambushed.swap(true, Ordering::Relaxed) {
-            self.lose(gateway);
+        if due && is_under_replicated && !self.gateway_disk_lost.swap(true, Ordering::Relaxed) {
+            self.replace_host(gateway);
         }
     }
 
     /// Corrupts files and small blocks on machine `number`, in `flips` rounds.
-    pub fn rot(&self, number: usize, flips: u64) {
+    pub fn corrupt(&self, number: usize, flips: u64) {
         let Some(host) = self.hosts().get(number).cloned() else { return };
         for _ in 0..flips {
-            if let Some(place) = host.machine.device().rot() {
-                self.world.record(format_args!("rot {number} {place}"), &[]);
+            if let Some(location) = host.machine.device().corrupt_file() {
+                self.world.record(format_args!("rot {number} {location}"), &[]);
                 self.oracle.fault("bit rotten");
                 self.losses.fetch_add(1, Ordering::Relaxed);
             }
-            if host.machine.device().rot_small() {
+            if host.machine.device().corrupt_small_block() {
                 self.oracle.fault("small block rotten");
                 self.losses.fetch_add(1, Ordering::Relaxed);
             }

@@ -8,14 +8,14 @@ use protocol::fault_injection::{Bug, inject};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
-use super::{clients, operator, storm, verdict};
+use super::{clients, final_checks, nemesis, operator};
 use crate::sim::oracle::{Oracle, Stats};
 use crate::sim::properties::{Property, Violation};
 use crate::sim::world::{self, World};
 
 /// A bug to inject, to test that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plant {
+pub enum InjectedBug {
     /// Acknowledges blocks before they are synced.
     AckBeforeSync,
     /// Delivers blocks without hashing them.
@@ -30,7 +30,7 @@ pub enum Plant {
     SkipPartitions,
 }
 
-impl Plant {
+impl InjectedBug {
     /// Returns the bug to inject.
     const fn bug(self) -> Bug {
         match self {
@@ -46,7 +46,7 @@ impl Plant {
     /// Returns the properties that this bug can violate. Only a violation of one of them counts as
     /// detecting it.
     #[must_use]
-    pub const fn breaks(self) -> &'static [Property] {
+    pub const fn violated_properties(self) -> &'static [Property] {
         match self {
             Self::SkipHashCheck => &[Property::Genuine],
             Self::SkipPartitions => &[Property::Heals],
@@ -66,7 +66,7 @@ pub struct Options {
     /// Number of peers.
     pub peers: Option<usize>,
     /// The bug to inject.
-    pub plant: Option<Plant>,
+    pub plant: Option<InjectedBug>,
     /// Whether the trace keeps its lines.
     pub verbose: bool,
     /// Placements cached from earlier runs. They save time and do not affect the result.
@@ -110,30 +110,30 @@ pub struct Outcome {
 /// # Errors
 /// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
-    world::run(seed, options.verbose, async |world| play(world, seed, options).await)
+    world::run(seed, options.verbose, async |world| simulate(world, seed, options).await)
 }
 
-async fn play(world: World, seed: u64, options: &Options) -> Outcome {
+async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let plan = Plan::draw(&mut prng, options.peers);
     let oracle = Oracle::new(&world);
-    let _bugs = inject(options.plant.map(Plant::bug));
+    let _bugs = inject(options.plant.map(InjectedBug::bug));
     let cluster = Cluster::new(&world, &oracle, plan.clone(), options.placements.clone());
     if !operator::form(&cluster).await {
-        oracle.violated(Property::Heals, "the cluster did not form".to_owned());
+        oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
     }
     world.spawn(operator::operate(cluster.clone(), prng.fork()));
 
-    let storm = u64::try_from(plan.storm.as_nanos()).unwrap_or(u64::MAX);
-    let until = world.clock().nanos() + storm;
+    let fault_phase = u64::try_from(plan.fault_phase.as_nanos()).unwrap_or(u64::MAX);
+    let until = world.clock().nanos() + fault_phase;
     for _ in 0..plan.clients {
-        world.spawn(clients::work(cluster.clone(), prng.fork(), until));
+        world.spawn(clients::run_client(cluster.clone(), prng.fork(), until));
     }
-    storm::rage(cluster.clone(), prng.fork(), until).await;
-    verdict::judge(&cluster, prng).await;
+    nemesis::run(cluster.clone(), prng.fork(), until).await;
+    final_checks::run(&cluster, prng).await;
 
     for failure in world.failures() {
-        oracle.violated(Property::Sound, failure);
+        oracle.record_violation(Property::Sound, failure);
     }
     Outcome {
         seed,

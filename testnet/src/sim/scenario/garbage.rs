@@ -42,7 +42,7 @@ pub(super) async fn find(cluster: &Cluster) -> Option<String> {
 
 async fn inspect_all(cluster: &Cluster) -> Option<String> {
     for host in cluster.hosts().iter().filter(|host| !host.is_retired()) {
-        match host.ask(TIMEOUT, inspect).await {
+        match host.call(TIMEOUT, inspect).await {
             Some(Ok(())) => {}
             Some(Err(fault)) => return Some(format!("n{}: {fault}", host.number)),
             None => return Some(format!("n{} does not respond", host.number)),
@@ -76,9 +76,9 @@ async fn inspect(node: Node<SimEnv>) -> Result<(), Fault> {
 
 /// Returns the uploads of all pins, parts and versions, except those of deleted objects.
 fn live_uploads(state: &dyn Source) -> Result<BTreeSet<OwnerId>, SourceError> {
-    let named = query::contents(state, None, None, (LIST_ROWS_MAX, u64::MAX))?.entries;
+    let contents = query::contents(state, None, None, (LIST_ROWS_MAX, u64::MAX))?.entries;
     let mut live: BTreeSet<OwnerId> =
-        named.iter().filter(|entry| !entry.is_deleted).map(|entry| entry.upload).collect();
+        contents.iter().filter(|entry| !entry.is_deleted).map(|entry| entry.upload).collect();
     let all = PageQuery { limit: LIST_ROWS_MAX, ..PageQuery::default() };
     for bucket in query::buckets(state, None, LIST_ROWS_MAX)? {
         for (_, upload) in s3::query::uploads(state, &bucket.name, &all, None)?.rows {

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use super::cluster::DEVICE_BYTES;
 use crate::sim::lock::lock;
 use crate::sim::oracle::Oracle;
-use crate::sim::{DiskHabits, Loss, Machine, SimEnv};
+use crate::sim::{CrashKind, DiskProfile, Machine, SimEnv};
 
 /// A machine and the node on it.
 #[derive(Debug)]
@@ -68,19 +68,19 @@ impl Host {
     }
 
     /// Returns whether it still needs an invitation.
-    pub fn wants_invitation(&self) -> bool {
+    pub fn needs_invitation(&self) -> bool {
         let state = lock(&self.state);
         state.entry.is_none() && !state.is_retired
     }
 
     /// Returns whether it is retired but not yet removed from the membership.
-    pub fn wants_removal(&self) -> bool {
+    pub fn needs_removal(&self) -> bool {
         let state = lock(&self.state);
         state.is_retired && !state.is_removed
     }
 
     /// Records its removal from the membership.
-    pub fn removed(&self) {
+    pub fn mark_removed(&self) {
         lock(&self.state).is_removed = true;
     }
 
@@ -90,7 +90,7 @@ impl Host {
     }
 
     /// Keeps the peer from starting until it is invited again.
-    pub fn lock_out(&self) {
+    pub fn revoke_invitation(&self) {
         lock(&self.state).entry = None;
     }
 
@@ -123,7 +123,7 @@ impl Host {
         env.clone().spawn("node", async move {
             match Node::start_with(env.clone(), settings, options).await {
                 Ok(node) => {
-                    host.started(node.clone());
+                    host.on_started(node.clone());
                     let reason = node.failed().await;
                     let number = host.number;
                     env.world().record(format_args!("node {number} failed: {reason}"), &[]);
@@ -135,42 +135,42 @@ impl Host {
             }
             // After a failed sync, the page cache holds data that will never reach the disk. The
             // operator therefore reboots the machine, not just the process.
-            host.end(Loss::Power);
+            host.crash(CrashKind::Power);
         });
     }
 
-    fn started(&self, node: Node<SimEnv>) {
+    fn on_started(&self, node: Node<SimEnv>) {
         let mut state = lock(&self.state);
         state.node = Some(node);
         state.is_member = true;
     }
 
     /// Ends the node, if one runs.
-    pub fn end(&self, loss: Loss) {
+    pub fn crash(&self, loss: CrashKind) {
         {
             let mut state = lock(&self.state);
             state.node = None;
-            state.is_retired |= loss == Loss::Disk;
+            state.is_retired |= loss == CrashKind::Disk;
         }
-        if loss == Loss::Power {
+        if loss == CrashKind::Power {
             self.oracle.power_failed();
         }
-        self.machine.end(loss);
+        self.machine.crash(loss);
     }
 
     /// Restores the disk's default latency, failure rate and capacity.
-    pub fn mend_disk(&self) {
-        self.machine.device().set_habits(DiskHabits::default());
+    pub fn reset_disk(&self) {
+        self.machine.device().set_profile(DiskProfile::default());
         self.machine.device().set_capacity(DEVICE_BYTES);
     }
 
     /// Runs a request inside the daemon's process, like an API handler.
     ///
-    /// Returns `None` if the process is down or crashes, or after the timeout `patience`. A request
+    /// Returns `None` if the process is down or crashes, or after `timeout`. A request
     /// that times out keeps running.
-    pub async fn ask<T, F>(
+    pub async fn call<T, F>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         request: impl FnOnce(Node<SimEnv>) -> F,
     ) -> Option<Result<T, Fault>>
     where
@@ -187,9 +187,9 @@ impl Host {
             drop(done.send(request.await));
         });
         tokio::select! {
-            biased; // an outcome beats the end of patience
+            biased; // an outcome wins over a simultaneous timeout
             outcome = outcome => outcome.ok(),
-            () = clock.sleep(patience) => None,
+            () = clock.sleep(timeout) => None,
         }
     }
 }

@@ -6,9 +6,11 @@ mod clients;
 #[doc(hidden)]
 pub mod cluster;
 mod faults;
+mod final_checks;
 mod garbage;
 #[doc(hidden)]
 pub mod host;
+mod nemesis;
 #[doc(hidden)]
 pub mod operator;
 #[doc(hidden)]
@@ -17,7 +19,7 @@ mod redundancy;
 #[doc(hidden)]
 pub mod requests;
 pub mod storage;
-mod storm;
-mod verdict;
 
-pub use faults::{Options, Outcome, Plant, run};
+#[doc(hidden)]
+pub use super::compat::scenario::*;
+pub use faults::{InjectedBug, Options, Outcome, run};

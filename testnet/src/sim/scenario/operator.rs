@@ -19,16 +19,16 @@ use node::meta::Freshness;
 
 /// Virtual time allowed to form a cluster without faults. Each join and each voter promotion takes
 /// a second or two.
-const FORM_WITHIN: Duration = Duration::from_secs(60);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The operator's polling interval.
-const PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout of a request.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 /// Lifetime of a ticket. It exceeds any simulated clock error.
 const TICKET_MILLIS: u64 = 7 * 24 * 3_600_000;
 
 /// Returns the settings with which the first machine founds the cluster.
-pub(super) fn founding(plan: &Plan) -> Entry {
+pub(super) fn founding_entry(plan: &Plan) -> Entry {
     Entry::Found(Founding {
         cluster_name: DisplayName::new("simulated").expect("it keeps the rules"),
         admin_token_hash: secret_hash(b"the administrator's token"),
@@ -40,16 +40,16 @@ pub(super) fn founding(plan: &Plan) -> Entry {
 /// Starts the machines one at a time, without faults. Returns whether the cluster formed in time.
 pub async fn form(cluster: &Arc<Cluster>) -> bool {
     let clock = cluster.world.clock();
-    let end = clock.nanos() + u64::try_from(FORM_WITHIN.as_nanos()).unwrap_or(u64::MAX);
+    let end = clock.nanos() + u64::try_from(FORMATION_TIMEOUT.as_nanos()).unwrap_or(u64::MAX);
     while clock.nanos() < end {
         let hosts = cluster.hosts();
         match hosts.iter().find(|host| host.node().is_none()) {
-            Some(next) if next.wants_invitation() => invite(cluster, &hosts[0], next).await,
+            Some(next) if next.needs_invitation() => invite(cluster, &hosts[0], next).await,
             Some(next) => next.boot(),
             None if is_settled(&hosts) => return true,
             None => {}
         }
-        clock.sleep(PAUSE).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
     false
 }
@@ -58,7 +58,7 @@ pub async fn form(cluster: &Arc<Cluster>) -> bool {
 fn is_settled(hosts: &[Arc<Host>]) -> bool {
     let nodes: Vec<_> = hosts.iter().filter_map(|host| host.node()).collect();
     let peers: BTreeSet<PeerId> = hosts.iter().map(|host| host.machine.peer()).collect();
-    let knows_all = nodes.iter().all(|node| {
+    let has_full_topology = nodes.iter().all(|node| {
         let view = node.peers().view();
         let placed = view.placement().topology().peers().iter().map(|peer| peer.id);
         placed.collect::<BTreeSet<_>>() == peers
@@ -69,30 +69,30 @@ fn is_settled(hosts: &[Arc<Host>]) -> bool {
             && status.is_membership_committed
             && status.voters().len() == voter_count(hosts.len())
     });
-    knows_all && votes
+    has_full_topology && votes
 }
 
 /// Invites new machines and removes lost ones, for as long as the run lasts.
 pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
     loop {
-        cluster.world.clock().sleep(PAUSE + Duration::from_millis(prng.below(1_000))).await;
+        cluster.world.clock().sleep(POLL_INTERVAL + Duration::from_millis(prng.below(1_000))).await;
         let hosts = cluster.hosts();
         let running: Vec<_> = hosts.iter().filter(|host| host.node().is_some()).collect();
-        let Some(through) = prng.index(running.len()).map(|index| running[index]) else { continue };
+        let Some(via) = prng.index(running.len()).map(|index| running[index]) else { continue };
         for host in &hosts {
-            if host.wants_invitation() {
-                invite(&cluster, through, host).await;
+            if host.needs_invitation() {
+                invite(&cluster, via, host).await;
             }
             // Sometimes the operator is slow to react.
-            if host.wants_removal() && prng.chance(1, 3) {
-                remove(&cluster, through, host).await;
+            if host.needs_removal() && prng.chance(1, 3) {
+                remove(&cluster, via, host).await;
             }
         }
         let drained = cluster.plan.drained.and_then(|number| hosts.get(number));
         if let Some(host) = drained.filter(|host| !host.is_retired())
-            && !cluster.calm.load(Ordering::Relaxed)
-            && drain(through, host).await
-            && !cluster.calm.load(Ordering::Relaxed)
+            && !cluster.faults_stopped.load(Ordering::Relaxed)
+            && drain(via, host).await
+            && !cluster.faults_stopped.load(Ordering::Relaxed)
         {
             cluster.retire(host);
         }
@@ -100,16 +100,16 @@ pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
 }
 
 /// Starts or polls the drain of `host`. Returns whether it can be shut down.
-pub async fn drain(through: &Host, host: &Host) -> bool {
+pub async fn drain(via: &Host, host: &Host) -> bool {
     let peer = host.machine.peer();
-    let drained = through.ask(PATIENCE, async move |node| -> Result<bool, Fault> {
+    let drained = via.call(TIMEOUT, async move |node| -> Result<bool, Fault> {
         let read = move |state: &dyn protocol::metadata::Source| query::member_of(state, peer);
         let Some(member) = node.meta().read(Freshness::Latest, read).await? else {
             return Ok(false);
         };
         if member.state == MemberState::Active {
             let op = Op::Drain { raft_id: member.raft_id };
-            node.meta().propose(op, Actor::System, PATIENCE).await?;
+            node.meta().propose(op, Actor::System, TIMEOUT).await?;
         }
         // Shutting down a peer that is still a voter would reduce fault tolerance.
         let votes = node.meta().status().voters().iter().any(|voter| voter.0 == member.raft_id);
@@ -118,14 +118,14 @@ pub async fn drain(through: &Host, host: &Host) -> bool {
     matches!(drained.await, Some(Ok(true)))
 }
 
-/// Creates a ticket on `through` and gives it to `host`.
-pub async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
-    let ticket = through.ask(PATIENCE, async move |node| -> Result<Ticket, Fault> {
+/// Creates a ticket on `via` and gives it to `host`.
+pub async fn invite(cluster: &Cluster, via: &Host, host: &Host) {
+    let ticket = via.call(TIMEOUT, async move |node| -> Result<Ticket, Fault> {
         let expires = node.env().wall().after_millis(TICKET_MILLIS);
         let (secret, ticket) = node.new_ticket(expires)?;
         let label = Label::default();
         let op = Op::Invite { secret_hash: secret_hash(&secret), expires, label };
-        node.meta().propose(op, Actor::System, PATIENCE).await?;
+        node.meta().propose(op, Actor::System, TIMEOUT).await?;
         Ok(ticket)
     });
     match ticket.await {
@@ -138,13 +138,13 @@ pub async fn invite(cluster: &Cluster, through: &Host, host: &Host) {
 }
 
 /// Removes a retired machine from the membership.
-async fn remove(cluster: &Cluster, through: &Host, host: &Host) {
+async fn remove(cluster: &Cluster, via: &Host, host: &Host) {
     let peer = host.machine.peer();
-    let removed = through.ask(PATIENCE, async move |node| -> Result<(), Fault> {
+    let removed = via.call(TIMEOUT, async move |node| -> Result<(), Fault> {
         let read = move |state: &dyn protocol::metadata::Source| query::member_of(state, peer);
         let Some(member) = node.meta().read(Freshness::Latest, read).await? else { return Ok(()) };
         let op = Op::RemoveMember { raft_id: member.raft_id };
-        match node.meta().propose(op, Actor::System, PATIENCE).await {
+        match node.meta().propose(op, Actor::System, TIMEOUT).await {
             Ok(_) => Ok(()),
             Err(fault) if fault.kind == Kind::NotFound => Ok(()),
             Err(fault) => Err(fault),
@@ -152,6 +152,6 @@ async fn remove(cluster: &Cluster, through: &Host, host: &Host) {
     });
     if let Some(Ok(())) = removed.await {
         cluster.world.record(format_args!("removed {}", host.number), &[]);
-        host.removed();
+        host.mark_removed();
     }
 }

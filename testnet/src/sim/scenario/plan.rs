@@ -10,9 +10,9 @@ use protocol::Prng;
 use protocol::limits::REPAIR_AWAY;
 use protocol::repair::ScrubSettings;
 use protocol::topology::{ReplicaCount, Zone};
-use protocol::transfer::SpreadRule;
+use protocol::transfer::ForwardPolicy;
 
-use crate::sim::{DiskHabits, LinkHabits};
+use crate::sim::{DiskProfile, LinkProfile};
 
 /// The capacity that each peer advertises. It is large enough that only a full device rejects
 /// writes.
@@ -33,7 +33,7 @@ pub struct Plan {
     pub store: StoreSettings,
     /// Peers whose disks may be corrupted or lost. Together with the loss from `disk_loss_from`,
     /// they are fewer than the write quorum.
-    pub doomed: Vec<usize>,
+    pub damageable: Vec<usize>,
     /// The peer that the operator drains during the fault phase, and shuts down as soon as the
     /// drain completes.
     pub drained: Option<usize>,
@@ -48,16 +48,16 @@ pub struct Plan {
     pub heal: HealSettings,
     pub scrub: ScrubSettings,
     /// When replicas relay an upload's blocks to each other.
-    pub spread: SpreadRule,
+    pub spread: ForwardPolicy,
     /// Grace period of deleted content. It is short, so that garbage collection runs during the
     /// faults.
     pub grace_ms: u64,
     /// Number of concurrent clients.
     pub clients: usize,
     /// Duration of the fault phase.
-    pub storm: Duration,
+    pub fault_phase: Duration,
     /// Mean pause between two faults.
-    pub fault_pause: Duration,
+    pub fault_interval: Duration,
     /// Whether the fault phase ends with a power cut on every machine.
     pub ends_in_blackout: bool,
     /// Receives applied log entries in place of the oracle.
@@ -92,19 +92,19 @@ impl Plan {
             zones,
             replicas,
             store: store_settings(prng),
-            doomed: if prng.chance(2, 3) { order } else { Vec::new() },
+            damageable: if prng.chance(2, 3) { order } else { Vec::new() },
             drained: None,
             blackouts: BTreeSet::new(),
             disk_loss_from,
             cache_bytes: 0,
-            heal: heal_settings(peers),
+            heal: repair_settings(peers),
             // A pass is short enough to find corruption during the fault phase.
             scrub: ScrubSettings { pass: Duration::from_secs(10), ..ScrubSettings::default() },
-            spread: spread_rule(peers),
+            spread: forward_policy(peers),
             grace_ms: 200 + prng.below(5_000),
             clients: 2 + usize::try_from(prng.below(3)).unwrap_or(0),
-            storm: Duration::from_millis(8_000 + prng.below(20_000)),
-            fault_pause: Duration::from_millis(300 + prng.below(3_000)),
+            fault_phase: Duration::from_millis(8_000 + prng.below(20_000)),
+            fault_interval: Duration::from_millis(300 + prng.below(3_000)),
             ends_in_blackout: prng.chance(1, 2),
             observer: None,
         };
@@ -114,7 +114,7 @@ impl Plan {
         // Drain only if the remaining peers can hold all replicas and provide three voters, since a
         // disk may be lost as well.
         if peers > replicas.get().max(3) && prng.chance(1, 2) {
-            plan.drained = prng.index(peers).filter(|number| !plan.doomed.contains(number));
+            plan.drained = prng.index(peers).filter(|number| !plan.damageable.contains(number));
         }
         plan
     }
@@ -122,7 +122,7 @@ impl Plan {
 
 /// Returns the repair timing. Clusters of even size replace an offline peer's replicas within the
 /// fault phase.
-fn heal_settings(peers: usize) -> HealSettings {
+fn repair_settings(peers: usize) -> HealSettings {
     HealSettings {
         away: if peers.is_multiple_of(2) { Duration::from_secs(5) } else { REPAIR_AWAY },
         settle: Duration::from_secs(5),
@@ -131,11 +131,11 @@ fn heal_settings(peers: usize) -> HealSettings {
 }
 
 /// Returns the relay rule. Uploads are small, so most cluster sizes relay from the first byte.
-fn spread_rule(peers: usize) -> SpreadRule {
+fn forward_policy(peers: usize) -> ForwardPolicy {
     if peers.is_multiple_of(3) {
-        return SpreadRule::default();
+        return ForwardPolicy::default();
     }
-    SpreadRule { after_bytes: 0, block_bytes_min: 0, ..SpreadRule::default() }
+    ForwardPolicy { after_bytes: 0, block_bytes_min: 0, ..ForwardPolicy::default() }
 }
 
 /// Draws a small segment size and small-block limit, so that small objects exercise both storage
@@ -150,13 +150,13 @@ fn store_settings(prng: &mut Prng) -> StoreSettings {
 }
 
 /// Draws random faults for one direction of a link.
-pub fn weather(prng: &mut Prng) -> LinkHabits {
-    let mut up_to = |most: u64| if prng.chance(1, 2) { 0 } else { prng.below(most) };
+pub fn random_link_profile(prng: &mut Prng) -> LinkProfile {
+    let mut up_to = |max: u64| if prng.chance(1, 2) { 0 } else { prng.below(max) };
     let (losses, repeats, overtaken) = (up_to(30_000), up_to(50_000), up_to(50_000));
     let (resets, garbles) = (up_to(3_000), up_to(20_000));
-    let least = Duration::from_micros(100 + up_to(5_000));
-    LinkHabits {
-        delay: (least, least + Duration::from_micros(up_to(45_000))),
+    let min = Duration::from_micros(100 + up_to(5_000));
+    LinkProfile {
+        delay: (min, min + Duration::from_micros(up_to(45_000))),
         bytes_per_second: 1 << (20 + prng.below(9)),
         losses,
         repeats,
@@ -167,7 +167,7 @@ pub fn weather(prng: &mut Prng) -> LinkHabits {
 }
 
 /// Draws how a slow disk behaves.
-pub fn slow_disk(prng: &mut Prng) -> DiskHabits {
+pub fn slow_disk(prng: &mut Prng) -> DiskProfile {
     let slowness = 10 + u32::try_from(prng.below(90)).unwrap_or(0);
-    DiskHabits { slowness, ..DiskHabits::default() }
+    DiskProfile { slowness, ..DiskProfile::default() }
 }

@@ -18,76 +18,80 @@ use protocol::{Fault, Kind, OwnerId, PeerId};
 use super::cluster::Cluster;
 use crate::sim::SimEnv;
 use crate::sim::properties::Violation;
-use crate::sim::properties::redundant::{self, REDUNDANT_WITHIN};
+use crate::sim::properties::replication::{self, REPLICATION_TIMEOUT};
 
 /// Timeout for reading a peer's inventory.
-const LOOK_WITHIN: Duration = Duration::from_secs(30);
+const INVENTORY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between checks.
-const PAUSE: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Inventory rows per page.
 const ROWS: usize = 1024;
 
 /// The number of missing references, with one example.
 #[derive(Debug, Default)]
-struct Lacking {
+struct MissingReplicas {
     references: u64,
     example: String,
 }
 
 /// Polls until no reference is missing. Returns a violation after the deadline.
-pub(super) async fn judge(cluster: &Arc<Cluster>) -> Option<Violation> {
+pub(super) async fn check(cluster: &Arc<Cluster>) -> Option<Violation> {
     let clock = cluster.world.clock();
-    let within = u64::try_from(REDUNDANT_WITHIN.as_nanos()).unwrap_or(u64::MAX);
+    let within = u64::try_from(REPLICATION_TIMEOUT.as_nanos()).unwrap_or(u64::MAX);
     let deadline = clock.nanos() + within;
     loop {
-        let lacking = look(cluster).await.unwrap_or_else(|fault| Lacking {
+        let missing = find_missing(cluster).await.unwrap_or_else(|fault| MissingReplicas {
             references: 1,
             example: format!("cannot identify the blocks ({fault})"),
         });
-        if lacking.references == 0 || clock.nanos() >= deadline {
+        if missing.references == 0 || clock.nanos() >= deadline {
             let at_millis = clock.nanos() / 1_000_000;
-            return redundant::judge(lacking.references, &lacking.example, at_millis);
+            return replication::check(missing.references, &missing.example, at_millis);
         }
-        clock.sleep(PAUSE).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Finds live references that some peer stores but an assigned peer lacks.
-async fn look(cluster: &Arc<Cluster>) -> Result<Lacking, Fault> {
+async fn find_missing(cluster: &Arc<Cluster>) -> Result<MissingReplicas, Fault> {
     let mut held: BTreeMap<PeerId, BTreeSet<RowKey>> = BTreeMap::new();
     let mut latest: Option<Arc<Placement>> = None;
     let hosts = cluster.hosts();
-    let mut asked = None;
+    let mut newest_host = None;
     for host in hosts.iter().filter(|host| !host.is_retired()) {
-        let shown = host.ask(LOOK_WITHIN, show).await.unwrap_or_else(|| Err(silent()))?;
-        let (peer, keys, placement) = shown;
+        let response =
+            host.call(INVENTORY_TIMEOUT, inventory).await.unwrap_or_else(|| Err(no_response()))?;
+        let (peer, keys, placement) = response;
         held.insert(peer, keys);
         let epoch = |placement: &Arc<Placement>| placement.topology().epoch();
         if latest.as_ref().is_none_or(|latest| epoch(latest) < epoch(&placement)) {
             latest = Some(placement);
-            asked = Some(host);
+            newest_host = Some(host);
         }
     }
-    let (Some(placement), Some(host)) = (latest, asked) else { return Err(silent()) };
+    let (Some(placement), Some(host)) = (latest, newest_host) else { return Err(no_response()) };
     let owners: BTreeSet<OwnerId> = held.values().flatten().map(|key| key.owner).collect();
     let read = async move |node: Node<SimEnv>| referenced(&node, owners).await;
-    let referenced = host.ask(LOOK_WITHIN, read).await.unwrap_or_else(|| Err(silent()))?;
+    let referenced =
+        host.call(INVENTORY_TIMEOUT, read).await.unwrap_or_else(|| Err(no_response()))?;
 
-    let mut lacking = Lacking::default();
+    let mut missing = MissingReplicas::default();
     let keys: BTreeSet<RowKey> = held.values().flatten().copied().collect();
     for key in keys.iter().filter(|key| referenced.contains(&key.owner)) {
         for peer in placement.replica_set(Partition::of(&key.cid)) {
             if held.get(&peer).is_some_and(|keys| !keys.contains(key)) {
-                lacking.references += 1;
-                lacking.example = format!("block {} of {} at {peer}", key.cid, key.owner);
+                missing.references += 1;
+                missing.example = format!("block {} of {} at {peer}", key.cid, key.owner);
             }
         }
     }
-    Ok(lacking)
+    Ok(missing)
 }
 
 /// Returns a peer's ID, inventory and current placement.
-async fn show(node: Node<SimEnv>) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Placement>), Fault> {
+async fn inventory(
+    node: Node<SimEnv>,
+) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Placement>), Fault> {
     let (mut keys, mut after) = (BTreeSet::new(), None);
     loop {
         let wanted = RowsWanted { partitions: None, after, limit: ROWS };
@@ -119,6 +123,6 @@ async fn referenced(
     node.meta().read(Freshness::Latest, read).await
 }
 
-fn silent() -> Fault {
+fn no_response() -> Fault {
     Fault::new(Kind::Unavailable, "a peer did not respond")
 }

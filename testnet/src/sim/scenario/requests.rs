@@ -21,17 +21,17 @@ use protocol::{Cid, Fault, Kind, Prng};
 
 use super::cluster::{Cluster, Host};
 use crate::sim::SimEnv;
-use crate::sim::history::{Condition, Seen, Told, What, is_final};
+use crate::sim::history::{Condition, ObservedVersion, Operation, Response, is_final};
 use crate::sim::oracle::{Object, Oracle};
-use crate::sim::properties::{Property, genuine};
+use crate::sim::properties::{Property, integrity};
 
 /// The client's timeout for a request.
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 /// Timeout of a metadata-only change.
-const COMMIT_PATIENCE: Duration = Duration::from_secs(15);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A client, bound to the peer that serves its request.
-pub(super) struct Asker {
+pub(super) struct Client {
     pub(super) cluster: Arc<Cluster>,
     pub(super) host: Arc<Host>,
 }
@@ -67,60 +67,60 @@ fn change(env: &SimEnv, key: &str, condition: Condition) -> Change {
 }
 
 /// Converts a result into its form in the history.
-fn told<T>(outcome: &Result<T, Fault>, done: impl FnOnce(&T) -> Told) -> Told {
+fn to_response<T>(outcome: &Result<T, Fault>, done: impl FnOnce(&T) -> Response) -> Response {
     match outcome {
         Ok(value) => done(value),
-        Err(fault) if is_final(fault.kind) => Told::Refused(fault.kind),
-        Err(_) => Told::Nothing,
+        Err(fault) if is_final(fault.kind) => Response::Refused(fault.kind),
+        Err(_) => Response::Nothing,
     }
 }
 
-fn written(written: &Written) -> Told {
-    let now = Seen { version: written.version, root: written.root };
-    Told::Written { now, replaced: written.replaced }
+fn written(written: &Written) -> Response {
+    let now = ObservedVersion { version: written.version, root: written.root };
+    Response::Written { now, replaced: written.replaced }
 }
 
 /// Unwraps `Outcome::Written`.
 fn expect_written(outcome: Outcome) -> Result<Written, Fault> {
-    if let Outcome::Written(written) = outcome { Ok(written) } else { Err(another(&outcome)) }
+    if let Outcome::Written(written) = outcome { Ok(written) } else { Err(unexpected(&outcome)) }
 }
 
-fn another(outcome: &Outcome) -> Fault {
+fn unexpected(outcome: &Outcome) -> Fault {
     Fault::new(Kind::Internal, format!("unexpected response: {outcome:?}"))
 }
 
 /// Reads the current version of a key, and records the read in the history.
-pub(super) async fn find(
+pub(super) async fn read_current(
     node: &Node<SimEnv>,
     oracle: &Oracle,
     key: &str,
-) -> Result<Option<Seen>, Fault> {
-    let number = oracle.begin(key, What::Read);
+) -> Result<Option<ObservedVersion>, Fault> {
+    let number = oracle.begin(key, Operation::Read);
     let ObjectName { bucket, key } = object_name(key);
     let read = move |state: &dyn protocol::metadata::Source| query::object(state, &bucket, &key);
     let found = node.meta().read(Freshness::Latest, read).await;
     let found = found.map(|found| {
         let found = found?;
-        Some(Seen { version: found.version, root: found.content?.root })
+        Some(ObservedVersion { version: found.version, root: found.content?.root })
     });
-    oracle.end(number, told(&found, |found| Told::Found(*found)));
+    oracle.end(number, to_response(&found, |found| Response::Found(*found)));
     found
 }
 
-impl Asker {
+impl Client {
     /// Runs a request inside the peer and counts how it ended.
-    async fn upload<F>(&self, request: impl FnOnce(Node<SimEnv>) -> F)
+    async fn run_write<F>(&self, request: impl FnOnce(Node<SimEnv>) -> F)
     where
         F: Future<Output = Result<(), Fault>> + Send + 'static,
     {
-        count(&self.cluster.oracle, self.host.ask(PATIENCE, request).await);
+        count_failure(&self.cluster.oracle, self.host.call(TIMEOUT, request).await);
     }
 
-    async fn deliver<F>(&self, request: impl FnOnce(Node<SimEnv>) -> F)
+    async fn run_download<F>(&self, request: impl FnOnce(Node<SimEnv>) -> F)
     where
         F: Future<Output = Result<(), Fault>> + Send + 'static,
     {
-        match self.host.ask(PATIENCE, request).await {
+        match self.host.call(TIMEOUT, request).await {
             Some(Ok(())) => self.cluster.oracle.delivered(),
             Some(Err(fault)) => self.cluster.oracle.failed(Some(fault.kind)),
             None => self.cluster.oracle.failed(None),
@@ -129,66 +129,68 @@ impl Asker {
 
     /// Uploads an object. Sometimes the client disconnects partway.
     pub(super) async fn put(self, key: String, condition: Condition, bytes: Bytes, mut prng: Prng) {
-        let cut = prng.chance(1, 12).then(|| prng.below(bytes.len() as u64 + 1));
+        let disconnect_at = prng.chance(1, 12).then(|| prng.below(bytes.len() as u64 + 1));
         let oracle = self.cluster.oracle.clone();
-        count(&oracle, self.try_put(key, condition, bytes, prng, cut).await);
+        count_failure(&oracle, self.try_put(key, condition, bytes, prng, disconnect_at).await);
     }
 
-    /// Uploads an object. With `cut`, the client disconnects after that many bytes. Returns `None`
-    /// if there was no response.
+    /// Uploads an object. With `disconnect_at`, the client disconnects after that many bytes.
+    /// Returns `None` if there was no response.
     pub(super) async fn try_put(
         self,
         key: String,
         condition: Condition,
         bytes: Bytes,
         prng: Prng,
-        cut: Option<u64>,
+        disconnect_at: Option<u64>,
     ) -> Option<Result<(), Fault>> {
         let (cluster, host) = (self.cluster, Arc::clone(&self.host));
         let request = async move |node: Node<SimEnv>| {
             let (oracle, began) = (&cluster.oracle, cluster.world.clock().nanos());
-            let root = oracle.learn(&bytes);
-            let number = oracle.begin(&key, What::Write { root: Some(root), condition });
-            let source = source(node.env().clone(), bytes, prng, cut);
+            let root = oracle.record_content(&bytes);
+            let number = oracle.begin(&key, Operation::Write { root: Some(root), condition });
+            let source = source(node.env().clone(), bytes, prng, disconnect_at);
             let change = change(node.env(), &key, condition);
             let options = UploadOptions::default();
             let outcome = node.put_object(change, Description::default(), source, options).await;
-            oracle.end(number, told(&outcome, written));
+            oracle.end(number, to_response(&outcome, written));
             let outcome = outcome?;
-            if cut.is_some() || outcome.root != root {
-                let detail =
-                    format!("upload {root} was acknowledged as {}, cut: {cut:?}", outcome.root);
-                oracle.violated(Property::Genuine, detail);
+            if disconnect_at.is_some() || outcome.root != root {
+                let detail = format!(
+                    "upload {root} was acknowledged as {}, cut: {disconnect_at:?}",
+                    outcome.root
+                );
+                oracle.record_violation(Property::Genuine, detail);
             }
-            acknowledged(&cluster, &host, oracle.uploaded(root, began), began);
+            on_acknowledged(&cluster, &host, oracle.uploaded(root, began), began);
             Ok(())
         };
-        self.host.ask(PATIENCE, request).await
+        self.host.call(TIMEOUT, request).await
     }
 
     /// Adds bytes to the end of an object.
-    pub(super) async fn append(self, key: String, more: Bytes, prng: Prng) {
+    pub(super) async fn append(self, key: String, suffix: Bytes, prng: Prng) {
         let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(&self.host));
-        self.upload(async move |node| {
+        self.run_write(async move |node| {
             let (oracle, began) = (&cluster.oracle, cluster.world.clock().nanos());
-            let what = What::Write { root: None, condition: Condition::Anyhow };
-            let number = oracle.begin(&key, what);
-            let source = source(node.env().clone(), more.clone(), prng, None);
+            let operation = Operation::Write { root: None, condition: Condition::Anyhow };
+            let number = oracle.begin(&key, operation);
+            let source = source(node.env().clone(), suffix.clone(), prng, None);
             let change = change(node.env(), &key, Condition::Anyhow);
             let options = UploadOptions::default();
             let outcome = node.edit_object(change, EditAt::End, source, options).await;
-            oracle.end(number, told(&outcome, written));
+            oracle.end(number, to_response(&outcome, written));
             let outcome = outcome?;
             let before = outcome.replaced.and_then(|version| oracle.root_of(&key, version));
             if let Some(before) = before.and_then(|root| oracle.content(&root)) {
-                let bytes = Bytes::from([before, more].concat());
-                if oracle.learn(&bytes) != outcome.root {
+                let bytes = Bytes::from([before, suffix].concat());
+                if oracle.record_content(&bytes) != outcome.root {
                     let detail =
                         format!("version {} does not contain the appended bytes", outcome.version);
-                    oracle.violated(Property::Genuine, detail);
+                    oracle.record_violation(Property::Genuine, detail);
                 }
             }
-            acknowledged(&cluster, &host, oracle.uploaded(outcome.root, began), began);
+            on_acknowledged(&cluster, &host, oracle.uploaded(outcome.root, began), began);
             Ok(())
         })
         .await;
@@ -197,19 +199,19 @@ impl Asker {
     /// Deletes an object. Blocks that others share must stay.
     pub(super) async fn delete(self, key: String) {
         let oracle = self.cluster.oracle.clone();
-        self.upload(async move |node| {
-            let number = oracle.begin(&key, What::Delete);
+        self.run_write(async move |node| {
+            let number = oracle.begin(&key, Operation::Delete);
             let ObjectName { bucket, key } = object_name(&key);
             let op = Op::Delete { bucket, key, precondition: Precondition::default() };
-            let outcome = node.meta().propose(op, actor(), COMMIT_PATIENCE).await;
+            let outcome = node.meta().propose(op, actor(), COMMIT_TIMEOUT).await;
             let outcome = outcome.and_then(|outcome| {
                 if let Outcome::Deleted { version } = outcome {
                     Ok(version)
                 } else {
-                    Err(another(&outcome))
+                    Err(unexpected(&outcome))
                 }
             });
-            oracle.end(number, told(&outcome, |version| Told::Deleted(*version)));
+            oracle.end(number, to_response(&outcome, |version| Response::Deleted(*version)));
             outcome.map(drop)
         })
         .await;
@@ -218,9 +220,9 @@ impl Asker {
     /// Copies an object to another key.
     pub(super) async fn copy(self, from: String, to: String) {
         let oracle = self.cluster.oracle.clone();
-        self.upload(async move |node| {
-            let what = What::Write { root: None, condition: Condition::Anyhow };
-            let number = oracle.begin(&to, what);
+        self.run_write(async move |node| {
+            let operation = Operation::Write { root: None, condition: Condition::Anyhow };
+            let number = oracle.begin(&to, operation);
             let op = Op::Copy {
                 from: object_name(&from),
                 version: None,
@@ -230,9 +232,9 @@ impl Asker {
                 tags: None,
                 content_type: None,
             };
-            let outcome = node.meta().propose(op, actor(), COMMIT_PATIENCE).await;
+            let outcome = node.meta().propose(op, actor(), COMMIT_TIMEOUT).await;
             let outcome = outcome.and_then(expect_written);
-            oracle.end(number, told(&outcome, written));
+            oracle.end(number, to_response(&outcome, written));
             outcome.map(drop)
         })
         .await;
@@ -241,22 +243,26 @@ impl Asker {
     /// Moves an object to another name.
     pub(super) async fn rename(self, from: String, to: String) {
         let oracle = self.cluster.oracle.clone();
-        self.upload(async move |node| {
+        self.run_write(async move |node| {
             if from == to {
                 return Ok(());
             }
-            let what = What::Write { root: None, condition: Condition::Anyhow };
-            let (gone, here) = (oracle.begin(&from, What::Delete), oracle.begin(&to, what));
+            let operation = Operation::Write { root: None, condition: Condition::Anyhow };
+            let (delete, write) =
+                (oracle.begin(&from, Operation::Delete), oracle.begin(&to, operation));
             let op = Op::Move {
                 from: object_name(&from),
                 to: object_name(&to),
                 from_precondition: Precondition::default(),
                 to_precondition: Precondition::default(),
             };
-            let outcome = node.meta().propose(op, actor(), COMMIT_PATIENCE).await;
+            let outcome = node.meta().propose(op, actor(), COMMIT_TIMEOUT).await;
             let outcome = outcome.and_then(expect_written);
-            oracle.end(gone, told(&outcome, |written| Told::Deleted(Some(written.version))));
-            oracle.end(here, told(&outcome, written));
+            oracle.end(
+                delete,
+                to_response(&outcome, |written| Response::Deleted(Some(written.version))),
+            );
+            oracle.end(write, to_response(&outcome, written));
             outcome.map(drop)
         })
         .await;
@@ -265,8 +271,11 @@ impl Asker {
     /// Looks up an object and downloads a random range of it.
     pub(super) async fn read(self, key: String, mut prng: Prng) {
         let oracle = self.cluster.oracle.clone();
-        self.deliver(async move |node| {
-            let Some(Seen { root, .. }) = find(&node, &oracle, &key).await? else { return Ok(()) };
+        self.run_download(async move |node| {
+            let Some(ObservedVersion { root, .. }) = read_current(&node, &oracle, &key).await?
+            else {
+                return Ok(());
+            };
             // The bytes may be unknown if the write that created them got no response.
             let Some(bytes) = oracle.content(&root) else { return Ok(()) };
             let range = range(bytes.len() as u64, &mut prng);
@@ -278,20 +287,21 @@ impl Asker {
     /// Uploads bytes as a pin, which has no key.
     pub(super) async fn pin(self, bytes: Bytes, mut prng: Prng) {
         let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(&self.host));
-        self.upload(async move |node| {
+        self.run_write(async move |node| {
             let began = cluster.world.clock().nanos();
-            let cut = prng.chance(1, 12).then(|| prng.below(bytes.len() as u64 + 1));
+            let disconnect_at = prng.chance(1, 12).then(|| prng.below(bytes.len() as u64 + 1));
             let env = node.env().clone();
-            let (request, source) = (new_request(&env), source(env, bytes.clone(), prng, cut));
+            let (request, source) =
+                (new_request(&env), source(env, bytes.clone(), prng, disconnect_at));
             let options = UploadOptions::default();
             let cid = node.pin_content(actor(), request, source, options).await?.root.cid;
-            if cut.is_some() {
+            if disconnect_at.is_some() {
                 let detail = format!("upload {cid} was acknowledged although it was incomplete");
-                cluster.oracle.violated(Property::Genuine, detail);
+                cluster.oracle.record_violation(Property::Genuine, detail);
             }
             let object = Object { cid, bytes, gateway: host.number };
             let count = cluster.oracle.acknowledged(object, began);
-            acknowledged(&cluster, &host, count, began);
+            on_acknowledged(&cluster, &host, count, began);
             Ok(())
         })
         .await;
@@ -300,7 +310,7 @@ impl Asker {
     /// Downloads content by its root.
     pub(super) async fn download(self, object: Object, mut prng: Prng) {
         let oracle = self.cluster.oracle.clone();
-        self.deliver(async move |node| {
+        self.run_download(async move |node| {
             let range = range(object.bytes.len() as u64, &mut prng);
             fetch(&node, &oracle, object.cid, &object.bytes, range, &mut prng).await
         })
@@ -311,9 +321,9 @@ impl Asker {
     pub(super) async fn unpin(self, root: Cid) {
         let oracle = self.cluster.oracle.clone();
         oracle.deleting(root);
-        self.upload(async move |node| {
+        self.run_write(async move |node| {
             let op = Op::Unpin { root };
-            match node.meta().propose(op, Actor::System, COMMIT_PATIENCE).await {
+            match node.meta().propose(op, Actor::System, COMMIT_TIMEOUT).await {
                 Err(fault) if !is_final(fault.kind) => Err(fault),
                 Ok(_) | Err(_) => {
                     oracle.deleted(root);
@@ -326,7 +336,7 @@ impl Asker {
 }
 
 /// Counts a change that failed or got no response.
-fn count(oracle: &Oracle, outcome: Option<Result<(), Fault>>) {
+fn count_failure(oracle: &Oracle, outcome: Option<Result<(), Fault>>) {
     match outcome {
         Some(Ok(())) => {}
         Some(Err(fault)) => oracle.refused(Some(fault.kind)),
@@ -335,9 +345,9 @@ fn count(oracle: &Oracle, outcome: Option<Result<(), Fault>>) {
 }
 
 /// Injects any fault that the plan ties to this acknowledgement.
-fn acknowledged(cluster: &Cluster, host: &Host, count: u64, began: u64) {
+fn on_acknowledged(cluster: &Cluster, host: &Host, count: u64, began: u64) {
     let elapsed = Duration::from_nanos(cluster.world.clock().nanos() - began);
-    cluster.ambush(host, count, elapsed);
+    cluster.inject_after_ack(host, count, elapsed);
 }
 
 /// Draws a byte range, which is the whole object half of the time.
@@ -349,23 +359,23 @@ fn range(size: u64, prng: &mut Prng) -> ByteRange {
     ByteRange { start, end: Some(start + prng.below(size - start + 1)) }
 }
 
-/// Streams `bytes` in random pieces with occasional delays. With `cut`, the stream fails after that
-/// many bytes.
+/// Streams `bytes` in random pieces with occasional delays. With `disconnect_at`, the stream fails
+/// after that many bytes.
 fn source(
     env: SimEnv,
     bytes: Bytes,
     prng: Prng,
-    cut: Option<u64>,
+    disconnect_at: Option<u64>,
 ) -> impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static {
-    let cut = cut.and_then(|at| usize::try_from(at).ok());
+    let disconnect_at = disconnect_at.and_then(|at| usize::try_from(at).ok());
     let state = (env, bytes, prng, 0);
     Box::pin(stream::unfold(state, move |(env, bytes, mut prng, sent)| async move {
         if prng.chance(1, 8) {
             env.sleep_until(env.now().after(Duration::from_millis(prng.below(50)))).await;
         }
-        if cut.is_some_and(|cut| sent >= cut) {
-            let gone = Fault::new(Kind::Invalid, "the client disconnected");
-            return Some((Err(gone), (env, Bytes::new(), prng, usize::MAX)));
+        if disconnect_at.is_some_and(|disconnect_at| sent >= disconnect_at) {
+            let disconnected = Fault::new(Kind::Invalid, "the client disconnected");
+            return Some((Err(disconnected), (env, Bytes::new(), prng, usize::MAX)));
         }
         if sent >= bytes.len() {
             return None;
@@ -387,19 +397,19 @@ pub(super) async fn fetch(
     range: ByteRange,
     prng: &mut Prng,
 ) -> Result<(), Fault> {
-    let wrong = |detail: String| {
-        oracle.violated(Property::Genuine, format!("object {root}: {detail}"));
+    let report_mismatch = |detail: String| {
+        oracle.record_violation(Property::Genuine, format!("object {root}: {detail}"));
     };
     let mut download = node.download(Root::Bare(root), range).await?;
-    if let Some(detail) = genuine::size(bytes, download.size()) {
-        wrong(detail);
+    if let Some(detail) = integrity::check_size(bytes, download.size()) {
+        report_mismatch(detail);
     }
     let end = range.end.unwrap_or(u64::MAX).min(bytes.len() as u64);
     let mut at = range.start;
     while let Some(piece) = download.next().await {
         let piece = piece?;
-        if let Some(detail) = genuine::piece(bytes, at, &piece) {
-            wrong(detail);
+        if let Some(detail) = integrity::check_piece(bytes, at, &piece) {
+            report_mismatch(detail);
         }
         at += piece.len() as u64;
         if prng.chance(1, 20) {
@@ -407,8 +417,8 @@ pub(super) async fn fetch(
             env.sleep_until(env.now().after(Duration::from_millis(prng.below(200)))).await;
         }
     }
-    if let Some(detail) = genuine::end(end, at) {
-        wrong(detail);
+    if let Some(detail) = integrity::check_end(end, at) {
+        report_mismatch(detail);
     }
     Ok(())
 }

@@ -4,12 +4,12 @@
 //! It runs the real `protocol` queues on a deterministic virtual network. The results are in
 //! `docs/internals/benchmarks.md`.
 
+mod strategy;
 mod table;
-mod ways;
 mod world;
 
+#[cfg(feature = "benchmarks")]
+pub(crate) use strategy::{Distribution, Strategy};
 pub use table::run;
 #[cfg(feature = "benchmarks")]
 pub(crate) use table::{DELAYS, JOBS_PER_PEER, PEERS, Row, SEEDS, rows};
-#[cfg(feature = "benchmarks")]
-pub(crate) use ways::{Start, Way};

@@ -8,8 +8,8 @@ use protocol::fault_injection::{Bug, inject};
 use protocol::work::{Input, JobKind, JobSpec, Priority, Subject};
 use protocol::{Cid, Codec, Instant, PeerId, Prng, WallTime};
 
-use super::ways::{Start, Way};
-use super::world::{Event, JOB, JOB_BYTES, World, peer_id};
+use super::strategy::{Distribution, Strategy};
+use super::world::{Event, JOB_BYTES, JOB_DURATION, World, peer_id};
 
 /// The cluster sizes to measure.
 pub(crate) const PEERS: [usize; 4] = [4, 16, 100, 1_000];
@@ -34,7 +34,7 @@ pub(crate) const SEEDS: u64 = 5;
 
 /// The result of one run.
 #[derive(Clone, Copy, Debug, Default)]
-struct Figures {
+struct Measurement {
     makespan: f64,
     messages: f64,
 }
@@ -43,10 +43,10 @@ struct Figures {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
     #[cfg_attr(not(feature = "benchmarks"), expect(dead_code, reason = "only the plots read it"))]
-    pub(crate) start: Start,
+    pub(crate) start: Distribution,
     pub(crate) delay: f64,
     pub(crate) peers: usize,
-    pub(crate) way: Way,
+    pub(crate) strategy: Strategy,
     /// Relative to the ideal, which is the total work divided by the number of peers.
     pub(crate) makespan: f64,
     /// The longest makespan of the seeds.
@@ -60,25 +60,26 @@ pub(crate) struct Row {
 impl Row {
     /// Returns whether the targets are met, or `None` for an alternative strategy. The makespan
     /// target applies only at the shorter latency.
-    fn holds(&self) -> Option<bool> {
-        let is_soon = self.delay > DELAYS[0] || self.makespan <= self.makespan_max;
-        (self.way == Way::Chosen).then_some(is_soon && self.messages <= MESSAGES_MAX)
+    fn meets_targets(&self) -> Option<bool> {
+        let meets_makespan = self.delay > DELAYS[0] || self.makespan <= self.makespan_max;
+        (self.strategy == Strategy::Daemon)
+            .then_some(meets_makespan && self.messages <= MESSAGES_MAX)
     }
 }
 
-/// Lazily measures one row for each strategy in `ways`.
+/// Lazily measures one row for each strategy in `strategies`.
 pub(crate) fn rows(
-    start: Start,
+    start: Distribution,
     delay: f64,
     peers: usize,
-    ways: &'static [Way],
+    strategies: &'static [Strategy],
 ) -> impl Iterator<Item = Row> {
     let bound = PEERS.iter().zip(MAKESPAN_MAX).find(|(bound, _)| **bound >= peers);
     let makespan_max = bound.map_or(f64::INFINITY, |(_, max)| max);
-    ways.iter().map(move |way| {
-        let (mean, worst) = measure(peers, start, delay, *way);
-        let Figures { makespan, messages } = mean;
-        Row { start, delay, peers, way: *way, makespan, worst, makespan_max, messages }
+    strategies.iter().map(move |strategy| {
+        let (mean, worst) = measure(peers, start, delay, *strategy);
+        let Measurement { makespan, messages } = mean;
+        Row { start, delay, peers, strategy: *strategy, makespan, worst, makespan_max, messages }
     })
 }
 
@@ -94,15 +95,21 @@ fn size(prng: &mut Prng) -> f64 {
     clippy::cast_sign_loss,
     reason = "sizes are positive, and no job has so many bytes"
 )]
-fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figures {
+fn simulate(
+    seed: u64,
+    peers: usize,
+    start: Distribution,
+    delay: f64,
+    strategy: Strategy,
+) -> Measurement {
     // Pushing is modelled as grants that the receiver did not request.
-    let _bugs = inject((way == Way::Push).then_some(Bug::DuplicateGrantAccepted));
-    let mut world = World::new(seed, peers, delay, &way.policy());
+    let _bugs = inject((strategy == Strategy::Push).then_some(Bug::DuplicateGrantAccepted));
+    let mut world = World::new(seed, peers, delay, &strategy.policy());
     let ids: Vec<PeerId> = (0..peers).map(peer_id).collect();
     for index in 0..peers {
         let others = ids.iter().copied().filter(|id| *id != ids[index]).collect();
-        if way == Way::Push {
-            world.later(Instant::ZERO, Event::Push { peer: index });
+        if strategy == Strategy::Push {
+            world.schedule(Instant::ZERO, Event::Push { peer: index });
         }
         world.input(index, Input::Peers { peers: others });
     }
@@ -111,18 +118,18 @@ fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figu
     world.messages = 0;
     let mut sizes = Prng::new(seed ^ 0x5EED);
     let (mut total, mut longest) = (0.0f64, 0.0f64);
-    let few = peers.div_ceil(10);
-    let mut places: Vec<usize> = (0..peers).collect();
-    sizes.shuffle(&mut places);
+    let busy_peers = peers.div_ceil(10);
+    let mut shuffled: Vec<usize> = (0..peers).collect();
+    sizes.shuffle(&mut shuffled);
     for number in 0..world.jobs {
         let size = size(&mut sizes);
         total += size;
         longest = longest.max(size);
         let at = match start {
-            Start::One => 0,
-            Start::Skewed if number % 10 < 9 => number % few * peers / few,
-            Start::Scattered if number % 10 < 9 => places[number % few],
-            Start::Skewed | Start::Scattered => number / 10 % peers,
+            Distribution::One => 0,
+            Distribution::Skewed if number % 10 < 9 => number % busy_peers * peers / busy_peers,
+            Distribution::Scattered if number % 10 < 9 => shuffled[number % busy_peers],
+            Distribution::Skewed | Distribution::Scattered => number / 10 % peers,
         };
         let spec = JobSpec {
             kind: JobKind::Repair,
@@ -137,10 +144,10 @@ fn simulate(seed: u64, peers: usize, start: Start, delay: f64, way: Way) -> Figu
     }
     world.run_until(Instant::from_nanos(u64::MAX));
     let ideal = (total / peers as f64).max(longest);
-    let makespan =
-        world.finished_at.since(Instant::ZERO.after(IDLE)).as_secs_f64() / JOB.as_secs_f64();
+    let makespan = world.finished_at.since(Instant::ZERO.after(IDLE)).as_secs_f64()
+        / JOB_DURATION.as_secs_f64();
     let messages = world.messages as f64 / world.jobs as f64;
-    Figures { makespan: makespan / ideal, messages }
+    Measurement { makespan: makespan / ideal, messages }
 }
 
 /// Prints the results. Returns whether all targets are met.
@@ -162,19 +169,20 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
         "{:>6} {:>5} {:>5} | {:>14} | {:>8} {:>8} | {:>8} |",
         "start", "delay", "peers", "policy", "makespan", "worst", "messages"
     )?;
-    let mut all_hold = true;
-    for start in Start::ALL {
+    let mut all_met = true;
+    for start in Distribution::ALL {
         for delay in DELAYS {
-            for row in PEERS.into_iter().flat_map(|peers| rows(start, delay, peers, &Way::ALL)) {
-                let holds = row.holds();
-                all_hold &= holds.unwrap_or(true);
-                let verdict = holds.map_or("", |holds| if holds { "ok" } else { "MISSED" });
+            for row in PEERS.into_iter().flat_map(|peers| rows(start, delay, peers, &Strategy::ALL))
+            {
+                let is_met = row.meets_targets();
+                all_met &= is_met.unwrap_or(true);
+                let status = is_met.map_or("", |is_met| if is_met { "ok" } else { "MISSED" });
                 writeln!(
                     out,
-                    "{:>6} {delay:>5} {:>5} | {:>14} | {:>8.3} {:>8.3} | {:>8.3} | {verdict}",
+                    "{:>6} {delay:>5} {:>5} | {:>14} | {:>8.3} {:>8.3} | {:>8.3} | {status}",
                     start.name(),
                     row.peers,
-                    row.way.name(),
+                    row.strategy.name(),
                     row.makespan,
                     row.worst,
                     row.messages
@@ -192,18 +200,23 @@ pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
         "makespan: completion time / ideal (total work / peers); worst: maximum over the seeds"
     )?;
     writeln!(out, "messages: messages of all kinds per job, from submission to completion")?;
-    writeln!(out, "{}", if all_hold { "all targets met" } else { "a target was missed" })?;
-    Ok(all_hold)
+    writeln!(out, "{}", if all_met { "all targets met" } else { "a target was missed" })?;
+    Ok(all_met)
 }
 
 /// Returns the means over all seeds, and the longest makespan.
-fn measure(peers: usize, start: Start, delay: f64, way: Way) -> (Figures, f64) {
-    let (mut mean, mut worst) = (Figures::default(), 0.0f64);
+fn measure(
+    peers: usize,
+    start: Distribution,
+    delay: f64,
+    strategy: Strategy,
+) -> (Measurement, f64) {
+    let (mut mean, mut worst) = (Measurement::default(), 0.0f64);
     for seed in 1..=SEEDS {
-        let figures = simulate(seed, peers, start, delay, way);
-        mean.makespan += figures.makespan / SEEDS as f64;
-        mean.messages += figures.messages / SEEDS as f64;
-        worst = worst.max(figures.makespan);
+        let measurement = simulate(seed, peers, start, delay, strategy);
+        mean.makespan += measurement.makespan / SEEDS as f64;
+        mean.messages += measurement.messages / SEEDS as f64;
+        worst = worst.max(measurement.makespan);
     }
     (mean, worst)
 }

@@ -5,23 +5,23 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use protocol::work::{Input, LeaseName, Message, Outcome, Output, Policy, Queue, Suits};
+use protocol::work::{Affinity, Input, LeaseId, Message, Outcome, Output, Policy, Queue};
 use protocol::{Instant, PeerId, Prng};
 
 /// Mean job duration. Only its ratio to the policy's intervals matters.
-pub(super) const JOB: Duration = Duration::from_millis(100);
+pub(super) const JOB_DURATION: Duration = Duration::from_millis(100);
 /// Bytes of the average job.
 pub(super) const JOB_BYTES: f64 = 1_048_576.0;
 /// Time that a peer needs to handle one message.
-const HANDLING: Duration = Duration::from_micros(100);
+const HANDLING_TIME: Duration = Duration::from_micros(100);
 /// Interval at which the push strategy checks for excess jobs.
-const PUSH_EVERY: Duration = Duration::from_millis(50);
+const PUSH_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(super) enum Event {
     Arrive { from: usize, to: usize, message: Message },
     Handle { from: usize, to: usize, message: Message },
-    Finish { peer: usize, lease: LeaseName },
+    Finish { peer: usize, lease: LeaseId },
     Tick { peer: usize },
     Push { peer: usize },
 }
@@ -78,7 +78,7 @@ fn index_of(peer: PeerId) -> usize {
 }
 
 fn duration_of(bytes: u64) -> Duration {
-    JOB.mul_f64(bytes as f64 / JOB_BYTES)
+    JOB_DURATION.mul_f64(bytes as f64 / JOB_BYTES)
 }
 
 impl World {
@@ -89,7 +89,7 @@ impl World {
             .collect();
         Self {
             now: Instant::ZERO,
-            delay: JOB.mul_f64(delay),
+            delay: JOB_DURATION.mul_f64(delay),
             prng,
             queues,
             busy_until: vec![Instant::ZERO; peers],
@@ -103,20 +103,20 @@ impl World {
         }
     }
 
-    pub(super) fn later(&mut self, at: Instant, event: Event) {
+    pub(super) fn schedule(&mut self, at: Instant, event: Event) {
         self.order += 1;
         self.events.push(Reverse(Scheduled { at, order: self.order, event }));
     }
 
     pub(super) fn input(&mut self, peer: usize, input: Input) {
         let mut out = Vec::new();
-        self.queues[peer].handle(self.now, input, &|_, _| Suits::Enough, &mut out);
+        self.queues[peer].handle(self.now, input, &|_, _| Affinity::Enough, &mut out);
         for output in out {
             match output {
                 Output::Run { job, token } => {
                     let at = self.now.after(duration_of(job.spec.bytes));
-                    let lease = LeaseName { job: job.id, token };
-                    self.later(at, Event::Finish { peer, lease });
+                    let lease = LeaseId { job: job.id, token };
+                    self.schedule(at, Event::Finish { peer, lease });
                 }
                 Output::Send { to, message } => self.send(peer, index_of(to), message),
                 Output::Store(_)
@@ -132,13 +132,13 @@ impl World {
             && self.ticks[peer].is_none_or(|scheduled| at < scheduled)
         {
             self.ticks[peer] = Some(at);
-            self.later(at.max(self.now), Event::Tick { peer });
+            self.schedule(at.max(self.now), Event::Tick { peer });
         }
     }
 
     fn send(&mut self, from: usize, to: usize, message: Message) {
         // Load-balancing messages sent after the last job has finished are not counted.
-        let belongs = match &message {
+        let is_job_traffic = match &message {
             Message::Load { .. }
             | Message::Steal { .. }
             | Message::Compare { .. }
@@ -147,10 +147,10 @@ impl World {
             Message::Grant { jobs, .. } => !jobs.is_empty(),
             Message::Report { .. } | Message::Lost { .. } => true,
         };
-        if belongs || self.finished < self.jobs {
+        if is_job_traffic || self.finished < self.jobs {
             self.messages += 1;
         }
-        self.later(self.now.after(self.delay), Event::Arrive { from, to, message });
+        self.schedule(self.now.after(self.delay), Event::Arrive { from, to, message });
     }
 
     /// Runs until `end`, or until all jobs are finished and reported.
@@ -161,9 +161,9 @@ impl World {
             self.now = at;
             match event {
                 Event::Arrive { from, to, message } => {
-                    let at = self.busy_until[to].max(self.now).after(HANDLING);
+                    let at = self.busy_until[to].max(self.now).after(HANDLING_TIME);
                     self.busy_until[to] = at;
-                    self.later(at, Event::Handle { from, to, message });
+                    self.schedule(at, Event::Handle { from, to, message });
                 }
                 Event::Handle { from, to, message } => {
                     self.input(to, Input::Message { from: peer_id(from), message });
@@ -210,6 +210,6 @@ impl World {
                 Input::Message { from: peer_id(to), message: Message::Steal { ask: 0 } },
             );
         }
-        self.later(self.now.after(PUSH_EVERY), Event::Push { peer });
+        self.schedule(self.now.after(PUSH_INTERVAL), Event::Push { peer });
     }
 }

@@ -13,22 +13,22 @@ pub(super) type Peer = u32;
 pub(super) const MEMBERS: u32 = 3;
 
 /// Flag in a link entry that marks an outbound connection.
-const DIALLED: u32 = 1 << 31;
+const OUTBOUND: u32 = 1 << 31;
 
 /// The libp2p ping interval. A silent crash is detected when a ping times out.
-const ASKED_EVERY_MS: u64 = 15_000;
+const PING_INTERVAL_MS: u64 = 15_000;
 /// The libp2p ping timeout.
-const ANSWER_MS_MAX: u64 = 20_000;
+const PING_TIMEOUT_MS: u64 = 20_000;
 
 /// The minimum latency between two peers and the range above it, in milliseconds.
 const DELAY_MS: (u64, u64) = (5, 100);
 
 #[derive(Debug)]
 pub(super) struct Network {
-    /// Each peer's neighbours in sorted order, with [`DIALLED`] set on outbound connections.
+    /// Each peer's neighbours in sorted order, with [`OUTBOUND`] set on outbound connections.
     links: Vec<Vec<u32>>,
     dead: Vec<bool>,
-    died_at: u64,
+    crashed_at: u64,
     salt: u64,
 }
 
@@ -39,7 +39,7 @@ impl Network {
         let peers = clusters * MEMBERS;
         let mut links = vec![Vec::new(); peers as usize];
         let mut link = |one: Peer, other: Peer| {
-            links[one as usize].push(other | DIALLED);
+            links[one as usize].push(other | OUTBOUND);
             links[other as usize].push(one);
         };
         for one in 0..peers {
@@ -58,11 +58,11 @@ impl Network {
         }
         for own in &mut links {
             // If two peers dialled each other, keep the outbound entry.
-            own.sort_unstable_by_key(|entry| (entry & !DIALLED, entry & DIALLED == 0));
-            own.dedup_by_key(|entry| *entry & !DIALLED);
+            own.sort_unstable_by_key(|entry| (entry & !OUTBOUND, entry & OUTBOUND == 0));
+            own.dedup_by_key(|entry| *entry & !OUTBOUND);
         }
         let dead = vec![false; peers as usize];
-        Self { links, dead, died_at: u64::MAX, salt: prng.next_u64() }
+        Self { links, dead, crashed_at: u64::MAX, salt: prng.next_u64() }
     }
 
     pub(super) fn peers(&self) -> u32 {
@@ -76,8 +76,8 @@ impl Network {
 
     /// Returns a peer's neighbours, except those whose crash it has detected.
     pub(super) fn neighbours(&self, of: Peer, now: u64) -> impl Iterator<Item = Peer> + '_ {
-        let others = self.links[of as usize].iter().map(|entry| entry & !DIALLED);
-        others.filter(move |other| !self.has_noticed(of, *other, now))
+        let others = self.links[of as usize].iter().map(|entry| entry & !OUTBOUND);
+        others.filter(move |other| !self.has_detected_crash(of, *other, now))
     }
 
     pub(super) fn count_neighbours(&self, of: Peer) -> usize {
@@ -87,23 +87,23 @@ impl Network {
     /// Draws a random neighbour. Returns `None` if the peer has detected that neighbour's crash.
     pub(super) fn draw_neighbour(&self, of: Peer, now: u64, prng: &mut Prng) -> Option<Peer> {
         let links = &self.links[of as usize];
-        let other = links[prng.index(links.len())?] & !DIALLED;
-        (!self.has_noticed(of, other, now)).then_some(other)
+        let other = links[prng.index(links.len())?] & !OUTBOUND;
+        (!self.has_detected_crash(of, other, now)).then_some(other)
     }
 
     /// Returns whether `one` dialled `other`.
     pub(super) fn has_dialled(&self, one: Peer, other: Peer) -> bool {
         let links = &self.links[one as usize];
-        let found = links.binary_search_by_key(&other, |entry| entry & !DIALLED);
-        found.is_ok_and(|at| links[at] & DIALLED != 0)
+        let found = links.binary_search_by_key(&other, |entry| entry & !OUTBOUND);
+        found.is_ok_and(|at| links[at] & OUTBOUND != 0)
     }
 
-    /// Silently crashes `of_hundred` percent of the peers, chosen uniformly.
-    pub(super) fn crash(&mut self, of_hundred: u32, now: u64, prng: &mut Prng) {
-        self.died_at = now;
+    /// Silently crashes the given percentage of the peers, chosen uniformly.
+    pub(super) fn crash(&mut self, percent: u32, now: u64, prng: &mut Prng) {
+        self.crashed_at = now;
         let mut all: Vec<Peer> = (0..self.peers()).collect();
         prng.shuffle(&mut all);
-        all.truncate(all.len() * of_hundred as usize / 100);
+        all.truncate(all.len() * percent as usize / 100);
         all.into_iter().for_each(|peer| self.dead[peer as usize] = true);
     }
 
@@ -111,34 +111,35 @@ impl Network {
         self.dead[peer as usize]
     }
 
-    pub(super) fn count_living(&self) -> u32 {
+    pub(super) fn count_live(&self) -> u32 {
         self.dead.iter().map(|is_dead| u32::from(!is_dead)).sum()
     }
 
     /// Returns whether `one` has detected that `other` crashed.
-    pub(super) fn has_noticed(&self, one: Peer, other: Peer, now: u64) -> bool {
+    pub(super) fn has_detected_crash(&self, one: Peer, other: Peer, now: u64) -> bool {
         self.is_dead(other)
-            && now >= self.died_at + ANSWER_MS_MAX + self.mixed(one, other) % ASKED_EVERY_MS
+            && now
+                >= self.crashed_at + PING_TIMEOUT_MS + self.pair_hash(one, other) % PING_INTERVAL_MS
     }
 
     /// Returns the fixed latency between two peers.
     pub(super) fn delay_ms(&self, one: Peer, other: Peer) -> u64 {
-        DELAY_MS.0 + self.mixed(one.min(other), one.max(other)) % DELAY_MS.1
+        DELAY_MS.0 + self.pair_hash(one.min(other), one.max(other)) % DELAY_MS.1
     }
 
     /// Returns the peer that announces a cluster's heads: its first live member, if a majority is
     /// alive.
-    pub(super) fn speaker(&self, cluster: u32) -> Option<Peer> {
+    pub(super) fn announcer(&self, cluster: u32) -> Option<Peer> {
         let members = cluster * MEMBERS..(cluster + 1) * MEMBERS;
-        let mut living = members.filter(|peer| !self.is_dead(*peer));
-        let first = living.next()?;
-        (2 * (living.count() + 1) > MEMBERS as usize).then_some(first)
+        let mut live = members.filter(|peer| !self.is_dead(*peer));
+        let first = live.next()?;
+        (2 * (live.count() + 1) > MEMBERS as usize).then_some(first)
     }
 
-    fn mixed(&self, one: Peer, other: Peer) -> u64 {
+    fn pair_hash(&self, one: Peer, other: Peer) -> u64 {
         let both = (u64::from(one) << 32 | u64::from(other)) ^ self.salt;
-        let mixed = (both ^ (both >> 29)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        (mixed ^ (mixed >> 32)).wrapping_mul(0x94D0_49BB_1331_11EB) >> 33
+        let pair_hash = (both ^ (both >> 29)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        (pair_hash ^ (pair_hash >> 32)).wrapping_mul(0x94D0_49BB_1331_11EB) >> 33
     }
 }
 
@@ -158,7 +159,7 @@ mod tests {
     use super::{MEMBERS, Network};
 
     #[test]
-    fn connections_have_two_ends_one_of_which_dialled() {
+    fn connections_are_symmetric_and_have_a_dialler() {
         for (clusters, connections) in [(20, 500), (500, 40)] {
             let network = Network::new(clusters, connections, &mut Prng::new(1));
             for one in 0..network.peers() {
@@ -176,13 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn who_died_is_noticed_within_half_a_minute_or_so() {
+    fn crashes_are_detected_within_35_seconds() {
         let mut prng = Prng::new(2);
         let mut network = Network::new(200, 40, &mut prng);
         network.crash(30, 1_000, &mut prng);
-        assert_eq!(network.count_living(), 420);
+        assert_eq!(network.count_live(), 420);
         let dead = (0..600).find(|peer| network.is_dead(*peer)).unwrap();
-        let noticed = |now| (0..600).filter(|one| network.has_noticed(*one, dead, now)).count();
+        let noticed =
+            |now| (0..600).filter(|one| network.has_detected_crash(*one, dead, now)).count();
         assert_eq!((noticed(20_000), noticed(36_000)), (0, 600));
         assert!((200..400).contains(&noticed(28_500)), "{}", noticed(28_500));
     }

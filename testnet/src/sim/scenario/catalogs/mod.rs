@@ -5,10 +5,10 @@
 //! crashes. A removed entry must never reappear at a peer, and every peer must have the current
 //! catalogs once faults stop.
 
+mod checker;
 #[doc(hidden)]
-pub mod people;
-mod storm;
-mod watch;
+pub mod clients;
+mod nemesis;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ use crate::sim::properties::{Property, Violation};
 use crate::sim::world::{self, World};
 
 /// Duration of the fault phase.
-const STORM: Duration = Duration::from_secs(60);
+const FAULT_PHASE: Duration = Duration::from_secs(60);
 
 /// Settings of a run that the seed does not choose.
 #[derive(Clone, Debug, Default)]
@@ -76,30 +76,30 @@ impl Outcome {
 /// # Errors
 /// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
-    world::run(seed, options.verbose, async |world| play(world, seed, options).await)
+    world::run(seed, options.verbose, async |world| simulate(world, seed, options).await)
 }
 
-async fn play(world: World, seed: u64, options: &Options) -> Outcome {
+async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let _bugs = inject(options.believe_lagging.then_some(Bug::BelieveLagging));
     let peers: Vec<usize> =
         (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect();
-    let clusters = found(&world, &mut prng, &peers).await;
-    let watch = watch::Watch::new(&clusters);
-    world.spawn(watch.clone().look());
-    let until = world.clock().nanos() + u64::try_from(STORM.as_nanos()).unwrap_or(u64::MAX);
+    let clusters = form_clusters(&world, &mut prng, &peers).await;
+    let checker = checker::CatalogChecker::new(&clusters);
+    world.spawn(checker.clone().poll());
+    let until = world.clock().nanos() + u64::try_from(FAULT_PHASE.as_nanos()).unwrap_or(u64::MAX);
     let changes = Arc::new(AtomicU64::new(0));
     for cluster in &clusters {
         let (cluster, changes) = (Arc::clone(cluster), Arc::clone(&changes));
-        world.spawn(people::change(cluster, prng.fork(), until, changes));
+        world.spawn(clients::run_client(cluster, prng.fork(), until, changes));
     }
-    let faults = storm::rage(&clusters, prng.fork(), until).await;
-    storm::calm(&clusters);
-    watch.judge().await;
+    let faults = nemesis::run(&clusters, prng.fork(), until).await;
+    nemesis::clear_faults(&clusters);
+    checker.check_convergence().await;
 
     let oracle = &clusters[0].oracle;
     for failure in world.failures() {
-        oracle.violated(Property::Sound, failure);
+        oracle.record_violation(Property::Sound, failure);
     }
     Outcome {
         seed,
@@ -115,7 +115,7 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
 
 /// Starts one cluster for each size in `peers`, without faults, and publishes its initial objects.
 #[doc(hidden)]
-pub async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
+pub async fn form_clusters(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
     let placements = Placements::default();
     let (mut clusters, mut first_machine) = (Vec::new(), 0);
     for peers in peers {
@@ -124,9 +124,9 @@ pub async fn found(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<C
         let oracle = Oracle::new(world);
         let cluster = Cluster::new(world, &oracle, plan, placements.clone());
         if !operator::form(&cluster).await {
-            oracle.violated(Property::Heals, "the cluster did not form".to_owned());
+            oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
         }
-        people::publish(&cluster).await;
+        clients::publish(&cluster).await;
         clusters.push(cluster);
     }
     clusters
@@ -140,7 +140,7 @@ fn plan(prng: &mut Prng, peers: usize, first_machine: u32) -> Plan {
         federates: true,
         zones: vec![Zone::default(); peers],
         replicas: ReplicaCount::MIN,
-        doomed: Vec::new(),
+        damageable: Vec::new(),
         drained: None,
         disk_loss_from: None,
         ..Plan::draw(prng, Some(peers))

@@ -21,10 +21,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a request is tried, and the pause between tries. Together they exceed the time that a
 /// cluster may take to heal.
 const ATTEMPTS: usize = 30;
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The content of an upload, as a listing describes it.
-struct Listed {
+struct ListedUpload {
     owner: String,
     root: Cid,
     size: u64,
@@ -37,24 +37,29 @@ pub(super) async fn run(site: &mut Site) {
     site.correct_clocks();
     site.rejoin(0).await;
     site.resume_collection().await;
-    remove_forfeited(site).await;
+    remove_unrecoverable(site).await;
     let ledger = &site.ledger;
     let found = garbage::find(&site.cluster).await;
     // A peer keeps what may belong to a damaged object, and a lock can prevent its removal.
-    let is_damaged = ledger.view().uploads.keys().any(|upload| ledger.is_forfeited(*upload));
+    let is_damaged = ledger.view().uploads.keys().any(|upload| ledger.is_unrecoverable(*upload));
     if let Some(detail) = found.filter(|_| !is_damaged) {
-        ledger.violated(Property::Collected, detail);
+        ledger.record_violation(Property::Collected, detail);
     }
     for host in site.cluster.hosts() {
         if let Err(fault) = retry(site, &host, compare_metadata).await {
-            site.ledger.violated(Property::Heals, format!("n{} cannot list: {fault}", host.number));
+            site.ledger.record_violation(
+                Property::Heals,
+                format!("n{} cannot list: {fault}", host.number),
+            );
         }
     }
-    let uploads: BTreeMap<OwnerId, Listed> = listed(&site.ledger.view()).into_iter().collect();
-    for (upload, Listed { owner, root, size, assembly, .. }) in uploads {
+    let uploads: BTreeMap<OwnerId, ListedUpload> =
+        listed(&site.ledger.view()).into_iter().collect();
+    for (upload, ListedUpload { owner, root, size, assembly, .. }) in uploads {
         let read = async move |client: Client| {
             // A lifecycle rule may have removed it since.
-            if client.ledger.is_forfeited(upload) || !client.view.uploads.contains_key(&upload) {
+            if client.ledger.is_unrecoverable(upload) || !client.view.uploads.contains_key(&upload)
+            {
                 return Ok(());
             }
             read_back(&client, root, size, assembly).await
@@ -62,15 +67,15 @@ pub(super) async fn run(site: &mut Site) {
         let host = site.any_member();
         if let Err(fault) = retry(site, &host, read).await {
             let detail = format!("{owner}, upload {upload}, is unreadable: {fault}");
-            return site.ledger.violated(Property::Kept, detail);
+            return site.ledger.record_violation(Property::Kept, detail);
         }
     }
 }
 
 /// Deletes what a recovery listed although its blocks were gone, as the manual advises.
-async fn remove_forfeited(site: &mut Site) {
-    for (upload, Listed { removal, .. }) in listed(&site.ledger.view()) {
-        if site.ledger.is_forfeited(upload) {
+async fn remove_unrecoverable(site: &mut Site) {
+    for (upload, ListedUpload { removal, .. }) in listed(&site.ledger.view()) {
+        if site.ledger.is_unrecoverable(upload) {
             let remove = async move |client: Client| match client
                 .commit(Actor::User(UserName::admin()), removal, None)
                 .await
@@ -92,24 +97,24 @@ async fn compare_metadata(client: Client) -> Result<(), Fault> {
 }
 
 /// Returns every pin, part and version.
-fn listed(view: &View) -> Vec<(OwnerId, Listed)> {
+fn listed(view: &View) -> Vec<(OwnerId, ListedUpload)> {
     let mut all = Vec::new();
     for pin in &view.pins {
         let (owner, root, size) = (format!("the pin of {}", pin.user), pin.root, pin.size);
         let removal = Op::Unpin { root };
-        all.push((pin.upload, Listed { owner, root, size, assembly: None, removal }));
+        all.push((pin.upload, ListedUpload { owner, root, size, assembly: None, removal }));
     }
     for (id, upload) in &view.multiparts {
         for part in &upload.parts {
             let (owner, root, size) = (format!("a part of upload {id}"), part.root, part.size);
             let removal = Op::S3(S3Op::AbortMultipart { name: upload.name.clone(), id: *id });
-            all.push((part.upload, Listed { owner, root, size, assembly: None, removal }));
+            all.push((part.upload, ListedUpload { owner, root, size, assembly: None, removal }));
         }
     }
     for (name, version) in view.all_versions() {
         let Some(content) = &version.object.content else { continue };
         let (id, condition) = (Some(version.id()), Condition::default());
-        let listed = Listed {
+        let listed = ListedUpload {
             owner: format!("version {} of {name:?}", version.object.version),
             root: content.root,
             size: content.size,
@@ -138,12 +143,12 @@ where
     let mut last = Fault::new(Kind::Unavailable, "the peer did not respond");
     for _ in 0..ATTEMPTS {
         let (request, prng) = (request.clone(), site.prng.fork());
-        match host.ask(TIMEOUT, |node| request(Client::new(node, &site.ledger, prng))).await {
+        match host.call(TIMEOUT, |node| request(Client::new(node, &site.ledger, prng))).await {
             Some(Ok(())) => return Ok(()),
             Some(Err(fault)) => last = fault,
             None => {}
         }
-        site.run_for(PAUSE).await;
+        site.run_for(RETRY_INTERVAL).await;
     }
     Err(last)
 }

@@ -19,7 +19,7 @@ use super::operations::OPERATIONS;
 use super::view::View;
 use crate::sim::SimEnv;
 use crate::sim::properties::Property;
-use crate::sim::scenario::clients::filled;
+use crate::sim::scenario::clients::random_bytes;
 use crate::sim::scenario::cluster::Cluster;
 
 /// How long a client waits. Its request continues afterwards.
@@ -78,14 +78,14 @@ pub(super) async fn populate(cluster: &Cluster) -> bool {
 }
 
 /// Sends random requests to random peers, forever.
-pub(super) async fn work(cluster: &Cluster, ledger: &Arc<Ledger>, mut prng: Prng) {
+pub(super) async fn run_client(cluster: &Cluster, ledger: &Arc<Ledger>, mut prng: Prng) {
     loop {
         cluster.world.clock().sleep(Duration::from_millis(prng.below(PAUSE_MS_MAX))).await;
-        let operation = weighted(&mut prng, OPERATIONS, |operation| operation.weight);
+        let operation = pick_weighted(&mut prng, OPERATIONS, |operation| operation.weight);
         let hosts = cluster.hosts();
         let host = &hosts[prng.index(hosts.len()).unwrap_or(0)];
         let request = |node| (operation.run)(Client::new(node, ledger, prng.fork()));
-        let result = host.ask(TIMEOUT, request).await;
+        let result = host.call(TIMEOUT, request).await;
         cluster.world.record(format_args!("request {} {result:?}", operation.name), &[]);
         if result == Some(Ok(())) {
             ledger.count(operation.name);
@@ -94,7 +94,11 @@ pub(super) async fn work(cluster: &Cluster, ledger: &Arc<Ledger>, mut prng: Prng
 }
 
 /// Draws an item with a probability that is proportional to its weight.
-pub(super) fn weighted<'a, T>(prng: &mut Prng, items: &'a [T], weight: fn(&T) -> u64) -> &'a T {
+pub(super) fn pick_weighted<'a, T>(
+    prng: &mut Prng,
+    items: &'a [T],
+    weight: fn(&T) -> u64,
+) -> &'a T {
     let mut left = prng.below(items.iter().map(weight).sum());
     for item in items {
         let Some(rest) = left.checked_sub(weight(item)) else { return item };
@@ -172,13 +176,13 @@ impl Client {
             2..=9 => self.prng.below(100 << 10),
             _ => self.prng.below(6 << 10),
         };
-        filled(&mut self.prng, size)
+        random_bytes(&mut self.prng, size)
     }
 
     /// Stores content as the S3 API does before it commits.
     pub(super) async fn stage(&self, bytes: Bytes) -> Result<Staged, Fault> {
         let staged = s3::stage(self.node.objects(), body(bytes.clone())).await?;
-        self.ledger.learn(staged.root, bytes);
+        self.ledger.record_content(staged.root, bytes);
         Ok(staged)
     }
 
@@ -206,7 +210,8 @@ impl Client {
     /// Checks a response: it must have been true at some time during the request.
     pub(super) fn expect(&self, property: Property, claim: &str, holds: impl Fn(&View) -> bool) {
         if !self.ledger.held_since(self.began, holds) {
-            self.ledger.violated(property, format!("a response wrongly implied that {claim}"));
+            self.ledger
+                .record_violation(property, format!("a response wrongly implied that {claim}"));
         }
     }
 }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use protocol::{Prng, WallTime};
 
-use super::client::weighted;
+use super::client::pick_weighted;
 use super::ledger::Ledger;
-use crate::sim::Loss;
+use crate::sim::CrashKind;
 use crate::sim::scenario::cluster::{Cluster, Host};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -18,7 +18,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Enough for the leader to look at its deadlines and lifecycle rules.
-const REACTION: Duration = Duration::from_secs(6);
+const REACTION_TIME: Duration = Duration::from_secs(6);
 
 /// The cluster and what its operator keeps.
 pub(super) struct Site {
@@ -59,8 +59,8 @@ incidents! {
 }
 
 /// Lets one random incident happen.
-pub(super) async fn happen(site: &mut Site) {
-    let incident = weighted(&mut site.prng, INCIDENTS, |incident| incident.weight);
+pub(super) async fn run_random(site: &mut Site) {
+    let incident = pick_weighted(&mut site.prng, INCIDENTS, |incident| incident.weight);
     site.cluster.world.record(format_args!("incident {}", incident.name), &[]);
     site.ledger.count(incident.name);
     (incident.run)(site).await;
@@ -73,8 +73,8 @@ impl Site {
 
     /// Repairs the network and the disks.
     pub(super) fn end_faults(&self) {
-        self.cluster.world.network().calm(&self.cluster.world);
-        self.cluster.hosts().iter().for_each(|host| host.mend_disk());
+        self.cluster.world.network().clear_faults(&self.cluster.world);
+        self.cluster.hosts().iter().for_each(|host| host.reset_disk());
     }
 
     /// Keeps all members running for a while.
@@ -108,21 +108,21 @@ impl Site {
         for host in self.one_or_all() {
             host.machine.set_clock(WallTime::from_unix_millis(wrong));
         }
-        self.notice_wrong_clocks().await;
+        self.run_with_wrong_clocks().await;
     }
 
     /// Restarts machines that have no clock battery.
     async fn boot_in_1970(&mut self) {
         for host in self.one_or_all() {
-            host.end(Loss::Power);
+            host.crash(CrashKind::Power);
             host.machine.set_clock(WallTime::default());
         }
-        self.notice_wrong_clocks().await;
+        self.run_with_wrong_clocks().await;
     }
 
     /// Clients work under the wrong time. Then a time server usually corrects it.
-    async fn notice_wrong_clocks(&mut self) {
-        self.run_for(REACTION).await;
+    async fn run_with_wrong_clocks(&mut self) {
+        self.run_for(REACTION_TIME).await;
         if self.prng.chance(2, 3) {
             self.correct_clocks();
         }
@@ -139,12 +139,12 @@ impl Site {
         // Lifecycle ages count from an hourly checkpoint, which the first step lets the leader write.
         self.cluster.skip(HOUR).await;
         self.cluster.skip(HOUR * hours).await;
-        self.run_for(REACTION).await;
+        self.run_for(REACTION_TIME).await;
     }
 
     async fn rebuild_indexes(&mut self) {
         for host in self.one_or_all() {
-            host.end(Loss::Process);
+            host.crash(CrashKind::Process);
             host.machine.device().rebuild_index();
         }
         self.run_for(RESTART_INTERVAL).await;

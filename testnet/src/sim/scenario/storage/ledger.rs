@@ -46,7 +46,7 @@ struct Inner {
     clock: Option<(ClusterClock, Duration)>,
     contents: BTreeMap<Cid, Bytes>,
     /// Uploads whose blocks were rightly freed before a recovery brought back their metadata.
-    forfeited: BTreeSet<OwnerId>,
+    unrecoverable: BTreeSet<OwnerId>,
     counts: BTreeMap<&'static str, u64>,
 }
 
@@ -76,7 +76,10 @@ impl Ledger {
             let Observed::Applied { index, bytes, .. } = observed else { return };
             ledger.oracle.applied(index, bytes);
             if let Err(error) = ledger.apply(index, bytes) {
-                ledger.violated(Property::Sound, format!("cannot replay entry {index}: {error}"));
+                ledger.record_violation(
+                    Property::Sound,
+                    format!("cannot replay entry {index}: {error}"),
+                );
             }
         })
     }
@@ -117,15 +120,18 @@ impl Ledger {
         };
         for (property, check) in checks::CHECKS {
             if let Err(detail) = check(&change) {
-                self.violated(*property, format!("{detail}, by entry {index}: {command:?}"));
+                self.record_violation(
+                    *property,
+                    format!("{detail}, by entry {index}: {command:?}"),
+                );
             }
         }
-        let milestones = checks::milestones(&change);
+        let timed_events = checks::timed_events(&change);
         let proposed = self.world.proposed(index);
         let date = command.at.max(self.world.date().after_millis(CLOCK_ERROR_MS));
         let times = before.times.advance(&before.view, &after, proposed, date);
         inner.history.push(Snapshot { index, proposed, view: Arc::new(after), times });
-        for name in milestones {
+        for name in timed_events {
             *inner.counts.entry(name).or_default() += 1;
         }
         Ok(())
@@ -142,7 +148,7 @@ impl Ledger {
             if new.now < old.now || step > elapsed {
                 let detail =
                     format!("entry {index} advanced cluster time by {step:?} in {elapsed:?}");
-                self.violated(Property::Sound, detail);
+                self.record_violation(Property::Sound, detail);
             }
         }
         inner.clock = Some((new, self.world.proposed(index)));
@@ -155,25 +161,25 @@ impl Ledger {
         let inner = &mut *lock(&self.inner);
         let view = match View::read(&state) {
             Ok(view) => view,
-            Err(error) => return self.violated(Property::Sound, error.to_string()),
+            Err(error) => return self.record_violation(Property::Sound, error.to_string()),
         };
         let base = inner.history.iter().rfind(|snapshot| snapshot.index <= base);
         let base = base.expect("the history starts at index 0");
         if !has_tail && *base.view != view {
             let detail = format!("the recovered metadata differs from entry {}", base.index);
-            self.violated(Property::Named, detail);
+            self.record_violation(Property::Named, detail);
         }
-        let forfeited = forfeited(&inner.latest().view, &view, &inner.forfeited);
+        let unrecoverable = unrecoverable(&inner.latest().view, &view, &inner.unrecoverable);
         // The clock that timestamped the tail is unknown.
         let (proposed, date) = (base.proposed, WallTime::from_unix_millis(u64::MAX));
         let times = base.times.advance(&base.view, &view, proposed, date);
         inner.history.push(Snapshot { index, proposed, view: Arc::new(view), times });
         inner.clock = None;
-        (inner.state, inner.next_index, inner.forfeited) = (state, index + 1, forfeited);
+        (inner.state, inner.next_index, inner.unrecoverable) = (state, index + 1, unrecoverable);
     }
 
-    pub(super) fn is_forfeited(&self, upload: OwnerId) -> bool {
-        lock(&self.inner).forfeited.contains(&upload)
+    pub(super) fn is_unrecoverable(&self, upload: OwnerId) -> bool {
+        lock(&self.inner).unrecoverable.contains(&upload)
     }
 
     /// Returns the current metadata.
@@ -192,7 +198,7 @@ impl Ledger {
     }
 
     /// Records the bytes that a client stored under a root.
-    pub(super) fn learn(&self, root: Cid, bytes: Bytes) {
+    pub(super) fn record_content(&self, root: Cid, bytes: Bytes) {
         lock(&self.inner).contents.insert(root, bytes);
     }
 
@@ -208,13 +214,13 @@ impl Ledger {
         lock(&self.inner).counts.clone()
     }
 
-    pub(super) fn violated(&self, property: Property, detail: String) {
-        self.oracle.violated(property, detail);
+    pub(super) fn record_violation(&self, property: Property, detail: String) {
+        self.oracle.record_violation(property, detail);
     }
 }
 
 /// Returns the `restored` uploads whose content the `lost` history no longer kept under any upload.
-fn forfeited(lost: &View, restored: &View, earlier: &BTreeSet<OwnerId>) -> BTreeSet<OwnerId> {
+fn unrecoverable(lost: &View, restored: &View, earlier: &BTreeSet<OwnerId>) -> BTreeSet<OwnerId> {
     let manifest = |view: &View, upload: OwnerId| {
         let mut versions = view.all_versions().filter(|(_, each)| upload_of(each) == Some(upload));
         versions.find_map(|(_, version)| Some(version.attributes.assembly?.manifest))
@@ -227,6 +233,6 @@ fn forfeited(lost: &View, restored: &View, earlier: &BTreeSet<OwnerId>) -> BTree
                 || (*other_root == root && (needed.is_none() || needed == manifest(lost, *other)))
         })
     };
-    let gone = restored.uploads.iter().filter(|(upload, root)| !is_kept(**upload, **root));
-    gone.map(|(upload, _)| *upload).collect()
+    let freed = restored.uploads.iter().filter(|(upload, root)| !is_kept(**upload, **root));
+    freed.map(|(upload, _)| *upload).collect()
 }

@@ -24,9 +24,9 @@ use protocol::{Prng, WallTime};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
-use super::{operator, storm};
-use crate::sim::chance::nanos;
+use super::{nemesis, operator};
 use crate::sim::properties::{Property, Violation};
+use crate::sim::rng::nanos;
 use crate::sim::{Oracle, World, world};
 use incidents::Site;
 use ledger::Ledger;
@@ -93,7 +93,7 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
 pub fn expected_counts() -> Vec<&'static str> {
     let operations = operations::OPERATIONS.iter().map(|operation| operation.name);
     let incidents = incidents::INCIDENTS.iter().map(|incident| incident.name);
-    operations.chain(incidents).chain(checks::MILESTONES).collect()
+    operations.chain(incidents).chain(checks::TIMED_EVENTS).collect()
 }
 
 /// Runs one seed on this thread.
@@ -101,10 +101,10 @@ pub fn expected_counts() -> Vec<&'static str> {
 /// # Errors
 /// Fails if the operating system cannot create a runtime.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
-    world::run(seed, options.verbose, async |world| Box::pin(play(world, seed, options)).await)
+    world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
 }
 
-async fn play(world: World, seed: u64, options: &Options) -> Outcome {
+async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let _bugs = inject(options.bug);
     let mut prng = world.prng();
     let oracle = Oracle::new(&world);
@@ -123,10 +123,10 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
             }
         }
     } else {
-        oracle.violated(Property::Heals, "the cluster did not form".to_owned());
+        oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
     }
     for failure in world.failures() {
-        oracle.violated(Property::Sound, failure);
+        oracle.record_violation(Property::Sound, failure);
     }
     let (digest, changes, events) = (world.digest(), ledger.position(), world.events());
     Outcome {
@@ -139,17 +139,17 @@ async fn play(world: World, seed: u64, options: &Options) -> Outcome {
 
 async fn round(site: &mut Site) {
     let (cluster, ledger) = (Arc::clone(&site.cluster), Arc::clone(&site.ledger));
-    let clients = (0..CLIENTS).map(|_| client::work(&cluster, &ledger, site.prng.fork()));
+    let clients = (0..CLIENTS).map(|_| client::run_client(&cluster, &ledger, site.prng.fork()));
     let clients = futures::future::join_all(clients.collect::<Vec<_>>());
     let episodes = async {
         for _ in 0..EPISODES_PER_ROUND {
             site.take_backup().await;
             let length = Duration::from_millis(1_000 + site.prng.below(4_000));
             let until = cluster.world.clock().nanos() + nanos(length);
-            storm::rage(Arc::clone(&cluster), site.prng.fork(), until).await;
+            nemesis::run(Arc::clone(&cluster), site.prng.fork(), until).await;
             site.end_faults();
             site.run_for(Duration::from_secs(2)).await;
-            incidents::happen(site).await;
+            incidents::run_random(site).await;
         }
     };
     tokio::select! {
@@ -169,9 +169,9 @@ fn plan(prng: &mut Prng, peers: Option<usize>) -> Plan {
     Plan {
         zones: vec![Zone::default(); peers],
         replicas: replicas.unwrap_or(ReplicaCount::MIN),
-        doomed: Vec::new(),
+        damageable: Vec::new(),
         grace_ms: if prng.chance(1, 4) { LONG_GRACE_MS } else { 3_000 + prng.below(3_000) },
-        fault_pause: Duration::from_millis(1_000 + prng.below(3_000)),
+        fault_interval: Duration::from_millis(1_000 + prng.below(3_000)),
         ..Plan::draw(prng, Some(peers))
     }
 }

@@ -18,18 +18,18 @@ use super::ledger::State;
 use crate::sim::properties::Property;
 use crate::sim::scenario::cluster::{DEVICE_BYTES, Host};
 use crate::sim::scenario::operator;
-use crate::sim::{Loss, SimDisk};
+use crate::sim::{CrashKind, SimDisk};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often the operator tries a step, and the pause after each try.
 const ATTEMPTS: usize = 60;
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Site {
     pub(super) async fn take_backup(&mut self) {
         let host = self.any_member();
-        let backup = host.ask(TIMEOUT, async |node| {
+        let backup = host.call(TIMEOUT, async |node| {
             let (mut backup, mut chunks) = (node.meta().backup().await?, Vec::new());
             while let Some(chunk) = backup.next().await? {
                 chunks.push(chunk);
@@ -54,13 +54,14 @@ impl Site {
         self.cluster.blackout();
         self.locked_out = self.cluster.hosts();
         self.locked_out.retain(|host| host.number != survivor.number);
-        self.locked_out.iter().for_each(|host| host.lock_out());
+        self.locked_out.iter().for_each(|host| host.revoke_invitation());
         // Under a wrong clock, restoring an earlier history would reuse log indexes.
         self.backups.clear();
         if let Err(error) = self.rewrite_metadata(&survivor, backup).await {
-            self.ledger.violated(Property::Heals, format!("the recovery failed: {error:#}"));
+            self.ledger
+                .record_violation(Property::Heals, format!("the recovery failed: {error:#}"));
         }
-        survivor.end(Loss::Power);
+        survivor.crash(CrashKind::Power);
         // One peer may stay offline until after garbage collection has resumed.
         self.prng.shuffle(&mut self.locked_out);
         let offline = usize::from(self.prng.chance(1, 3));
@@ -119,16 +120,17 @@ impl Site {
             host.machine.device().discard_metadata();
             host.set_rejoining();
             for _ in 0..ATTEMPTS {
-                if host.wants_invitation() {
+                if host.needs_invitation() {
                     operator::invite(&self.cluster, &through, &host).await;
                 }
-                self.run_for(PAUSE).await;
+                self.run_for(RETRY_INTERVAL).await;
                 if host.node().is_some() {
                     break;
                 }
             }
             if host.node().is_none() {
-                self.ledger.violated(Property::Heals, format!("n{} cannot rejoin", host.number));
+                self.ledger
+                    .record_violation(Property::Heals, format!("n{} cannot rejoin", host.number));
             }
             self.locked_out.remove(0);
         }
@@ -139,13 +141,14 @@ impl Site {
         for _ in 0..ATTEMPTS {
             let (host, op) = (self.any_member(), op.clone());
             let resume = host
-                .ask(TIMEOUT, async |node| node.meta().propose(op, Actor::System, TIMEOUT).await);
+                .call(TIMEOUT, async |node| node.meta().propose(op, Actor::System, TIMEOUT).await);
             if let Some(Ok(_)) = resume.await {
                 return;
             }
-            self.run_for(PAUSE).await;
+            self.run_for(RETRY_INTERVAL).await;
         }
-        self.ledger.violated(Property::Heals, "cannot resume garbage collection".to_owned());
+        self.ledger
+            .record_violation(Property::Heals, "cannot resume garbage collection".to_owned());
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
 ];
 
 /// Events that only the passage of time causes. Without them, the deadline checks are vacuous.
-pub(super) const MILESTONES: [&str; 4] =
+pub(super) const TIMED_EVENTS: [&str; 4] =
     ["object purged", "upload purged", "version expired", "multipart upload expired"];
 
 /// One command and its effect.
@@ -72,8 +72,8 @@ impl Change<'_> {
     }
 }
 
-/// Returns the [`MILESTONES`] that a change reaches.
-pub(super) fn milestones(change: &Change<'_>) -> Vec<&'static str> {
+/// Returns the [`TIMED_EVENTS`] that a change reaches.
+pub(super) fn timed_events(change: &Change<'_>) -> Vec<&'static str> {
     let Change { before, after, .. } = change;
     let reached = [
         change.is_purge() && before.objects != after.objects,
@@ -81,5 +81,9 @@ pub(super) fn milestones(change: &Change<'_>) -> Vec<&'static str> {
         change.is_expiry() && before.objects != after.objects,
         change.is_expiry() && before.multiparts != after.multiparts,
     ];
-    MILESTONES.into_iter().zip(reached).filter_map(|(name, is_so)| is_so.then_some(name)).collect()
+    TIMED_EVENTS
+        .into_iter()
+        .zip(reached)
+        .filter_map(|(name, is_reached)| is_reached.then_some(name))
+        .collect()
 }

@@ -59,7 +59,7 @@ pub(super) async fn complete_multipart(mut client: Client) -> Result<(), Fault> 
     let (staged, manifest) = Box::pin(s3::assemble(client.node.objects(), &upload.parts)).await?;
     let contents = upload.parts.iter().map(|part| client.ledger.content(&part.root));
     if let Some(contents) = contents.collect::<Option<Vec<_>>>() {
-        client.ledger.learn(staged.root, contents.concat().into());
+        client.ledger.record_content(staged.root, contents.concat().into());
     }
     let parts = u32::try_from(upload.parts.len()).unwrap_or(PARTS_MAX);
     let mut object = upload.object;

@@ -65,12 +65,13 @@ pub(in crate::sim::scenario::storage) async fn read_back(
     size: u64,
     assembly: Option<Assembly>,
 ) -> Result<(), Fault> {
-    let wrong =
-        |what| client.ledger.violated(Property::Genuine, format!("{root} has the wrong {what}"));
+    let report_mismatch = |what| {
+        client.ledger.record_violation(Property::Genuine, format!("{root} has the wrong {what}"))
+    };
     let whole = download(client, root, ByteRange::default()).await?;
     let expected = client.ledger.content(&root);
     if whole.len() as u64 != size || expected.is_some_and(|expected| expected != whole) {
-        wrong("bytes");
+        report_mismatch("bytes");
     }
     let Some(assembly) = assembly else { return Ok(()) };
     let manifest = Box::pin(s3::manifest(client.node.objects(), assembly.manifest)).await?;
@@ -82,7 +83,7 @@ pub(in crate::sim::scenario::storage) async fn read_back(
         );
     }
     if manifest.0.len() != assembly.parts as usize || joined != whole {
-        wrong("parts");
+        report_mismatch("parts");
     }
     Ok(())
 }

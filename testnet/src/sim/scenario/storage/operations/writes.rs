@@ -37,7 +37,7 @@ pub(super) async fn native_put(mut client: Client) -> Result<(), Fault> {
     let (change, options) = (change(&mut client, &name)?, UploadOptions::default());
     let put = client.node.put_object(change, Description::default(), body(bytes.clone()), options);
     let written = put.await?;
-    client.ledger.learn(written.root, bytes);
+    client.ledger.record_content(written.root, bytes);
     expect_current(&client, &name, written.root);
     Ok(())
 }
@@ -148,7 +148,7 @@ pub(super) async fn pin(mut client: Client) -> Result<(), Fault> {
     let pin =
         client.node.pin_content(actor, request, body(bytes.clone()), UploadOptions::default());
     let root = pin.await?.root.cid;
-    client.ledger.learn(root, bytes);
+    client.ledger.record_content(root, bytes);
     client.expect(Property::Named, &format!("{user} pinned {root}"), |view| {
         view.pins.iter().any(|pin| pin.root == root && pin.user == user)
     });

@@ -1,0 +1,180 @@
+//! The `meta` scenario: Raft consensus under crashes, partitions and membership changes.
+//!
+//! Each machine runs only `node::meta`. Clients write and read one register, a cluster setting,
+//! through random peers. Peers report each entry that they apply, and the log order determines
+//! which values a read may return. The checks use no other internal state.
+
+#[doc(hidden)]
+pub mod clients;
+mod final_checks;
+#[doc(hidden)]
+pub mod group;
+#[doc(hidden)]
+pub mod history;
+mod locks;
+mod nemesis;
+#[doc(hidden)]
+pub mod plan;
+
+use std::time::Duration;
+
+use super::lock::lock;
+use super::properties::{Property, Violation};
+use super::world::{self, World};
+use group::Group;
+use history::History;
+use plan::Plan;
+use protocol::fault_injection::{Bug, inject};
+
+/// A bug to inject, to test that the checks detect it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InjectedBug {
+    /// Votes count before they are synced.
+    VoteNotSynced,
+    /// A restarted leader resumes leadership in its old term.
+    LeaderRestoreOn,
+    /// Linearizable reads skip the quorum check.
+    StaleRead,
+    /// A new leader immediately expires leases that it has not tracked.
+    LeaseCutShort,
+    /// A peer that lost its Raft state restarts with its old ID.
+    ReusedId,
+}
+
+impl InjectedBug {
+    /// Returns the bug to inject.
+    #[must_use]
+    pub const fn bug(self) -> Bug {
+        match self {
+            Self::VoteNotSynced => Bug::VoteNotSynced,
+            Self::LeaderRestoreOn => Bug::LeaderRestoreOn,
+            Self::StaleRead => Bug::StaleRead,
+            Self::LeaseCutShort => Bug::LeaseCutShort,
+            Self::ReusedId => Bug::RollbackUndetected,
+        }
+    }
+
+    /// Returns the properties that this bug can violate. Only a violation of one of them counts as
+    /// detecting it.
+    #[must_use]
+    pub const fn violated_properties(self) -> &'static [Property] {
+        match self {
+            Self::VoteNotSynced | Self::LeaderRestoreOn | Self::ReusedId => {
+                &[Property::Agreed, Property::Named]
+            }
+            Self::StaleRead => &[Property::Named],
+            Self::LeaseCutShort => &[Property::Locked],
+        }
+    }
+}
+
+/// Settings of a run that the seed does not choose.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Number of peers at the start.
+    pub peers: Option<usize>,
+    /// The bug to inject.
+    pub plant: Option<InjectedBug>,
+    /// Whether the trace keeps its lines.
+    pub verbose: bool,
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// The seed of the run.
+    pub seed: u64,
+    /// The trace digest. Runs with the same seed and options have the same digest.
+    pub digest: String,
+    /// The property violations found.
+    pub violations: Vec<Violation>,
+    /// Initial number of peers.
+    pub peers: usize,
+    /// Acknowledged writes, and writes with an unknown outcome.
+    pub writes: (u64, u64),
+    /// Successful reads, and failed reads.
+    pub reads: (u64, u64),
+    /// Log entries that at least one peer applied.
+    pub entries: u64,
+    /// Snapshots installed.
+    pub snapshots: u64,
+    /// Faults injected.
+    pub faults: u64,
+    /// Virtual duration of the run.
+    pub duration: Duration,
+    /// Lines of the trace. Empty unless the run is verbose.
+    pub lines: Vec<String>,
+}
+
+impl Outcome {
+    /// Returns a one-line summary.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        format!(
+            "seed {} digest {} peers {} writes {}+{} reads {}+{} entries {} snapshots {} faults {} virtual {} s",
+            self.seed,
+            self.digest,
+            self.peers,
+            self.writes.0,
+            self.writes.1,
+            self.reads.0,
+            self.reads.1,
+            self.entries,
+            self.snapshots,
+            self.faults,
+            self.duration.as_secs(),
+        )
+    }
+}
+
+/// Runs one seed on the current thread.
+///
+/// # Errors
+/// When the Tokio runtime cannot be created.
+pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
+    world::run(seed, options.verbose, async |world| simulate(world, seed, options).await)
+}
+
+async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
+    let mut prng = world.prng();
+    let plan = Plan::draw(&mut prng, options.peers);
+    let history = History::new(&world);
+    let _bugs = inject(options.plant.map(InjectedBug::bug));
+    let group = Group::new(&world, &history, plan.clone(), options.plant);
+    group.form().await;
+
+    let until = world.clock().nanos() + nanos(plan.fault_phase);
+    for number in 0..plan.clients {
+        world.spawn(clients::run_client(group.clone(), number, prng.fork(), until));
+    }
+    let grants = locks::Grants::default();
+    for number in 0..plan.lock_clients {
+        world.spawn(locks::run_client(group.clone(), number, grants.clone(), prng.fork(), until));
+    }
+    *lock(&group.is_fault_phase) = true;
+    let faults = nemesis::run(group.clone(), prng.fork(), until).await;
+    *lock(&group.is_fault_phase) = false;
+    final_checks::run(&group, prng).await;
+
+    for failure in world.failures() {
+        history.record_violation(Property::Sound, failure);
+    }
+    let counts = history.counts();
+    Outcome {
+        seed,
+        digest: world.digest(),
+        violations: history.violations(),
+        peers: plan.peers,
+        writes: counts.writes,
+        reads: counts.reads,
+        entries: counts.entries,
+        snapshots: counts.snapshots,
+        faults,
+        duration: Duration::from_nanos(world.clock().nanos()),
+        lines: world.lines(),
+    }
+}
+
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}

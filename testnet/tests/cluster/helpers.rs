@@ -1,0 +1,80 @@
+//! Helpers for tests that form a healthy cluster and then inject one specific fault.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream;
+use node::env::Env as _;
+use node::peers::Placements;
+use node::{Node, UploadOptions};
+use protocol::{Cid, Fault};
+use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
+use shoal_testnet::sim::scenario::operator;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::{self, Oracle, SimEnv};
+
+/// The polling interval. It is short enough for a test to act before a new peer receives any
+/// message.
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
+/// Timeout of [`wait_until`].
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Forms a cluster of `peers` peers and runs `test` on it. `change` adjusts the random plan first.
+pub(super) fn on_cluster(
+    seed: u64,
+    peers: usize,
+    change: impl FnOnce(&mut Plan),
+    test: impl AsyncFnOnce(&Arc<Cluster>),
+) {
+    let body = async |world: sim::World| {
+        let mut plan = Plan::draw(&mut world.prng(), Some(peers));
+        change(&mut plan);
+        let (oracle, placements) = (Oracle::new(&world), Placements::default());
+        let cluster = Cluster::new(&world, &oracle, plan, placements);
+        assert!(operator::form(&cluster).await, "the cluster forms");
+        test(&cluster).await;
+    };
+    sim::run(seed, false, body).expect("there is a runtime");
+}
+
+/// Polls until `condition` returns true. Fails the test on timeout.
+pub(super) async fn wait_until(cluster: &Cluster, what: &str, condition: impl Fn() -> bool) {
+    let clock = cluster.world.clock();
+    let end = clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("a minute is short");
+    while !condition() {
+        assert!(clock.nanos() < end, "{what} within {TIMEOUT:?}");
+        clock.sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Joins `host` to the cluster through the first peer.
+pub(super) async fn join(cluster: &Cluster, host: &Arc<Host>) {
+    operator::invite(cluster, &cluster.hosts()[0], host).await;
+    host.boot();
+    wait_until(cluster, "a new peer is admitted", || host.node().is_some()).await;
+}
+
+/// Returns whether a peer considers itself the leader.
+pub(super) fn is_leader(host: &Host) -> bool {
+    host.node().is_some_and(|node| node.meta().status().is_leader)
+}
+
+/// Returns whether a peer considers itself a voter.
+pub(super) fn is_voter(host: &Host) -> bool {
+    host.node().is_some_and(|node| {
+        let status = node.meta().status();
+        status.voters().contains(&status.raft_id)
+    })
+}
+
+/// Pins `len` random bytes, and returns their root.
+pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
+    let mut prng = node.env().prng();
+    let bytes: Vec<u8> = (0..len / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect();
+    let pieces: Vec<Result<Bytes, Fault>> = vec![Ok(bytes.into())];
+    let (request, options) = (new_request(node.env()), UploadOptions::default());
+    let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
+    stored.expect("it is stored").root.cid
+}
