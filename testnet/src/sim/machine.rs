@@ -2,7 +2,7 @@
 //!
 //! A crash aborts all tasks of the process at their current await points, so none can affect the
 //! next process. [`SimEnv`] is the interface that the daemon's code uses.
-#![expect(clippy::disallowed_methods, reason = "the simulated machine is the driver that spawns")]
+#![expect(clippy::disallowed_methods, reason = "this module implements `Env::spawn`")]
 
 use std::fmt;
 use std::future::Future;

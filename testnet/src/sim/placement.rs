@@ -194,7 +194,7 @@ fn count_sets(placement: &Placement, zones: usize, row: &mut Row) {
     row.distinct_sets = sets.len();
 }
 
-#[expect(clippy::disallowed_methods, reason = "measures the time of this machine")]
+#[expect(clippy::disallowed_methods, reason = "measures real computation time")]
 fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let started = Instant::now();
     let result = work();

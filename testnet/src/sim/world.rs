@@ -1,6 +1,6 @@
 //! The state that all machines in a run share: the clock, the network, the trace and recorded
 //! failures.
-#![expect(clippy::disallowed_methods, reason = "tasks of the run itself belong to no machine")]
+#![expect(clippy::disallowed_methods, reason = "scenario tasks belong to no simulated machine")]
 
 use std::any::Any;
 use std::collections::BTreeMap;

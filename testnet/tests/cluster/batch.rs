@@ -32,7 +32,8 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
         hosts.iter().for_each(|host| host.set_level(level));
         assert!(operator::form(&cluster).await, "the cluster forms");
         world.clock().sleep(Duration::from_secs(10)).await;
-        let nodes: Vec<_> = hosts.iter().map(|host| host.node().expect("it runs")).collect();
+        let nodes: Vec<_> =
+            hosts.iter().map(|host| host.node().expect("the peer is running")).collect();
         let stores: Vec<_> = nodes.iter().map(|node| &node.objects().store).collect();
         store(&nodes[0], 64).await;
         let owner = stores[0].owners_after(None, 1).await.unwrap()[0];
@@ -60,7 +61,7 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
             assert_eq!(stores[2].get(cid(number)).await.unwrap(), Some(content(number)));
         }
     };
-    sim::run(1, false, body).expect("there is a runtime");
+    sim::run(1, false, body).expect("the runtime starts");
     requests
 }
 

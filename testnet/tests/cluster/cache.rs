@@ -30,7 +30,7 @@ const OWNER: OwnerId = OwnerId::from_bytes([7; 16]);
 /// Runs a test on three nodes with three replicas.
 fn on_nodes(seed: u64, cache_bytes: u64, test: impl AsyncFnOnce(Vec<Node<SimEnv>>)) {
     let full_replication = |plan: &mut Plan| {
-        plan.replicas = ReplicaCount::new(3).expect("three are few");
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
         plan.cache_bytes = cache_bytes;
     };
     on_cluster(seed, 3, full_replication, async |cluster| {
@@ -46,7 +46,7 @@ async fn store(node: &Node<SimEnv>) -> (Cid, Vec<u8>) {
     let pieces: Vec<Result<Bytes, Fault>> = vec![Ok(bytes.clone().into())];
     let (request, options) = (new_request(node.env()), UploadOptions::default());
     let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
-    (stored.expect("it is stored").root.cid, bytes)
+    (stored.expect("the upload succeeds").root.cid, bytes)
 }
 
 async fn read(node: &Node<SimEnv>, root: Root) -> Result<Vec<u8>, Fault> {
@@ -69,10 +69,10 @@ fn read_counters(node: &Node<SimEnv>) -> (u64, u64, u64) {
 /// Deletes every block on one peer, including `root`.
 async fn release(node: &Node<SimEnv>, root: Cid) {
     let store = &node.objects().store;
-    for owner in store.owners_after(None, 100).await.expect("the store answers") {
-        store.release(owner).await.expect("the store answers");
+    for owner in store.owners_after(None, 100).await.expect("the store responds") {
+        store.release(owner).await.expect("the store responds");
     }
-    assert_eq!(store.has(vec![root]).await.expect("the store answers"), [false]);
+    assert_eq!(store.has(vec![root]).await.expect("the store responds"), [false]);
 }
 
 #[test]
@@ -80,12 +80,16 @@ fn second_download_uses_neither_network_nor_disk() {
     on_nodes(1, CACHE_BYTES, async |nodes| {
         let node = &nodes[0];
         let (root, bytes) = store(node).await;
-        assert_eq!(node.objects().cache.metrics().held_bytes.get(), 0, "uploads are not kept");
+        assert_eq!(
+            node.objects().cache.metrics().held_bytes.get(),
+            0,
+            "uploads must not be cached"
+        );
         assert_eq!(read(node, Root::Bare(root)).await, Ok(bytes.clone()));
         let (requests, from_disk, _) = read_counters(node);
         assert!(
             requests > 5 && from_disk >= OBJECT_BYTES as u64,
-            "{requests} asked, {from_disk} read"
+            "{requests} block requests, {from_disk} bytes read"
         );
         for repeated in [Root::Bare(root), Root::Named(root)] {
             let (_, _, hits) = read_counters(node);
@@ -102,7 +106,7 @@ fn single_block_reads_use_the_cache() {
         let (root, _) = store(node).await;
         let misses = || node.objects().cache.metrics().misses.get();
         let before = misses();
-        let first = node.block(Root::Bare(root)).await.expect("it is held");
+        let first = node.block(Root::Bare(root)).await.expect("the block is stored");
         assert_eq!(misses(), before + 1);
         let (requests, from_disk, hits) = read_counters(node);
         assert_eq!(node.block(Root::Bare(root)).await, Ok(first));
@@ -137,9 +141,9 @@ fn released_content_is_not_served_by_cid_from_the_cache() {
         assert_eq!((now_requests, now_from_disk), (requests, from_disk));
         // With the pin in place, the missing blocks would be data loss.
         let unpin = node.meta().propose(Op::Unpin { root }, actor(), Duration::from_secs(15));
-        unpin.await.expect("it was pinned");
+        unpin.await.expect("the unpin succeeds");
         for other in &nodes {
-            other.meta().read(Freshness::Latest, |_| Ok(())).await.expect("it catches up");
+            other.meta().read(Freshness::Latest, |_| Ok(())).await.expect("the peer catches up");
         }
         for other in &nodes[1..] {
             release(other, root).await;
@@ -150,12 +154,16 @@ fn released_content_is_not_served_by_cid_from_the_cache() {
             } else {
                 read(node, Root::Bare(root)).await.map(|bytes| bytes.len())
             };
-            assert_eq!(found.expect_err("nobody holds it").kind, Kind::NotFound, "{block}");
+            assert_eq!(
+                found.expect_err("no peer stores the block").kind,
+                Kind::NotFound,
+                "{block}"
+            );
         }
         // A read through an object name is still served from the cache.
         assert_eq!(read(node, Root::Named(root)).await, Ok(bytes));
         // A peer without cached blocks reports the object as unavailable, not as missing.
-        let error = read(&nodes[1], Root::Named(root)).await.expect_err("nobody holds it");
+        let error = read(&nodes[1], Root::Named(root)).await.expect_err("no peer stores the block");
         assert_eq!(error.kind, Kind::Unavailable);
     });
 }
@@ -169,13 +177,18 @@ fn corrupt_replica_is_neither_served_nor_cached() {
         let (node, other) = (&nodes[0], &nodes[1]);
         let wrong = Bytes::from(vec![2; 100_000]);
         let put = node.objects().store.put(cid, wrong, OWNER, true).await;
-        put.expect("a store takes what it is given");
+        put.expect("the store does not verify CIDs");
         // With only that replica, the read fails and nothing is cached.
-        read(node, Root::Bare(cid)).await.expect_err("there is no good copy");
+        read(node, Root::Bare(cid)).await.expect_err("the only replica is corrupt");
         let cache = &node.objects().cache;
         assert_eq!((cache.contains(&cid), cache.metrics().held_bytes.get()), (false, 0));
         // Once another peer has a good replica, that one is served and cached.
-        other.objects().store.put(cid, good.clone(), OWNER, true).await.expect("it is stored");
+        other
+            .objects()
+            .store
+            .put(cid, good.clone(), OWNER, true)
+            .await
+            .expect("the block is stored");
         for _ in 0..2 {
             assert_eq!(read(node, Root::Bare(cid)).await, Ok(good.to_vec()));
             assert_eq!(cache.get(&cid), Some(good.clone()));

@@ -39,7 +39,7 @@ fn remote_status(at: &Host) -> Option<ClusterStatus> {
 fn leader(hosts: &[Arc<Host>]) -> Arc<Host> {
     let is_leader =
         |host: &&Arc<Host>| host.node().is_some_and(|node| node.meta().status().is_leader);
-    hosts.iter().find(is_leader).expect("one leads").clone()
+    hosts.iter().find(is_leader).expect("the cluster has a leader").clone()
 }
 
 /// A committed change is announced even if the leader crashes before announcing it.
@@ -127,7 +127,7 @@ async fn poll_for_missed_head(world: World) {
     world.network().cut(&world, poller.machine.peer(), publisher.machine.peer());
     assert!(set_public(&publisher, 3, false).await);
     world.clock().sleep(Duration::from_secs(5)).await;
-    assert_eq!(entries(), Some(OBJECTS), "it was asked for too soon to show anything");
+    assert_eq!(entries(), Some(OBJECTS), "the head arrived before the first poll was due");
     // It polls twice a minute, and one of the two other peers has the new head.
     world.clock().sleep(Duration::from_secs(300)).await;
     assert_eq!(entries(), Some(OBJECTS - 1));

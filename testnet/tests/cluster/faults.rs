@@ -45,7 +45,7 @@ fn seed_determines_the_run_regardless_of_earlier_runs() {
     let (used, fresh) = (Options::default(), Options::default());
     let first: Vec<_> = (1..=4).map(|seed| (seed, outcome(seed, &used))).collect();
     for (seed, first) in first.into_iter().rev() {
-        assert_eq!(outcome(seed, &used), first, "seed {seed} with remembered placements");
+        assert_eq!(outcome(seed, &used), first, "seed {seed} with cached placements");
         assert_eq!(outcome(seed, &fresh), first, "seed {seed}");
     }
     assert_ne!(outcome(1, &used).digest, outcome(2, &used).digest);
@@ -57,7 +57,7 @@ fn assert_detected(plant: InjectedBug) {
         |violation: &Violation| plant.violated_properties().contains(&violation.property);
     let found =
         (1..=SEARCH_SEEDS).find(|seed| outcome(*seed, &options).violations.iter().any(detects_bug));
-    assert!(found.is_some(), "{plant:?} is not found within {SEARCH_SEEDS} seeds");
+    assert!(found.is_some(), "{plant:?} was not detected within {SEARCH_SEEDS} seeds");
 }
 
 #[test]

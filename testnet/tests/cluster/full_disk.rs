@@ -29,7 +29,7 @@ const FREE_SPACE_TIMEOUT: Duration = Duration::from_secs(400);
 /// Then runs `test`.
 fn with_one_full(bytes_left: u64, test: impl AsyncFn(&Arc<Cluster>)) {
     let short_offline_delay = |plan: &mut Plan| {
-        plan.replicas = ReplicaCount::new(3).expect("three are few");
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
         plan.heal.away = Duration::from_secs(5);
     };
     on_cluster(5, 5, short_offline_delay, async |cluster| {
@@ -38,7 +38,7 @@ fn with_one_full(bytes_left: u64, test: impl AsyncFn(&Arc<Cluster>)) {
         let device = hosts[4].machine.device();
         let space = device.space();
         device.set_capacity(space.total_bytes - space.free_bytes + bytes_left);
-        store(&hosts[0].node().expect("it runs"), OBJECT_BYTES).await;
+        store(&hosts[0].node().expect("the peer is running"), OBJECT_BYTES).await;
         test(cluster).await;
     });
 }
@@ -48,16 +48,17 @@ fn with_one_full(bytes_left: u64, test: impl AsyncFn(&Arc<Cluster>)) {
 fn assert_repaired_after(bytes_left: u64, leave: impl AsyncFn(&Arc<Cluster>, &Arc<Host>)) {
     with_one_full(bytes_left, async |cluster| {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
-        let [others @ .., leaving, _] = &hosts[..] else { panic!("there are five") };
+        let [others @ .., leaving, _] = &hosts[..] else { panic!("expected five hosts") };
         let nodes: Vec<_> = others.iter().filter_map(|host| host.node()).collect();
         leave(cluster, leaving).await;
-        let end = clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("it is short");
+        let end =
+            clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("the timeout fits in a u64");
         loop {
             let held: Vec<u64> = nodes.iter().map(|node| node.usage().blocks).collect();
             if held.iter().all(|held| *held > LEAVES) {
                 break;
             }
-            assert!(clock.nanos() < end, "{held:?} blocks are held");
+            assert!(clock.nanos() < end, "repair timed out with block counts {held:?}");
             clock.sleep(Duration::from_secs(1)).await;
         }
     });
@@ -66,11 +67,12 @@ fn assert_repaired_after(bytes_left: u64, leave: impl AsyncFn(&Arc<Cluster>, &Ar
 /// Waits until the number of permanently failed jobs satisfies `is_expected`.
 async fn wait_for_failed_jobs(cluster: &Arc<Cluster>, is_expected: impl Fn(usize) -> bool) {
     let clock = cluster.world.clock();
-    let end = clock.nanos() + u64::try_from(FREE_SPACE_TIMEOUT.as_nanos()).expect("it is short");
+    let end = clock.nanos()
+        + u64::try_from(FREE_SPACE_TIMEOUT.as_nanos()).expect("the timeout fits in a u64");
     loop {
         let mut failed_jobs = Vec::new();
         for node in cluster.hosts().iter().filter_map(|host| host.node()) {
-            failed_jobs.extend(node.queue().await.expect("it runs").dead_letters);
+            failed_jobs.extend(node.queue().await.expect("the peer is running").dead_letters);
         }
         if is_expected(failed_jobs.len()) {
             return;
@@ -105,9 +107,10 @@ fn completely_full_peer_does_not_block_repair() {
 fn a_peer_can_be_drained_while_another_one_is_full() {
     assert_repaired_after(100 << 10, async |cluster, leaving| {
         let clock = cluster.world.clock();
-        let end = clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("it is short");
+        let end =
+            clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("the timeout fits in a u64");
         while !operator::drain(&cluster.hosts()[0], leaving).await {
-            assert!(clock.nanos() < end, "it is drained");
+            assert!(clock.nanos() < end, "the drain timed out");
             clock.sleep(Duration::from_secs(1)).await;
         }
         cluster.retire(leaving);

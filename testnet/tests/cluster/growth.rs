@@ -37,7 +37,7 @@ fn data_stays_readable_while_24_peers_join() {
         plan.zones = vec![Zone::default()];
     };
     on_cluster(3, 1, no_rebalancing, async |cluster| {
-        let first = cluster.hosts()[0].node().expect("it runs");
+        let first = cluster.hosts()[0].node().expect("the peer is running");
         let mut roots = Vec::new();
         for _ in 0..OBJECTS {
             roots.push(store(&first, OBJECT_BYTES).await);
@@ -45,17 +45,18 @@ fn data_stays_readable_while_24_peers_join() {
         for _ in 0..JOINS {
             let host = cluster.add(Zone::default());
             join(cluster, &host).await;
-            let (node, peers) = (host.node().expect("it runs"), cluster.hosts().len());
+            let (node, peers) = (host.node().expect("the peer is running"), cluster.hosts().len());
             // A new peer's initial topology contains only itself.
             let is_placed = || node.peers().view().placement().topology().peers().len() == peers;
-            wait_until(cluster, "it is in the topology of all", is_placed).await;
+            wait_until(cluster, "the new peer has the full topology", is_placed).await;
         }
-        let last = cluster.hosts().last().and_then(|host| host.node()).expect("it runs");
+        let last =
+            cluster.hosts().last().and_then(|host| host.node()).expect("the peer is running");
         let (view, holder) = (last.peers().view(), first.peers().view().own());
         let is_unexpected = |root: &Cid| view.holders(root).iter().all(|one| one.peer != holder);
         assert!(
             roots.iter().any(is_unexpected),
-            "some are where no topology that is kept has them"
+            "some blocks must be outside every retained topology"
         );
         for root in roots {
             assert_eq!(read(&last, root).await, Ok(OBJECT_BYTES));

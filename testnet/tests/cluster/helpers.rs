@@ -36,15 +36,15 @@ pub(super) fn on_cluster(
         assert!(operator::form(&cluster).await, "the cluster forms");
         test(&cluster).await;
     };
-    sim::run(seed, false, body).expect("there is a runtime");
+    sim::run(seed, false, body).expect("the runtime starts");
 }
 
 /// Polls until `condition` returns true. Fails the test on timeout.
 pub(super) async fn wait_until(cluster: &Cluster, what: &str, condition: impl Fn() -> bool) {
     let clock = cluster.world.clock();
-    let end = clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("a minute is short");
+    let end = clock.nanos() + u64::try_from(TIMEOUT.as_nanos()).expect("the timeout fits in a u64");
     while !condition() {
-        assert!(clock.nanos() < end, "{what} within {TIMEOUT:?}");
+        assert!(clock.nanos() < end, "timed out after {TIMEOUT:?} waiting until {what}");
         clock.sleep(RETRY_INTERVAL).await;
     }
 }
@@ -76,5 +76,5 @@ pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
     let pieces: Vec<Result<Bytes, Fault>> = vec![Ok(bytes.into())];
     let (request, options) = (new_request(node.env()), UploadOptions::default());
     let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
-    stored.expect("it is stored").root.cid
+    stored.expect("the upload succeeds").root.cid
 }

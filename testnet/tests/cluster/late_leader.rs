@@ -18,10 +18,13 @@ fn followers_replace_a_leader_whose_messages_are_late() {
             |_| {},
             async |cluster| {
                 let hosts = cluster.hosts();
-                wait_until(cluster, "all vote", || hosts.iter().all(|host| is_voter(host))).await;
+                wait_until(cluster, "all peers are voters", || {
+                    hosts.iter().all(|host| is_voter(host))
+                })
+                .await;
                 let (late, others): (Vec<_>, Vec<_>) =
                     hosts.iter().partition(|host| is_leader(host));
-                let gateway = others[0].node().expect("it runs");
+                let gateway = others[0].node().expect("the peer is running");
                 store(&gateway, 4_000).await;
                 let profile = LinkProfile { delay: (DELAY, DELAY), ..LinkProfile::default() };
                 for other in &others {
@@ -33,7 +36,7 @@ fn followers_replace_a_leader_whose_messages_are_late() {
                 }
                 // The leader keeps resending this entry, which followers also treat as a heartbeat.
                 store(&gateway, 4_000).await;
-                wait_until(cluster, "another one leads", || {
+                wait_until(cluster, "another peer is the leader", || {
                     others.iter().any(|host| is_leader(host))
                 })
                 .await;

@@ -24,7 +24,7 @@ impl Handler for Echo {
 
     async fn handle(&self, _: PeerId, request: Request) -> Result<Reply, Fault> {
         let Request::Meta { body } = request else {
-            return Err(Fault::new(Kind::Internal, "nothing else is asked here"));
+            return Err(Fault::new(Kind::Internal, "unexpected request type"));
         };
         self.0.sleep_until(self.0.now().after(RESPONSE_DELAY)).await;
         Ok(Reply::Meta { body })

@@ -30,11 +30,11 @@ fn peer_partitioned_at_join_admits_a_leader_that_joined_later() {
                 network.cut(world, host.machine.peer(), partitioned.machine.peer());
             }
             join(cluster, &newest).await;
-            wait_until(cluster, "the second newcomer votes", || is_voter(&newest)).await;
+            wait_until(cluster, "the newest peer is a voter", || is_voter(&newest)).await;
             let mut elections = 0;
             while !is_leader(&newest) {
                 elections += 1;
-                assert!(elections <= ELECTIONS_MAX, "the second newcomer is never elected");
+                assert!(elections <= ELECTIONS_MAX, "the newest peer was never elected");
                 // Raft redraws its election timeout only at a start or a campaign, so a peer
                 // that drew a long one would lose every election.
                 newest.crash(CrashKind::Power);
@@ -46,17 +46,18 @@ fn peer_partitioned_at_join_admits_a_leader_that_joined_later() {
                 }
                 world.clock().sleep(DOWNTIME).await;
                 early.iter().for_each(Host::boot);
-                wait_until(cluster, "somebody leads", || {
+                wait_until(cluster, "there is a leader", || {
                     cluster.hosts().iter().any(|host| is_leader(host))
                 })
                 .await;
             }
-            let knows_leader =
-                || partitioned.node().expect("it runs").meta().status().leader.is_some();
-            assert!(!knows_leader(), "it was cut off");
+            let knows_leader = || {
+                partitioned.node().expect("the peer is running").meta().status().leader.is_some()
+            };
+            assert!(!knows_leader(), "the partitioned peer must not know the leader");
             network.clear_faults(world);
-            wait_until(cluster, "the first newcomer hears of a leader", knows_leader).await;
-            assert!(is_leader(&newest), "the one that it did not know still leads");
+            wait_until(cluster, "the partitioned peer knows the leader", knows_leader).await;
+            assert!(is_leader(&newest), "the newest peer must still be the leader");
         },
     );
 }

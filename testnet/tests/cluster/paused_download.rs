@@ -21,7 +21,7 @@ fn on_node(seed: u64, test: impl AsyncFnOnce(Node<SimEnv>)) {
         3,
         |_| {},
         async |cluster| {
-            test(cluster.hosts()[0].node().expect("it runs")).await;
+            test(cluster.hosts()[0].node().expect("the peer is running")).await;
         },
     );
 }
@@ -46,7 +46,7 @@ fn download_survives_a_short_pause_and_fails_after_a_long_one() {
         );
         let error = download_with_pause(UNREAD_MAX + Duration::from_secs(1))
             .await
-            .expect_err("it has ended");
+            .expect_err("the download was cancelled");
         assert_eq!(error.kind, Kind::Unavailable);
         assert!(error.detail.contains("300 s"), "{error}");
     });

@@ -32,7 +32,7 @@ fn three_replicas(plan: &mut Plan) {
 async fn start(cluster: &Cluster, host: &Arc<Host>) -> Node<SimEnv> {
     host.boot();
     wait_until(cluster, "the peer starts", || host.node().is_some()).await;
-    host.node().expect("it runs")
+    host.node().expect("the peer is running")
 }
 
 async fn upgrade(node: &Node<SimEnv>) -> Result<(), Fault> {
@@ -72,7 +72,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         let pause = || Op::Control(ControlOp::PauseGc { paused: true });
         let mut roots = Vec::new();
         for (done, host) in hosts.iter().enumerate() {
-            let first = hosts[0].node().expect("it runs");
+            let first = hosts[0].node().expect("the peer is running");
             if done > 0 {
                 assert_eq!(upgrade(&first).await.unwrap_err().kind, Kind::Conflict);
             }
@@ -91,10 +91,10 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         hosts.iter().for_each(|host| host.crash(CrashKind::Power));
         hosts.iter().for_each(Host::boot);
         world.clock().sleep(TIMEOUT).await;
-        let first = hosts[0].node().expect("it runs");
+        let first = hosts[0].node().expect("the peer is running");
         upgrade(&first).await.expect("every member supports the level");
         first.meta().propose(pause(), Actor::System, TIMEOUT).await.expect("the level allows it");
-        for node in hosts.iter().map(|host| host.node().expect("it runs")) {
+        for node in hosts.iter().map(|host| host.node().expect("the peer is running")) {
             let level = node.meta().read(Freshness::Latest, query::level).await;
             assert_eq!(level, Ok(FeatureLevel::LATEST));
             assert_readable(&node, &roots).await;
@@ -109,7 +109,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         assert_eq!(members(&first).await.len(), hosts.len());
     };
     for seed in 1..=SEEDS {
-        sim::run(seed, false, body).expect("there is a runtime");
+        sim::run(seed, false, body).expect("the runtime starts");
     }
 }
 
@@ -124,7 +124,7 @@ async fn recover(cluster: &Cluster, host: &Host, member: Member, limit: Duration
     let survivor = Survivor { member, now: env.wall() };
     tokio::select! {
         biased; // a recovery that has finished counts
-        outcome = recovery::recover(env.disk(), survivor) => outcome.expect("it recovers"),
+        outcome = recovery::recover(env.disk(), survivor) => outcome.expect("the recovery succeeds"),
         () = cluster.world.clock().sleep(limit) => {}
     }
     host.machine.crash(CrashKind::Power);
@@ -136,7 +136,7 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
         on_cluster(seed, 3, three_replicas, async |cluster| {
             let (clock, hosts, mut prng) =
                 (cluster.world.clock(), cluster.hosts(), cluster.world.prng());
-            let gateway = hosts[0].node().expect("it runs");
+            let gateway = hosts[0].node().expect("the peer is running");
             let mut roots = Vec::new();
             for size in [100, 4_000, 200_000] {
                 roots.push(store(&gateway, size).await);
@@ -147,7 +147,7 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             let [survivor, second, third] = [0, 1, 2].map(|step| &hosts[(position + step) % 3]);
             let mut known = members(&gateway).await.into_iter();
             let member = known.find(|member| member.peer == survivor.machine.peer());
-            let member = member.expect("it is a member");
+            let member = member.expect("the survivor is a member");
             hosts.iter().for_each(|host| host.crash(CrashKind::Power));
 
             // The first attempt may be interrupted anywhere.
@@ -180,7 +180,7 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             clock.sleep(SETTLE).await;
             assert_eq!(members(&rejoined).await.len(), 2);
             assert_readable(&rejoined, &roots).await;
-            rejoined.block(Root::Bare(forked)).await.expect("it is not collected yet");
+            rejoined.block(Root::Bare(forked)).await.expect("the block is not collected yet");
             let resume = Op::Control(ControlOp::PauseGc { paused: false });
             node.meta().propose(resume, Actor::System, TIMEOUT).await.expect("there is a quorum");
             clock.sleep(SETTLE).await;

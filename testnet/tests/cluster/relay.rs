@@ -21,7 +21,7 @@ const OBJECT_BLOCKS: u64 = 6;
 fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
     let mut counts = (0, 0, 0);
     let full_replication = |plan: &mut Plan| {
-        plan.replicas = ReplicaCount::new(5).expect("five are few");
+        plan.replicas = ReplicaCount::new(5).expect("5 is a valid replica count");
         plan.spread = rule;
     };
     on_cluster(11, 5, full_replication, async |cluster| {
@@ -35,10 +35,10 @@ fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
         // Wait for the replicas beyond the write quorum.
         clock.sleep(Duration::from_secs(5)).await;
         for (node, before) in nodes.iter().zip(before) {
-            assert_eq!(held(node) - before, OBJECT_BLOCKS, "copies at one of five");
+            assert_eq!(held(node) - before, OBJECT_BLOCKS, "every peer must store every block");
         }
         let metrics = &nodes[0].objects().metrics;
-        let queue = nodes[0].queue().await.expect("it runs");
+        let queue = nodes[0].queue().await.expect("the peer is running");
         let taken: u64 = queue.given.iter().map(|moved| moved.jobs).sum();
         counts = (metrics.copies_relayed.get(), taken, queue.by_kind.values().sum());
     });

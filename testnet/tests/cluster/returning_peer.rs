@@ -15,16 +15,16 @@ const ROUNDS: Duration = Duration::from_secs(90);
 #[test]
 fn stand_in_coordinator_drops_its_plans_when_the_peer_returns() {
     let no_rebalancing = |plan: &mut Plan| {
-        plan.replicas = ReplicaCount::new(3).expect("three are few");
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
         plan.heal.away = Duration::from_secs(5);
         plan.heal.settle = 10 * ROUNDS;
     };
     on_cluster(8, 5, no_rebalancing, async |cluster| {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
-        let gateway = hosts[0].node().expect("it runs");
+        let gateway = hosts[0].node().expect("the peer is running");
         let under_replicated = async || {
             clock.sleep(ROUNDS).await;
-            gateway.repair_status_of_all().await.expect("it answers").blocks_missing_copies
+            gateway.repair_status_of_all().await.expect("the peer responds").blocks_missing_copies
         };
         clock.sleep(Duration::from_secs(10)).await;
         for _ in 0..40 {

@@ -24,7 +24,7 @@ const REPAIR_DEADLINE: Duration = Duration::from_secs(25);
 #[test]
 fn slow_peer_does_not_delay_other_repairs() {
     let rare_rounds = |plan: &mut Plan| {
-        plan.replicas = ReplicaCount::new(3).expect("three are few");
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
         plan.heal = HealSettings {
             away: DOWNTIME,
             settle: Duration::from_secs(1),
@@ -34,7 +34,7 @@ fn slow_peer_does_not_delay_other_repairs() {
     on_cluster(5, 5, rare_rounds, async |cluster| {
         let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
         let held = |number: usize| hosts[number].node().map_or(0, |node| node.usage().blocks);
-        store(&hosts[0].node().expect("it runs"), OBJECT_BYTES).await;
+        store(&hosts[0].node().expect("the peer is running"), OBJECT_BYTES).await;
         // Wait for late replicas and the initial anti-entropy rounds.
         clock.sleep(Duration::from_secs(90)).await;
         let [slow, lost] = [4, 3];
@@ -47,6 +47,6 @@ fn slow_peer_does_not_delay_other_repairs() {
         clock.sleep(REPAIR_DEADLINE).await;
         // Repairs that the slow peer receives or coordinates finish later.
         let restored = on_healthy_peers() - before;
-        assert!(restored * 3 >= missing, "{restored} of {missing} copies are there again");
+        assert!(restored * 3 >= missing, "only {restored} of {missing} replicas were restored");
     });
 }

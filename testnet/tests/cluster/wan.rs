@@ -26,10 +26,11 @@ const OBJECT_BYTES: usize = 40 << 20;
 /// Applies the WAN preset and slows every link. Returns the peers.
 async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
     let hosts = cluster.hosts();
-    let nodes: Vec<_> = hosts.iter().map(|host| host.node().expect("it runs")).collect();
+    let nodes: Vec<_> =
+        hosts.iter().map(|host| host.node().expect("the peer is running")).collect();
     let op = Op::Control(ControlOp::SetTimeouts { preset: TimeoutPreset::Wan });
     let set = nodes[0].meta().propose(op, Actor::System, Duration::from_secs(10));
-    set.await.expect("it commits");
+    set.await.expect("the command commits");
     let is_wan = || nodes.iter().all(|node| node.meta().timeouts() == TimeoutPreset::Wan);
     wait_until(cluster, "every peer applies the preset", is_wan).await;
     // Two such links share an uplink of 2 Mbit/s.
@@ -67,7 +68,7 @@ fn a_large_object_crosses_slow_links_without_a_timeout() {
         let (root, ()) = futures::join!(store(&nodes[0], OBJECT_BYTES), small_writes);
         let root = Root::Bare(root);
         let whole = ByteRange { start: 0, end: None };
-        let mut download = nodes[1].download(root, whole).await.expect("it opens");
+        let mut download = nodes[1].download(root, whole).await.expect("the download starts");
         let mut received = 0;
         while let Some(piece) = download.next().await {
             received += piece.expect("every block arrives").len();

@@ -29,7 +29,7 @@ async fn form_healthy(
     group.form().await;
     // Let every follower catch up.
     world.clock().sleep(Duration::from_secs(5)).await;
-    let leader = group.leader().expect("somebody leads");
+    let leader = group.leader().expect("there is a leader");
     let followers = group.hosts().into_iter().filter(|host| host.number != leader.number);
     let hosts = std::iter::once(Arc::clone(&leader)).chain(followers).collect();
     (group, hosts)
@@ -69,7 +69,7 @@ async fn restore_old_backup(world: World, mode: BackupMode) {
     assert_ne!(
         device.backup_metadata().vote_and_log(),
         backup.vote_and_log(),
-        "it promised nothing"
+        "the vote and log did not change after the backup"
     );
     assert!(group.history.violations().is_empty(), "{:?}", group.history.violations());
 
@@ -83,13 +83,13 @@ async fn restore_old_backup(world: World, mode: BackupMode) {
     for start in 1..=3 {
         group.boot(restored);
         world.clock().sleep(Duration::from_secs(3)).await;
-        assert!(restored.is_down(), "{mode:?}: it runs, at start {start}");
+        assert!(restored.is_down(), "{mode:?}: the restored peer is running after start {start}");
         let violations = group.history.violations();
         assert_eq!(violations.len(), start, "{mode:?}: {violations:?}");
         assert!(is_refusal(&violations[start - 1..]), "{mode:?}: {violations:?}");
         assert_eq!(device.backup_metadata().vote_and_log(), backup.vote_and_log(), "{mode:?}");
     }
-    assert!(write(&group, leader, VALUES.end, TIMEOUT).await, "the others do not go on");
+    assert!(write(&group, leader, VALUES.end, TIMEOUT).await, "the remaining peers cannot write");
     assert!(read(&group, leader).await);
 }
 
@@ -154,7 +154,7 @@ async fn roll_back_quorum_member(world: World, bug: Option<InjectedBug>) -> Vec<
         [leader, restored, witness].iter().for_each(|other| set_cut(one, other, true));
     }
     group.boot(restored);
-    assert!(write(&group, leader, VALUES.start, TIMEOUT).await, "three of five do not write");
+    assert!(write(&group, leader, VALUES.start, TIMEOUT).await, "a quorum of three cannot write");
     leader.crash(CrashKind::Process);
     restored.crash(CrashKind::Process);
     restored.machine.device().restore_metadata(&backup);
@@ -172,7 +172,10 @@ async fn roll_back_quorum_member(world: World, bug: Option<InjectedBug>) -> Vec<
     network.clear_faults(&world);
     group.boot(leader);
     world.clock().sleep(Duration::from_secs(10)).await;
-    assert!(write(&group, &isolated[0], VALUES.start + 2, TIMEOUT).await, "it does not heal");
+    assert!(
+        write(&group, &isolated[0], VALUES.start + 2, TIMEOUT).await,
+        "the cluster did not recover"
+    );
     for host in [witness, leader, &isolated[0], &isolated[1]] {
         read(&group, host).await;
     }

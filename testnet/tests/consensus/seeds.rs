@@ -40,7 +40,7 @@ fn assert_detected(plant: InjectedBug, first: u64, count: u64) {
         |violation: &Violation| plant.violated_properties().contains(&violation.property);
     let found = (first..first + count)
         .find(|seed| run(*seed, &options).unwrap().violations.iter().any(detects_bug));
-    assert!(found.is_some(), "{plant:?} is not found in {count} seeds from {first} on");
+    assert!(found.is_some(), "{plant:?} was not detected in {count} seeds from {first}");
 }
 
 #[test]

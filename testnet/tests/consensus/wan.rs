@@ -47,7 +47,10 @@ fn set_links(group: &Group, round_trip_ms: u64, bytes_per_second: u64) {
 }
 
 async fn set_preset(group: &Group, preset: TimeoutPreset) {
-    group.command(Op::Control(ControlOp::SetTimeouts { preset })).await.expect("it commits");
+    group
+        .command(Op::Control(ControlOp::SetTimeouts { preset }))
+        .await
+        .expect("the command commits");
     group.world.clock().sleep(Duration::from_secs(5)).await;
     assert!(group.hosts().iter().all(|host| meta(host).timeouts() == preset));
 }
@@ -94,7 +97,7 @@ fn preset_can_change_after_latency_rises() {
             set_links(&group, 900, GIGABIT);
             assert_stable(&group, 8_000).await;
         };
-        sim::run(seed, false, test).expect("there is a runtime");
+        sim::run(seed, false, test).expect("the runtime starts");
     }
 }
 
@@ -112,9 +115,12 @@ fn the_preset_sets_the_failover_time_and_survives_a_restart() {
             world.clock().sleep(Duration::from_secs(7)).await;
             assert!(has_leader(), "{preset}");
             group.boot(&hosts[0]);
-            assert_eq!(group.wait_started(&hosts[0]).await.expect("it starts").timeouts(), preset);
+            assert_eq!(
+                group.wait_started(&hosts[0]).await.expect("the peer starts").timeouts(),
+                preset
+            );
         };
-        sim::run(1, false, test).expect("there is a runtime");
+        sim::run(1, false, test).expect("the runtime starts");
     }
 }
 
@@ -141,7 +147,7 @@ fn a_follower_catches_up_over_a_slow_link() {
                 assert_eq!(installed > 0, needs_snapshot, "{case}");
                 assert_eq!(meta(leader).status().term, before.term, "{case}");
             };
-            sim::run(1, false, test).expect("there is a runtime");
+            sim::run(1, false, test).expect("the runtime starts");
         }
     }
 }

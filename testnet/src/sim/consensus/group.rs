@@ -274,10 +274,10 @@ impl Group {
             actor: Actor::System,
             op: Op::Found {
                 cluster: first.cluster(),
-                name: DisplayName::new("simulated").expect("the name is short"),
+                name: DisplayName::new("simulated").expect("the name is valid"),
                 first: member(&hosts[0], first.raft_id().0),
                 admin_token_hash: [0xAD; 32],
-                replicas: ReplicaCount::new(1).expect("one is a count"),
+                replicas: ReplicaCount::new(1).expect("1 is a valid replica count"),
                 grace_ms: INITIAL,
             },
         };
@@ -408,7 +408,7 @@ fn member(host: &Host, raft_id: u64) -> Member {
     Member {
         raft_id,
         peer: host.machine.peer(),
-        name: DisplayName::new(&format!("n{}", host.number)).expect("the name is short"),
+        name: DisplayName::new(&format!("n{}", host.number)).expect("the name is valid"),
         zone: Zone::new(&format!("z{}", host.number % 3)).unwrap_or_default(),
         capacity_bytes: 1 << 30,
         addresses: Vec::new(),

@@ -96,7 +96,7 @@ impl History {
             let mut shared = lock(&self.shared);
             shared.counts.writes.0 += 1;
             match shared.values.get(&value).copied() {
-                None => Some(format!("write of {value} was acknowledged and never applied")),
+                None => Some(format!("write of {value} was acknowledged but never applied")),
                 Some(index) if index <= floor => Some(format!(
                     "write of {value} took effect at {index}, before it was requested at {floor}"
                 )),
@@ -118,9 +118,9 @@ impl History {
             let index = shared.values.get(&value).copied();
             let index = index.or((value == INITIAL).then_some(0));
             match index {
-                None => Some(format!("{value} was read and never written")),
+                None => Some(format!("{value} was read but never written")),
                 Some(index) if index < floor => Some(format!(
-                    "{value} of index {index} was read, although {floor} was acknowledged before"
+                    "stale read: {value} is from index {index}, but index {floor} was already acknowledged"
                 )),
                 Some(index) => {
                     shared.floor = shared.floor.max(index);

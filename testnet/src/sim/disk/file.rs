@@ -180,7 +180,11 @@ mod tests {
             b"synced\0\0\0BBB",
             b"syncedA\0\0",
         ] {
-            assert!(outcomes.contains(expected), "{:?} never happens", Bytes::from(expected));
+            assert!(
+                outcomes.contains(expected),
+                "outcome {:?} never occurred",
+                Bytes::from(expected)
+            );
         }
     }
 
@@ -201,7 +205,7 @@ mod tests {
             assert!(left.starts_with(b"one"));
             lost += u32::from(left == "one");
         }
-        assert!(lost > 5, "the later write is never lost");
+        assert!(lost > 5, "the unsynced write was rarely lost");
     }
 
     #[test]

@@ -229,7 +229,7 @@ mod tests {
                 write(&mut maps, put(key, "c"), false);
             }
             maps.submit(vec![put(5, "d")]);
-            assert_eq!(keys(&maps), [0, 1, 2, 3, 4], "what is on its way is not visible");
+            assert_eq!(keys(&maps), [0, 1, 2, 3, 4], "an in-flight batch must not be visible");
 
             maps.cut_power(&SharedRng::new(Prng::new(seed)));
 
@@ -239,7 +239,10 @@ mod tests {
             );
             lengths[left.len()] += 1;
         }
-        assert!(lengths[2..].iter().all(|count| *count > 20), "every prefix happens: {lengths:?}");
+        assert!(
+            lengths[2..].iter().all(|count| *count > 20),
+            "some prefix lengths are too rare: {lengths:?}"
+        );
     }
 
     #[test]

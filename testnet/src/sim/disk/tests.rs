@@ -69,7 +69,7 @@ fn unsynced_writes_survive_a_kill_but_not_a_power_cut() {
             u32::from(file.read_at(0, 100).await.unwrap() != "cached")
         });
     }
-    assert!(lost > 10, "the cache is never lost");
+    assert!(lost > 10, "the page cache was rarely lost");
 }
 
 #[test]

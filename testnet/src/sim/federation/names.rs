@@ -166,7 +166,7 @@ impl Vocabulary {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a number of names within its bounds"
+    reason = "the size is positive and bounded"
 )]
 fn size(prng: &mut Prng) -> usize {
     let unit = prng.below(1 << 32) as f64 / (1_u64 << 32) as f64;

@@ -152,6 +152,6 @@ fn non_member_requests_are_subject_to_loss() {
                 .await;
             successes += u32::from(result.is_ok());
         }
-        assert!((30..70).contains(&successes), "{successes} of 100 questions were answered");
+        assert!((30..70).contains(&successes), "{successes} of 100 requests succeeded");
     });
 }

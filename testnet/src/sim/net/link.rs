@@ -3,7 +3,7 @@
 //! A frame occupies the link in proportion to its size, then arrives after the link's latency.
 //! Frames stay intact and in order unless a fault is injected. A full inbox applies backpressure to
 //! later frames.
-#![expect(clippy::disallowed_methods, reason = "frames on their way belong to no process")]
+#![expect(clippy::disallowed_methods, reason = "frames in flight belong to no simulated process")]
 
 use std::sync::Arc;
 use std::time::Duration;

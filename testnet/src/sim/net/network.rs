@@ -2,7 +2,7 @@
 //!
 //! Each end tracks a connection separately, so a connection can be half-open, as after a power cut.
 //! The `link` module carries the frames.
-#![expect(clippy::disallowed_methods, reason = "what the network does belongs to no process")]
+#![expect(clippy::disallowed_methods, reason = "network tasks belong to no simulated process")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -93,10 +93,10 @@ fn faulty_link_loses_duplicates_and_reorders() {
         let arrived = exchange(world, &envs, 200).await;
         let mut distinct = arrived.clone();
         distinct.sort_unstable();
-        assert!(!arrived.is_sorted(), "nothing was overtaken");
+        assert!(!arrived.is_sorted(), "no frame was reordered");
         distinct.dedup();
         assert!(distinct.len() < 195 && distinct.len() > 150, "lost {}", 200 - distinct.len());
-        assert!(arrived.len() > distinct.len() + 5, "nothing was repeated");
+        assert!(arrived.len() > distinct.len() + 5, "no frame was duplicated");
     });
 }
 
@@ -116,7 +116,7 @@ fn slow_receiver_applies_backpressure_without_loss() {
         });
         sleep_ms(world, 10_000).await;
         let waiting = sent.load(std::sync::atomic::Ordering::Relaxed);
-        assert!(waiting < 150, "{waiting} frames were taken although nobody reads");
+        assert!(waiting < 150, "{waiting} frames were accepted without backpressure");
         // Other classes are not held up.
         a.net().send(to, Class::Control, frame(1)).await.unwrap();
         let mut control = b.net().take_inbox(Class::Control).unwrap();

@@ -36,6 +36,6 @@ mod tests {
             |is_readable| ReadResult { detail: String::new(), is_readable, may_be_unsynced: true };
         assert!(check(&result(false), true, 0).is_some());
         assert!(check(&result(true), true, 0).is_none());
-        assert!(check(&result(false), false, 0).is_none(), "property 2 has this one");
+        assert!(check(&result(false), false, 0).is_none(), "property 2 covers this case");
     }
 }

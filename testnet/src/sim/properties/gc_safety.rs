@@ -32,7 +32,7 @@ mod tests {
         };
         assert!(check(&result(false, false), false, 0).is_some());
         assert!(check(&result(true, false), false, 0).is_none());
-        assert!(check(&result(false, true), false, 0).is_none(), "property 2 has this one");
-        assert!(check(&result(false, false), true, 0).is_none(), "property 1 has this one");
+        assert!(check(&result(false, true), false, 0).is_none(), "property 2 covers this case");
+        assert!(check(&result(false, false), true, 0).is_none(), "property 1 covers this case");
     }
 }

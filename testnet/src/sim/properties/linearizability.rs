@@ -120,14 +120,15 @@ impl Checker<'_> {
         match replaced {
             Some(replaced) => {
                 let skipped = before.filter_map(Request::version).max()?;
-                Some(format!("version {version} replaced {replaced} and not {skipped}"))
+                Some(format!("version {version} replaced {replaced} instead of {skipped}"))
             }
             None => {
                 let written = before.filter(|other| matches!(other.told, Response::Written { .. }));
                 let last = written.filter_map(Request::version).max()?;
                 let is_explained = self.may_be_deleted(last, version, request.ended);
-                (!is_explained)
-                    .then(|| format!("version {version} replaced nothing, and not {last}"))
+                (!is_explained).then(|| {
+                    format!("version {version} replaced nothing although version {last} existed")
+                })
             }
         }
     }
@@ -164,14 +165,14 @@ impl Checker<'_> {
         };
         let is_explained = self.requests.iter().any(may_have_written);
         (!is_explained)
-            .then(|| format!("version {version} with content {root} was found, and never written"))
+            .then(|| format!("version {version} with content {root} was read but never written"))
     }
 
     fn check_absent(&self, request: &Request, floor: Option<u64>) -> Option<String> {
         let floor = floor?;
         let is_explained = self.may_be_deleted(floor, u64::MAX, request.ended);
         (!is_explained)
-            .then(|| format!("nothing was found after version {floor}, which was never deleted"))
+            .then(|| format!("the key was absent although version {floor} was never deleted"))
     }
 
     /// Checks that a create-if-absent write was rejected only if the key may have existed.
@@ -254,14 +255,17 @@ mod tests {
         let with = |last: Request| [writes[0].clone(), writes[1].clone(), last];
         assert!(is_linearizable(&with(read(20, Some(2)))));
         assert!(!is_linearizable(&with(read(20, Some(1)))), "stale");
-        assert!(is_linearizable(&with(read(12, Some(1)))), "the second write was under way");
+        assert!(is_linearizable(&with(read(12, Some(1)))), "concurrent with the second write");
         assert!(!is_linearizable(&with(read(20, None))), "lost");
         assert!(!is_linearizable(&with(read(20, Some(3)))), "never written");
         let mut other = read(20, Some(2));
         other.told = Response::Found(Some(ObservedVersion { version: 2, root: root("other") }));
         assert!(!is_linearizable(&with(other)), "other content");
         assert!(!is_linearizable(&[read(0, Some(7))]));
-        assert!(!is_linearizable(&[read(0, Some(1)), write(10, 1, None)]), "from the future");
+        assert!(
+            !is_linearizable(&[read(0, Some(1)), write(10, 1, None)]),
+            "read before the write began"
+        );
     }
 
     #[test]
@@ -294,20 +298,23 @@ mod tests {
         let mut loser = create(0, 1, None);
         loser.told = Response::Refused(Kind::Precondition);
         assert!(is_linearizable(&[loser.clone(), create(2, 2, None)]));
-        assert!(!is_linearizable(&[loser]), "nobody wrote it");
+        assert!(!is_linearizable(&[loser]), "the key was never written");
     }
 
     #[test]
     fn write_replaces_the_current_version() {
         assert!(!is_linearizable(&[write(0, 1, None), write(0, 2, Some(1)), write(0, 3, Some(1))]));
-        assert!(!is_linearizable(&[write(0, 2, None), write(10, 1, None)]), "against time");
+        assert!(
+            !is_linearizable(&[write(0, 2, None), write(10, 1, None)]),
+            "versions contradict real-time order"
+        );
         let mut conditional = write(20, 3, Some(2));
         conditional.what = Operation::Write { root: None, condition: Condition::Version(2) };
         let before = [write(0, 1, None), write(10, 2, Some(1))];
         assert!(is_linearizable(&[before[0].clone(), before[1].clone(), conditional.clone()]));
         conditional.what = Operation::Write { root: None, condition: Condition::Version(1) };
         assert!(!is_linearizable(&[before[0].clone(), before[1].clone(), conditional]));
-        assert!(!is_linearizable(&[write(0, 1, None), write(0, 1, None)]), "one version twice");
+        assert!(!is_linearizable(&[write(0, 1, None), write(0, 1, None)]), "duplicate version");
     }
 
     #[test]

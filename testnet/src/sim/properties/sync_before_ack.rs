@@ -29,6 +29,6 @@ mod tests {
             |is_readable| ReadResult { detail: String::new(), is_readable, may_be_unsynced: true };
         assert!(check(&result(false), false, 0).is_some());
         assert!(check(&result(true), false, 0).is_none());
-        assert!(check(&result(false), true, 0).is_none(), "property 1 has this one");
+        assert!(check(&result(false), true, 0).is_none(), "property 1 covers this case");
     }
 }

@@ -32,7 +32,7 @@ fn federation() -> Federation {
     let (clusters, entries_of_one, entries) = (100, 1_000, 10_000);
     let (allowed, blocked) = (BTreeSet::new(), BTreeSet::new());
     Federation {
-        index: Index::in_memory().expect("an index in memory needs no disk"),
+        index: Index::in_memory().expect("an in-memory index opens"),
         quota: CatalogQuota { clusters, entries_of_one, entries, allowed, blocked },
     }
 }
@@ -79,7 +79,7 @@ impl Cluster {
         let machine = Machine::new(&self.world, machine_number);
         let settings = NodeSettings {
             entry: Entry::Stay,
-            name: DisplayName::new(&format!("n{number}")).expect("it keeps the rules"),
+            name: DisplayName::new(&format!("n{number}")).expect("the name is valid"),
             zone,
             store: self.plan.store.clone(),
             cache_bytes: self.plan.cache_bytes,
@@ -162,7 +162,7 @@ impl Cluster {
 
     /// Permanently shuts down a machine that has finished draining.
     pub fn retire(&self, host: &Host) {
-        self.oracle.fault("drained peer gone");
+        self.oracle.fault("drained peer shut down");
         host.crash(CrashKind::Disk);
     }
 
@@ -190,11 +190,11 @@ impl Cluster {
         for _ in 0..flips {
             if let Some(location) = host.machine.device().corrupt_file() {
                 self.world.record(format_args!("rot {number} {location}"), &[]);
-                self.oracle.fault("bit rotten");
+                self.oracle.fault("bit flipped");
                 self.losses.fetch_add(1, Ordering::Relaxed);
             }
             if host.machine.device().corrupt_small_block() {
-                self.oracle.fault("small block rotten");
+                self.oracle.fault("small block corrupted");
                 self.losses.fetch_add(1, Ordering::Relaxed);
             }
         }

@@ -60,7 +60,7 @@ async fn inspect(node: Node<SimEnv>) -> Result<(), Fault> {
     for owner in store.owners_after(None, usize::from(u16::MAX)).await? {
         let blocks = store.owned_after(owner, None, LIST_ROWS_MAX).await?;
         if session_of(owner) > opened {
-            // A flipped bit made this owner. No event reports it, so it must go with a sweep.
+            // A flipped bit created this owner. No event reports it, so only a sweep frees it.
             node.collect().await?;
         }
         if !live.contains(&owner) {

@@ -125,7 +125,7 @@ impl Nemesis {
                 }
             }
             8 | 9 => {
-                oracle.fault("weather changed");
+                oracle.fault("link faults changed");
                 self.randomize_links();
             }
             10 => {

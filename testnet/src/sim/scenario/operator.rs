@@ -30,7 +30,7 @@ const TICKET_MILLIS: u64 = 7 * 24 * 3_600_000;
 /// Returns the settings with which the first machine founds the cluster.
 pub(super) fn founding_entry(plan: &Plan) -> Entry {
     Entry::Found(Founding {
-        cluster_name: DisplayName::new("simulated").expect("it keeps the rules"),
+        cluster_name: DisplayName::new("simulated").expect("the name is valid"),
         admin_token_hash: secret_hash(b"the administrator's token"),
         replicas: plan.replicas,
         grace_ms: plan.grace_ms,

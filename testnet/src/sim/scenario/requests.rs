@@ -42,8 +42,8 @@ pub(super) fn key(number: u64) -> String {
 
 /// Returns the full name of a key in the scenario's bucket.
 pub(super) fn object_name(key: &str) -> ObjectName {
-    let bucket = BucketName::new("simulated").expect("it keeps the rules");
-    ObjectName { bucket, key: ObjectKey::new(key).expect("it keeps the rules") }
+    let bucket = BucketName::new("simulated").expect("the name is valid");
+    ObjectName { bucket, key: ObjectKey::new(key).expect("the name is valid") }
 }
 
 /// Returns a unique request ID.
@@ -157,7 +157,7 @@ impl Client {
             let outcome = outcome?;
             if disconnect_at.is_some() || outcome.root != root {
                 let detail = format!(
-                    "upload {root} was acknowledged as {}, cut: {disconnect_at:?}",
+                    "upload {root} was acknowledged as {} (client disconnect: {disconnect_at:?})",
                     outcome.root
                 );
                 oracle.record_violation(Property::Genuine, detail);

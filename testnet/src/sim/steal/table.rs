@@ -93,7 +93,7 @@ fn size(prng: &mut Prng) -> f64 {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "sizes are positive, and no job has so many bytes"
+    reason = "job sizes are positive and small"
 )]
 fn simulate(
     seed: u64,

@@ -6,7 +6,7 @@
 #![expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "all numbers are of peers, heads and slots, which are few"
+    reason = "peer, head and slot counts are small"
 )]
 
 use node::net::GossipHabits;

@@ -132,7 +132,7 @@ impl CatalogChecker {
             let held = host.entries_of(id).ok();
             let wanted = &published[other];
             (held.as_ref() != Some(wanted))
-                .then(|| format!("{own}.{number} has {held:?} of cluster {other}, not {wanted:?}"))
+                .then(|| format!("peer {own}.{number} has entries {held:?} of cluster {other}, expected {wanted:?}"))
         };
         self.pairs().into_iter().filter_map(mismatch).collect()
     }

@@ -72,7 +72,7 @@ pub(super) async fn run(site: &mut Site) {
     }
 }
 
-/// Deletes what a recovery listed although its blocks were gone, as the manual advises.
+/// Deletes recovered entries whose blocks were already freed, as the manual advises.
 async fn remove_unrecoverable(site: &mut Site) {
     for (upload, ListedUpload { removal, .. }) in listed(&site.ledger.view()) {
         if site.ledger.is_unrecoverable(upload) {
@@ -91,8 +91,7 @@ async fn remove_unrecoverable(site: &mut Site) {
 
 async fn compare_metadata(client: Client) -> Result<(), Fault> {
     let listed = client.node.meta().read(Freshness::Latest, View::read).await?;
-    client
-        .expect(Property::Agreed, "a peer's listing follows from the log", |view| *view == listed);
+    client.expect(Property::Agreed, "a peer's metadata matches the log", |view| *view == listed);
     Ok(())
 }
 

@@ -14,13 +14,13 @@ use crate::sim::scenario::cluster::{Cluster, Host};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// How often stopped peers are restarted outside a storm.
+/// How often stopped peers are restarted outside a fault phase.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Enough for the leader to look at its deadlines and lifecycle rules.
+/// Time for the leader to evaluate its deadlines and lifecycle rules.
 const REACTION_TIME: Duration = Duration::from_secs(6);
 
-/// The cluster and what its operator keeps.
+/// The cluster, with the backups and recovery state that its operator holds.
 pub(super) struct Site {
     pub(super) cluster: Arc<Cluster>,
     pub(super) ledger: Arc<Ledger>,
@@ -58,7 +58,7 @@ incidents! {
     1 recover_from_survivor,
 }
 
-/// Lets one random incident happen.
+/// Runs one random incident.
 pub(super) async fn run_random(site: &mut Site) {
     let incident = pick_weighted(&mut site.prng, INCIDENTS, |incident| incident.weight);
     site.cluster.world.record(format_args!("incident {}", incident.name), &[]);

@@ -2,7 +2,7 @@
 //!
 //! The ledger applies each log entry when the first peer does. It therefore knows the outcome of
 //! every request, including those whose clients timed out. It uses the production state machine, so
-//! it proves nothing by itself: the checks judge each change by rules of their own.
+//! it proves nothing by itself: the checks validate each change by independent rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -45,7 +45,7 @@ struct Inner {
     /// Cluster time at the last clock reading, and the earliest real time of that reading.
     clock: Option<(ClusterClock, Duration)>,
     contents: BTreeMap<Cid, Bytes>,
-    /// Uploads whose blocks were rightly freed before a recovery brought back their metadata.
+    /// Uploads whose blocks were correctly freed before a recovery restored their metadata.
     unrecoverable: BTreeSet<OwnerId>,
     counts: BTreeMap<&'static str, u64>,
 }

@@ -160,7 +160,7 @@ async fn round(site: &mut Site) {
     audit::run(site).await;
 }
 
-/// Draws a small cluster whose disks never lose synced data, so that no loss has an excuse.
+/// Draws a small cluster whose disks never lose synced data, so that any data loss is a bug.
 fn plan(prng: &mut Prng, peers: Option<usize>) -> Plan {
     let drawn = [1, 2, 3, 3, 3, 4][prng.index(6).unwrap_or(0)];
     let peers = peers.unwrap_or(drawn);

@@ -1,4 +1,4 @@
-//! What users can see of the metadata, and since when in real time.
+//! The user-visible metadata, and the real time at which each part of it changed.
 //!
 //! Real time is simulated time since the start of the run. Each recorded time is a lower bound, so
 //! a deadline that is derived from it is never later than the true one.
@@ -148,7 +148,7 @@ impl View {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VersionTimes {
     pub(super) written: Duration,
-    /// Since when it is not the newest version of its key.
+    /// When a newer version of its key replaced it.
     pub(super) replaced: Option<Duration>,
     /// When its retention period ends.
     pub(super) retained_until: Duration,

@@ -71,7 +71,7 @@ fn is_displaced(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
     (replaces_null && old.id() == VersionId::NULL) || fill_history(change, name, newer)
 }
 
-/// Returns whether `kept` are as many versions as the bucket keeps.
+/// Returns whether `kept` reaches the bucket's version limit.
 fn fill_history<'a>(
     change: &Change<'_>,
     name: &ObjectName,

@@ -22,7 +22,7 @@ pub(super) async fn read_object(mut client: Client) -> Result<(), Fault> {
         query::find(state, &wanted.bucket, &wanted.key, None).map(Some)
     };
     let found = client.node.meta().read(Freshness::Latest, read).await?;
-    let claim = format!("the right of {user} to read {name:?} is {}", found.is_some());
+    let claim = format!("{user}'s permission to read {name:?} is {}", found.is_some());
     client.expect(Property::Permitted, &claim, |view| {
         view.may_read(&user, &name.bucket) == found.is_some()
     });
@@ -44,7 +44,7 @@ pub(super) async fn read_by_cid(mut client: Client) -> Result<(), Fault> {
         None => Ok(false),
     };
     let is_allowed = client.node.meta().read(Freshness::Latest, read).await?;
-    let claim = format!("the right of {user} to read {root} is {is_allowed}");
+    let claim = format!("{user}'s permission to read {root} is {is_allowed}");
     client.expect(Property::Permitted, &claim, |view| {
         let mut current = view.objects.values().filter_map(|versions| versions.first());
         let is_published = current.any(|version| {
