@@ -1,7 +1,7 @@
 //! Links the allocator's options into the daemon, and records the directory of a prebuilt RocksDB so
 //! that the binaries run without `LD_LIBRARY_PATH`.
 
-const ALLOCATOR_OPTIONS: &str = "src/allocator.c";
+const ALLOCATOR_OPTIONS: &str = "src/daemon/allocator.c";
 
 fn main() {
     // An object file, not an archive: the linker would skip an archive member, because jemalloc

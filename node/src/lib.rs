@@ -4,26 +4,19 @@
 //! which use services such as [`store`], [`meta`] and [`peers`]. They reach the clock, network and
 //! disk through [`mod@env`], which the simulator replaces. Policy lives in the `protocol` crate.
 
-pub mod access;
 pub mod api;
 pub mod cache;
 mod cluster;
 mod compat;
 pub mod config;
 pub mod disk;
-mod entry;
 pub mod env;
 pub mod federation;
-pub mod foreground;
-mod home;
 pub mod index;
-mod log_limiter;
-pub mod memory;
 pub mod meta;
 pub mod net;
 pub mod node;
 pub mod objects;
-pub mod peer_key;
 pub mod peers;
 pub mod repair;
 pub mod rpc;
@@ -33,9 +26,10 @@ pub mod sessions;
 pub mod store;
 pub mod work;
 
+pub use cluster::{Entry, Founding, is_settled, read_peer_key};
 pub use compat::flows::{self, Planted};
-pub use entry::{Entry, Founding, is_settled};
-pub use home::lock_out_released_build;
+pub use compat::paths::{access, foreground, memory, peer_key};
+pub use meta::membership_record::lock_out_released_build;
 pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, StartOptions};
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

@@ -1,14 +1,10 @@
 //! The entry point of `shoald`: parses the command line, sets up logging and runs the daemon or an
 //! offline command.
 //!
-//! `run` starts and stops the drivers and the [`node::Node`] above them.
+//! `daemon::run` starts and stops the drivers and the [`node::Node`] above them.
 #![expect(clippy::disallowed_methods, reason = "process setup runs outside Env")]
 
-mod args;
 mod daemon;
-mod data_dir;
-mod file_budget;
-mod run;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
@@ -21,8 +17,10 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use node::config::{Config, Settings, Source, redact};
 
+use daemon::{args, data_dir, run};
+
 // jemalloc returns freed transfer buffers to the system, whereas the C library's allocator keeps
-// them. Its options are in allocator.c.
+// them. Its options are in daemon/allocator.c.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 

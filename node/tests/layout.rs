@@ -5,13 +5,13 @@ use std::path::Path;
 
 /// The upper modules, each with the modules that may import it. Services may import none of them.
 const IMPORTERS: &[(&str, &[&str])] = &[
-    ("api", &[]),
+    ("api", &["compat"]),
     ("node", &["api", "compat"]),
     ("serve", &["node"]),
     ("search", &["api", "compat", "node"]),
     ("repair", &["api", "compat", "node", "serve"]),
     ("federation", &["api", "compat", "node", "search"]),
-    ("cluster", &["api", "entry", "node", "repair"]),
+    ("cluster", &["api", "compat", "node", "repair"]),
     ("objects", &["api", "compat", "node", "federation", "repair"]),
     ("flows", &[]),
 ];
@@ -68,9 +68,17 @@ fn imports_point_down() {
 }
 
 #[test]
+fn only_the_crate_roots_are_outside_a_subsystem() {
+    for (file, _) in sources("node") {
+        let is_root = ["lib.rs", "main.rs"].contains(&file.as_str());
+        assert!(is_root || file.contains('/'), "{file} must be in the subsystem that owns it");
+    }
+}
+
+#[test]
 fn compat_is_used_only_to_export_released_paths() {
     for (file, code) in sources("node") {
-        let exports = ["node.rs", "meta/mod.rs", "store/mod.rs"].contains(&file.as_str());
+        let exports = ["node/mod.rs", "meta/mod.rs", "store/mod.rs"].contains(&file.as_str());
         let uses =
             root_imports(&file, &code).contains(&"compat") || code.contains("node.context()");
         assert!(exports || !uses, "{file} must not use the compatibility adapters");

@@ -6,3 +6,4 @@ mod gateway;
 pub mod http;
 mod monitor;
 mod s3;
+pub mod token;

@@ -17,8 +17,8 @@ use protocol::{ClusterId, Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+use crate::env::LogLimiter;
 use crate::env::{Env, GuestProtocol, GuestQuestion, Net};
-use crate::log_limiter::LogLimiter;
 use crate::meta::{Freshness, Meta};
 
 /// Timeout for committing a new member.
@@ -33,7 +33,7 @@ const JOIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// The cluster's rejection, or [`Kind::Unavailable`] if none of those peers responds.
-pub(crate) async fn request_join<E: Env>(
+pub(super) async fn request_join<E: Env>(
     env: &E,
     ticket: &Ticket,
     request: &JoinRequest,

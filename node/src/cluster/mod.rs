@@ -1,13 +1,20 @@
-//! Cluster membership: joining, tracking the member list and topology, and removing peers.
+//! Cluster membership: founding or joining, tracking the member list and topology, and removing
+//! peers.
 
 mod context;
 mod join;
 mod members;
+mod peer_key;
 mod removal;
+mod startup;
 mod watchdog;
 
 pub(crate) use context::ClusterContext;
-pub(crate) use join::{request_join, serve_joins};
+pub(crate) use join::serve_joins;
 pub(crate) use members::{all_members, follow_members};
+pub use peer_key::read_peer_key;
+pub(crate) use peer_key::verify_peer_key;
 pub(crate) use removal::{has_quorum_without, removal};
+pub use startup::{Entry, Founding, is_settled};
+pub(crate) use startup::{Newcomer, enter, home};
 pub(crate) use watchdog::watchdog;

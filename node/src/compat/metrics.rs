@@ -4,9 +4,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
 use crate::federation::FederationMetrics;
-use crate::foreground::Served;
 use crate::objects::ObjectMetrics;
 use crate::repair::GcMetrics;
+use crate::rpc::Served;
 use crate::search::SearchMetrics;
 
 /// Defines the struct and its conversions from rows of `flat field: type = subsystem field`.

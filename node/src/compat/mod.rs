@@ -3,6 +3,7 @@
 mod context;
 pub mod flows;
 mod metrics;
+pub(crate) mod paths;
 pub(crate) mod planted;
 #[cfg(test)]
 mod planted_test;

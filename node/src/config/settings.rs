@@ -21,7 +21,7 @@ use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
 use super::{log_filter, value};
-use crate::memory::MemoryBudget;
+use crate::env::MemoryBudget;
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]

@@ -4,16 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use node::Node;
+use node::api::token;
 use node::env::real::RealEnv;
 use node::meta::Freshness;
-use node::{Node, access};
 use protocol::metadata::{
     Actor, Label, Op, Role, Source, SourceError, Token, User, UserName, query,
 };
 use protocol::{Fault, Kind};
 use tracing::{error, info, warn};
 
-use crate::data_dir::{ADMIN_TOKEN, write_atomically};
+use super::data_dir::{ADMIN_TOKEN, write_atomically};
 
 /// The label of tokens that a reset issued.
 const LABEL: &str = "admin-token file";
@@ -33,7 +34,7 @@ pub(crate) async fn reset(node: &Node<RealEnv>, dir: &Path) {
 }
 
 async fn retry(node: Node<RealEnv>, dir: PathBuf) {
-    let token = access::new_token();
+    let token = token::new_token();
     loop {
         let Err(error) = replace(&node, &dir, &token).await else {
             return info!(path = %dir.join(ADMIN_TOKEN).display(), "admin token reset");
@@ -47,7 +48,7 @@ async fn retry(node: Node<RealEnv>, dir: PathBuf) {
 
 /// Registers the token, saves it, and revokes its predecessors. Each step can be repeated.
 async fn replace(node: &Node<RealEnv>, dir: &Path, token: &str) -> anyhow::Result<()> {
-    let (meta, hash) = (node.meta(), access::hash_of(token));
+    let (meta, hash) = (node.meta(), token::hash_of(token));
     let found = meta.read(Freshness::Latest, issued_tokens).await?;
     let (user, issued) = found.context("the cluster has no administrator")?;
     if issued.iter().all(|token| token.hash != hash) {

@@ -12,7 +12,7 @@ use anyhow::{Context, bail, ensure};
 use node::config::Config;
 use node::disk::DiskOptions;
 
-use crate::data_dir::{DataDir, lock_patiently, sync_parents, write_atomically};
+use super::data_dir::{DataDir, lock_patiently, sync_parents, write_atomically};
 
 /// In a data directory or a blocks directory: the directory of the segment files.
 pub(super) const SEGMENTS: &str = "segments";

@@ -15,7 +15,7 @@ use protocol::ClusterId;
 use protocol::metadata::{Effect, FeatureLevel, query};
 use tracing::warn;
 
-use crate::data_dir::write_atomically;
+use super::data_dir::write_atomically;
 
 const FORMAT: &str = "format";
 const CLUSTER_ID: &str = "cluster-id";

@@ -1,12 +1,17 @@
-//! The parts of `shoald` that manage files in the data directory: upgrades, snapshots and recovery.
+//! The code that only the `shoald` binary uses: its command line, startup and shutdown, the data
+//! directory, upgrades, snapshots and offline recovery.
 
 pub(crate) mod admin_token;
+pub(crate) mod args;
 pub(crate) mod blocks_dir;
+pub(crate) mod data_dir;
+mod file_budget;
 pub(crate) mod format;
 pub(crate) mod move_blocks;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
 pub(crate) mod restart;
+pub(crate) mod run;
 pub(crate) mod s3_port;
 pub(crate) mod snapshots;
 

@@ -14,8 +14,8 @@ use node::config::Config;
 use tracing::warn;
 
 use super::blocks_dir::{self, MARKER, RECORD, Record, SEGMENTS};
+use super::data_dir::DataDir;
 use super::{format, say};
-use crate::data_dir::DataDir;
 
 /// The arguments of the command.
 #[derive(Debug)]

@@ -15,9 +15,9 @@ use protocol::metadata::{DisplayName, FeatureLevel, Member, MemberState};
 use protocol::{ClusterId, PeerId};
 
 use super::blocks_dir::{self, BlocksDir};
+use super::data_dir::DataDir;
+use super::run::capacity_of;
 use super::{format, now, rejoin, say, snapshots, time_text};
-use crate::data_dir::DataDir;
-use crate::run::capacity_of;
 
 /// Bytes of a backup read at a time.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use protocol::invite::{Ticket, secret_hash};
 use tracing::info;
 
-use crate::data_dir::write_atomically;
+use super::data_dir::write_atomically;
 
 const METADATA: &str = "metadata";
 

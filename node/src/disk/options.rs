@@ -6,7 +6,7 @@ use rocksdb::Cache;
 
 use super::index::TABLE_FILES_MAX;
 use crate::env::Home;
-use crate::memory::MemoryBudget;
+use crate::env::MemoryBudget;
 
 /// Options of [`RealDisk::open_with`](super::RealDisk::open_with).
 #[derive(Clone, Debug)]

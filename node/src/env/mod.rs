@@ -3,8 +3,12 @@
 //! The daemon uses [`real`]. The simulator supplies a virtual clock, a seeded RNG, a lossy network
 //! and a disk that can lose unsynced data. Code above this module uses no other source of
 //! nondeterminism, so one seed determines a whole simulation. Implementations contain no policy.
+//!
+//! The module also holds [`MemoryBudget`] and the log limiter, which drivers and services share.
 
 mod disk;
+mod log_limiter;
+mod memory;
 mod net;
 pub mod real;
 
@@ -16,6 +20,8 @@ use protocol::{Fault, Instant, Kind, Prng, WallTime};
 pub use disk::{
     Batch, Change, Disk, DiskError, DiskFile, DiskView, Durability, Home, Map, MapReader, Space,
 };
+pub(crate) use log_limiter::LogLimiter;
+pub use memory::MemoryBudget;
 pub use net::{
     Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent, Verdict,
 };

@@ -25,7 +25,7 @@ use super::document::{Document, Fields, Id, MODIFIED, VERSION};
 use super::integrity::Health;
 use super::query;
 use super::storage::Storage;
-use crate::memory::MemoryBudget;
+use crate::env::MemoryBudget;
 
 /// Relative score boost of an object that was just written.
 const FRESH_BOOST: f64 = 0.25;

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 use super::directory::{self, CheckedDirectory, META_FILE};
 use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT};
 use super::words;
-use crate::memory::MemoryBudget;
+use crate::env::MemoryBudget;
 
 /// A larger index of local objects is not copied, because that would delay startup. It is refilled
 /// from the metadata in the background.

@@ -23,6 +23,7 @@ mod lifecycle;
 mod log;
 mod machine;
 mod members;
+pub(crate) mod membership_record;
 mod metrics;
 mod network;
 mod pause;

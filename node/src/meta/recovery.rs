@@ -18,10 +18,10 @@ use protocol::{ClusterId, Fault, Kind, WallTime};
 use super::controller::all_members;
 use super::log::{COMMITTED, IDENTITY, PURGED, VOTE};
 use super::machine::batch_of;
+use super::membership_record;
 use super::snapshot::Pages;
 use super::source::{Generation, key_in, read_progress};
 use crate::env::{Batch, Disk, Durability, Home, Map, MapReader};
-use crate::home;
 
 /// Log entries read at a time.
 const TAIL_PAGE_ENTRIES: usize = 512;
@@ -179,7 +179,7 @@ fn raft_state(cluster: ClusterId, place: Place) -> Result<Batch, Fault> {
     for key in [COMMITTED, PURGED] {
         batch.put(Map::RaftState, key, encode("place", &place).map_err(failed)?);
     }
-    home::Home::put_recovered(cluster, &mut batch)?;
+    membership_record::Home::put_recovered(cluster, &mut batch)?;
     Ok(batch)
 }
 

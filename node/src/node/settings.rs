@@ -11,9 +11,9 @@ use protocol::topology::Zone;
 use protocol::transfer::SpreadRule;
 
 use crate::Planted;
-use crate::entry::Entry;
+use crate::cluster::Entry;
+use crate::env::MemoryBudget;
 use crate::index::Index;
-use crate::memory::MemoryBudget;
 use crate::meta;
 use crate::peers::Placements;
 use crate::repair::{HealSettings, WorkSettings};

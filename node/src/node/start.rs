@@ -15,7 +15,6 @@ use tokio::sync::mpsc;
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cache::BlockCache;
 use crate::cluster;
-use crate::entry::{self, Newcomer};
 use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
 use crate::meta::Meta;
@@ -51,7 +50,7 @@ impl<E: Env> Node<E> {
         settings: NodeSettings,
         options: StartOptions,
     ) -> Result<Self, Fault> {
-        let home = entry::home(&env, &settings.entry).await?;
+        let home = cluster::home(&env, &settings.entry).await?;
         let cluster = home.cluster;
         let store = store::start(env.clone(), settings.store_settings()).await?;
         let rpc = Rpc::new(env.clone(), RpcMetrics::default());
@@ -59,7 +58,7 @@ impl<E: Env> Node<E> {
         meta_settings.observer = settings.meta.observer.clone();
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
         meta.limit_level(options.level);
-        crate::peer_key::verify(&env, &meta).await?;
+        cluster::verify_peer_key(&env, &meta).await?;
         let (heal, heal_inbox) = Heal::new();
         let (work, work_inbox, tasks) = Work::new();
         let (scrub, scrub_inbox) = Scrub::new();
@@ -83,7 +82,7 @@ impl<E: Env> Node<E> {
             rejoin: options.rejoin,
             timeouts: options.timeouts,
         };
-        let home = entry::enter(&env, &meta, home, &settings.entry, newcomer).await?;
+        let home = cluster::enter(&env, &meta, home, &settings.entry, newcomer).await?;
         let first = home.first_peers();
         let members: BTreeSet<PeerId> = first.iter().map(|(peer, _)| *peer).collect();
         env.net().set_membership(Some(Membership { cluster, members: members.clone() }));

@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use crate::foreground::Served;
+use crate::rpc::Served;
 
 /// Upload and download counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]

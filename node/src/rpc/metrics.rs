@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use crate::foreground::Served;
+use super::latency::Served;
 
 /// RPC counters, summed over all peers and classes.
 #[derive(Clone, Debug, Default)]

@@ -5,10 +5,12 @@
 //! use. This layer neither interprets requests nor retries them.
 
 mod call;
+mod latency;
 mod metrics;
 mod serve;
 mod window;
 
 pub use call::Rpc;
+pub use latency::Served;
 pub use metrics::RpcMetrics;
 pub use serve::{Handler, dispatch};

@@ -12,9 +12,9 @@ use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tracing::debug;
 
+use super::latency::Served;
 use super::{Rpc, RpcMetrics};
 use crate::env::{Env, Inbound, Net};
-use crate::foreground::Served;
 
 /// Error responses in flight per peer and class. A peer that exceeds [`REQUESTS_IN_FLIGHT_MAX`] by
 /// more than this is ignoring the limits, and gets no response.

@@ -10,7 +10,7 @@ use protocol::{Cid, Fault, Kind, PeerId};
 use tracing::warn;
 
 use crate::env::Env;
-use crate::log_limiter::LogLimiter;
+use crate::env::LogLimiter;
 use crate::meta::Meta;
 use crate::repair::{Heal, Scrub, repair_status};
 use crate::rpc::Handler;

@@ -63,7 +63,7 @@ fn the_allocator_options_are_linked_into_the_daemon() {
     let setup = "export MALLOC_CONF=confirm_conf:true,stats_print:true";
     let output = shoald(dir.path(), setup).arg("--version").output().unwrap();
     let report = String::from_utf8(output.stderr).unwrap();
-    let lines = include_str!("../../src/allocator.c").lines();
+    let lines = include_str!("../../src/daemon/allocator.c").lines();
     let options: Vec<_> = lines.filter_map(|line| line.trim().strip_prefix('"')).collect();
     assert!(!options.is_empty());
     for option in options {

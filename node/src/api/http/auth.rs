@@ -15,8 +15,8 @@ use protocol::{Fault, Kind};
 use super::problem::{self, Failure};
 use super::session_store::SecretHash;
 use super::{Api, Services, session};
-use crate::access;
 use crate::api::monitor::outage_reason;
+use crate::api::token;
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -92,7 +92,7 @@ impl Credential {
     /// Extracts a bearer token, and ignores cookies.
     pub(in crate::api) fn bearer(headers: &HeaderMap) -> Option<Self> {
         let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(access::hash_of(token.trim())))
+        scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(token::hash_of(token.trim())))
     }
 
     /// Looks the user up after catching up with every acknowledged write.

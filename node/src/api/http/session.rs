@@ -15,7 +15,7 @@ use super::problem::Failure;
 use super::server::Tls;
 use super::session_store::{SESSION_LIFETIME, SecretHash};
 use super::{Api, Services, body, documents};
-use crate::access;
+use crate::api::token;
 use crate::env::Env;
 
 /// Limits on the sign-in body, which is read before the client is authenticated.
@@ -44,7 +44,7 @@ pub(super) async fn create(
     // The parser's own message could quote the token.
     let api::CreateSession { token } = serde_json::from_slice(&json)
         .map_err(|_| Failure::invalid(r#"the request body must be {"token": "TOKEN"}"#))?;
-    let token = access::hash_of(token.trim());
+    let token = token::hash_of(token.trim());
     let credential = Credential::Token(token);
     let caller = if api.node.meta().in_touch().is_ok() {
         credential.caller(&api, &services, LOCAL_FIRST).await?
@@ -56,7 +56,7 @@ pub(super) async fn create(
     let mut secret = [0; 16];
     env.fill_secret(&mut secret);
     let id = format!("{:032x}", u128::from_le_bytes(secret));
-    services.sessions().insert(access::hash_of(&id), token, env.now());
+    services.sessions().insert(token::hash_of(&id), token, env.now());
     let cookie = set_cookie(&services, &request, &id, SESSION_LIFETIME);
     Ok(([cookie], Json(documents::user(&caller.principal))).into_response())
 }
@@ -106,7 +106,7 @@ pub(super) fn from_cookie(services: &Services, headers: &HeaderMap) -> Option<Se
         // Cookies of other applications on this host need not be ASCII.
         let line = String::from_utf8_lossy(line.as_bytes());
         let mut cookies = line.split(';').filter_map(|cookie| cookie.trim().split_once('='));
-        cookies.find(|(name, _)| *name == services.cookie_name).map(|(_, id)| access::hash_of(id))
+        cookies.find(|(name, _)| *name == services.cookie_name).map(|(_, id)| token::hash_of(id))
     })
 }
 

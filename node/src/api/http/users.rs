@@ -15,7 +15,7 @@ use super::auth::{Caller, GUARDED};
 use super::params::Params;
 use super::problem::Failure;
 use super::{Api, documents, id_of, limit_of, named, proposed};
-use crate::access;
+use crate::api::token;
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -160,9 +160,9 @@ pub(super) async fn create_token(
     };
     let mut secret = [0; 32];
     api.node.env().fill_secret(&mut secret);
-    let token = access::text_of(&secret);
+    let token = token::text_of(&secret);
     let label = named(Label::new(&create.label))?;
-    let (owner, hash) = (user.to_string(), access::hash_of(&token));
+    let (owner, hash) = (user.to_string(), token::hash_of(&token));
     let op = match create.expires_in_ms {
         Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
         None => Op::CreateToken { user, hash, label },

@@ -39,8 +39,8 @@ use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError};
 use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, TransportOptions};
+use crate::env::LogLimiter;
 use crate::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
-use crate::log_limiter::LogLimiter;
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;

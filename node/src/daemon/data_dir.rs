@@ -9,21 +9,21 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
-use node::access;
+use node::api::token;
 use node::net::identity::{self, SecretKey};
 use rustix::fs::Mode;
 
 /// Attempts to take a held lock. Together they last one second.
 const LOCK_TRIES: u32 = 20;
 /// The admin token's file name. The client on this machine reads it too.
-pub(super) const ADMIN_TOKEN: &str = "admin-token";
+pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 
 /// Delay between those attempts.
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 /// A data directory that this process has locked until the value is dropped.
 #[derive(Debug)]
-pub(super) struct DataDir {
+pub(crate) struct DataDir {
     path: PathBuf,
     _lock: File,
 }
@@ -33,7 +33,7 @@ impl DataDir {
     ///
     /// # Errors
     /// It cannot be created, or another daemon is using it.
-    pub(super) fn take(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn take(path: &Path) -> anyhow::Result<Self> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -63,7 +63,7 @@ impl DataDir {
         }
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
@@ -71,8 +71,8 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be read or written, or is damaged.
-    pub(super) fn key(&self) -> anyhow::Result<SecretKey> {
-        if let Some(key) = node::peer_key::read(&self.path)? {
+    pub(crate) fn key(&self) -> anyhow::Result<SecretKey> {
+        if let Some(key) = node::read_peer_key(&self.path)? {
             return Ok(key);
         }
         let key = identity::generate();
@@ -84,11 +84,11 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be read or written.
-    pub(super) fn admin_token(&self) -> anyhow::Result<String> {
+    pub(crate) fn admin_token(&self) -> anyhow::Result<String> {
         if let Some(token) = self.known_admin_token()? {
             return Ok(token);
         }
-        let token = access::new_token();
+        let token = token::new_token();
         self.write_new(ADMIN_TOKEN, format!("{token}\n").as_bytes())?;
         Ok(token)
     }
@@ -114,7 +114,7 @@ impl DataDir {
     ///
     /// # Errors
     /// It is a copy of another directory, or its files cannot be read or written.
-    pub(super) fn check_place(&self, is_moved: bool) -> anyhow::Result<()> {
+    pub(crate) fn check_place(&self, is_moved: bool) -> anyhow::Result<()> {
         let key = self.path.join("key");
         let seen = fs::metadata(&key).with_context(|| format!("cannot read {}", key.display()))?;
         let born = seen.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
@@ -143,7 +143,7 @@ impl DataDir {
 }
 
 /// Replaces a private file in `dir` atomically and durably.
-pub(super) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
+pub(crate) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
     let (path, temporary) = (dir.join(name), dir.join(format!("{name}.new")));
     let write = || -> std::io::Result<()> {
         let mut file = OpenOptions::new()
@@ -161,7 +161,7 @@ pub(super) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> anyhow::
 }
 
 /// Warns if a file that holds a secret grants any of the `forbidden` permissions.
-pub(super) fn warn_if_accessible(path: &Path, forbidden: Mode) {
+pub(crate) fn warn_if_accessible(path: &Path, forbidden: Mode) {
     if let Ok(metadata) = fs::metadata(path)
         && Mode::from_raw_mode(metadata.mode()).intersects(forbidden)
     {
@@ -175,7 +175,7 @@ pub(super) fn warn_if_accessible(path: &Path, forbidden: Mode) {
 
 /// Makes the path to a directory durable. This runs at every start, because the process that
 /// created the directory may have been killed before syncing it.
-pub(super) fn sync_parents(path: &Path) -> std::io::Result<()> {
+pub(crate) fn sync_parents(path: &Path) -> std::io::Result<()> {
     let path = path.canonicalize()?;
     let own = fs::metadata(&path)?;
     for parent in path.ancestors().skip(1) {
@@ -190,7 +190,7 @@ pub(super) fn sync_parents(path: &Path) -> std::io::Result<()> {
 }
 
 /// Locks a file, retrying briefly because a daemon that was just killed may still be exiting.
-pub(super) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
+pub(crate) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
     for _ in 0..LOCK_TRIES {
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
@@ -201,7 +201,7 @@ pub(super) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
 }
 
 /// Generates a random cluster name, so that unnamed clusters do not collide.
-pub(super) fn new_cluster_name() -> String {
+pub(crate) fn new_cluster_name() -> String {
     let mut bytes = [0; 4];
     node::env::real::fill(&mut bytes);
     format!("cluster-{:08x}", u32::from_le_bytes(bytes))

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use futures::future::{OptionFuture, join};
 use node::api::http::{self, Api, HealthSocket, RouterOptions, ServerCertificate};
+use node::api::token;
 use node::config::{Config, S3Address, Settings};
 use node::disk::RealDisk;
 use node::env::Disk;
@@ -19,7 +20,7 @@ use node::peers::Placements;
 use node::store::StoreSettings;
 use node::{
     CatalogQuota, Entry, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings,
-    Planted, StartOptions, WorkSettings, access, is_settled,
+    Planted, StartOptions, WorkSettings, is_settled,
 };
 use prometheus_client::registry::Registry;
 use protocol::metadata::DisplayName;
@@ -32,10 +33,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::daemon::blocks_dir::{self, BlocksDir};
-use crate::daemon::{admin_token, format, rejoin, s3_port, snapshots};
-use crate::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
-use crate::file_budget::FileBudget;
+use super::blocks_dir::{self, BlocksDir};
+use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
+use super::file_budget::FileBudget;
+use super::{admin_token, format, rejoin, s3_port, snapshots};
 
 /// Number of other clusters tracked, at about 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
@@ -51,7 +52,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 ///
 /// # Errors
 /// Any startup error, a disk failure or a panicked task.
-pub(super) async fn run(config: Config) -> anyhow::Result<()> {
+pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
     format::check(&settings.data_dir)?;
     blocks_dir::check(&config)?;
@@ -119,7 +120,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
         None if is_settled(&env).await? => Entry::Stay,
         None => Entry::Found(Founding {
             cluster_name: display_name(&settings.cluster.clone().unwrap_or_else(new_cluster_name))?,
-            admin_token_hash: access::hash_of(&data_dir.admin_token()?),
+            admin_token_hash: token::hash_of(&data_dir.admin_token()?),
             replicas: settings.replicas,
             grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
         }),
@@ -257,7 +258,7 @@ pub(super) async fn run(config: Config) -> anyhow::Result<()> {
 }
 
 /// Returns the configured capacity, or 90% of the file system.
-pub(super) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow::Result<u64> {
+pub(crate) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow::Result<u64> {
     if let Some(bytes) = settings.capacity_bytes {
         return Ok(bytes);
     }

@@ -22,7 +22,7 @@ const REMEDY: &str = "restore the file from a copy, or see \"The key file is dam
 ///
 /// # Errors
 /// Fails if the file is unreadable, has the wrong length or has been deleted.
-pub fn read(data_dir: &Path) -> anyhow::Result<Option<SecretKey>> {
+pub fn read_peer_key(data_dir: &Path) -> anyhow::Result<Option<SecretKey>> {
     let path = data_dir.join("key");
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
@@ -48,7 +48,7 @@ pub fn read(data_dir: &Path) -> anyhow::Result<Option<SecretKey>> {
 ///
 /// # Errors
 /// [`Kind::Corrupt`] if they differ.
-pub(crate) async fn verify<E: Env>(env: &E, meta: &Meta<E>) -> Result<(), Fault> {
+pub(crate) async fn verify_peer_key<E: Env>(env: &E, meta: &Meta<E>) -> Result<(), Fault> {
     let (raft_id, actual) = (meta.raft_id().0, env.net().local_peer());
     let member = meta.read(Freshness::Local, move |state| query::member(state, raft_id)).await?;
     let Some(member) = member.filter(|member| member.peer != actual) else { return Ok(()) };

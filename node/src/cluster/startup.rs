@@ -16,9 +16,9 @@ use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Fault, Kind, PeerId};
 use tracing::info;
 
-use crate::cluster::request_join;
+use super::join::request_join;
 use crate::env::{Disk, DiskError, Env, Map};
-use crate::home::{Home, Stage};
+use crate::meta::membership_record::{Home, Stage};
 use crate::meta::{self, Freshness, Meta};
 
 /// Timeout of each command that the founder proposes after the first.

@@ -20,17 +20,17 @@ const FIXED: usize = STORE_FILES_OPEN_MAX + 128 + 64;
 
 /// How many file descriptors each subsystem may hold.
 #[derive(Debug)]
-pub(super) struct FileBudget {
-    pub(super) http: ServerOptions,
-    pub(super) s3: ServerOptions,
-    pub(super) peer_connections: usize,
+pub(crate) struct FileBudget {
+    pub(crate) http: ServerOptions,
+    pub(crate) s3: ServerOptions,
+    pub(crate) peer_connections: usize,
     /// For each of the two databases.
-    pub(super) table_files: usize,
+    pub(crate) table_files: usize,
 }
 
 impl FileBudget {
     /// Raises the soft limit to the hard limit and returns budgets that fit within it.
-    pub(super) fn acquire(serves_s3: bool) -> Self {
+    pub(crate) fn acquire(serves_s3: bool) -> Self {
         let limit = raise_limit();
         let mut http = ServerOptions::default();
         let s3_wanted = if serves_s3 { S3_CONNECTIONS_MAX + S3_REJECTIONS_MAX } else { 0 };

@@ -11,7 +11,7 @@ use node::config::{self, Config, Layer, SETTINGS, Source};
 use protocol::invite::Ticket;
 use toml::Value;
 
-use crate::daemon::{move_blocks, recover, say};
+use super::{move_blocks, recover, say};
 
 const ABOUT: &str = "Run a Shoal storage peer.
 
@@ -37,7 +37,7 @@ trying again. Otherwise the move took effect, and the error says what to set.";
 
 /// The parsed command line.
 #[derive(Debug)]
-pub(super) struct Args(ArgMatches);
+pub(crate) struct Args(ArgMatches);
 
 fn command() -> Command {
     let file = Arg::new("config")
@@ -152,31 +152,31 @@ fn attach_negative_values(arguments: impl Iterator<Item = OsString>) -> Vec<OsSt
 
 impl Args {
     /// Parses the arguments of this process.
-    pub(super) fn parse() -> Result<Self, clap::Error> {
+    pub(crate) fn parse() -> Result<Self, clap::Error> {
         command().try_get_matches_from(attach_negative_values(std::env::args_os())).map(Self)
     }
 
     /// Whether the command is `shoald config`.
-    pub(super) fn prints_config(&self) -> bool {
+    pub(crate) fn prints_config(&self) -> bool {
         self.0.subcommand_name() == Some("config")
     }
 
     /// The arguments of `shoald recover`, if that is the command.
-    pub(super) fn recovery(&self) -> Option<recover::Request> {
+    pub(crate) fn recovery(&self) -> Option<recover::Request> {
         let matches = self.0.subcommand_matches("recover")?;
         let from = matches.get_one("from").cloned();
         Some(recover::Request { from, is_confirmed: matches.get_flag("yes") })
     }
 
     /// The arguments of `shoald move-blocks`, if that is the command.
-    pub(super) fn block_move(&self) -> Option<move_blocks::Request> {
+    pub(crate) fn block_move(&self) -> Option<move_blocks::Request> {
         let matches = self.0.subcommand_matches("move-blocks")?;
         let to = matches.get_one("to").cloned();
         Some(move_blocks::Request { to, is_source_lost: matches.get_flag("source-lost") })
     }
 
     /// Runs `shoald completions` or `shoald man`, if that is the command.
-    pub(super) fn write_documentation(&self) -> Option<anyhow::Result<()>> {
+    pub(crate) fn write_documentation(&self) -> Option<anyhow::Result<()>> {
         if let Some(matches) = self.0.subcommand_matches("completions") {
             // Buffered because the generator panics on a closed pipe.
             let (shell, mut script) = (*matches.get_one::<Shell>("shell")?, Vec::new());
@@ -191,7 +191,7 @@ impl Args {
     }
 
     /// The path of the configuration file.
-    pub(super) fn file(&self) -> Option<&PathBuf> {
+    pub(crate) fn file(&self) -> Option<&PathBuf> {
         self.0.get_one("config")
     }
 
@@ -199,7 +199,7 @@ impl Args {
     ///
     /// # Errors
     /// One line for each invalid setting.
-    pub(super) fn config(&self) -> Result<Config, Vec<String>> {
+    pub(crate) fn config(&self) -> Result<Config, Vec<String>> {
         let mut layers = Vec::new();
         if let Some(path) = self.file() {
             layers.push(config::file(path).map_err(|error| vec![error])?);

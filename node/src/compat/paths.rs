@@ -1,0 +1,21 @@
+//! Released top-level modules whose contents moved into a subsystem.
+
+/// Compatibility path of [`crate::api::token`].
+pub mod access {
+    pub use crate::api::token::{hash_of, new_token, text_of};
+}
+
+/// Compatibility path of [`crate::rpc::Served`].
+pub mod foreground {
+    pub use crate::rpc::Served;
+}
+
+/// Compatibility path of [`crate::env::MemoryBudget`].
+pub mod memory {
+    pub use crate::env::MemoryBudget;
+}
+
+/// Compatibility path of [`crate::read_peer_key`].
+pub mod peer_key {
+    pub use crate::cluster::read_peer_key as read;
+}
