@@ -68,6 +68,23 @@ fn imports_point_down() {
 }
 
 #[test]
+fn api_imports_point_down() {
+    // A module may import only those after it.
+    let order = ["http", "console", "gateway", "s3", "common", "monitor", "token"];
+    for (file, code) in sources("node") {
+        let Some(path) = file.strip_prefix("api/").filter(|path| *path != "mod.rs") else {
+            continue;
+        };
+        let module = path.split(['/', '.']).next().unwrap();
+        let rank = order.iter().position(|name| *name == module).expect("a listed module");
+        let code = code.replace("crate::", "root::").replace("root::api::", "crate::");
+        for import in root_imports(path, &code) {
+            assert!(!order[..rank].contains(&import), "{file} must not import api::{import}");
+        }
+    }
+}
+
+#[test]
 fn only_the_crate_roots_are_outside_a_subsystem() {
     for (file, _) in sources("node") {
         let is_root = ["lib.rs", "main.rs"].contains(&file.as_str());

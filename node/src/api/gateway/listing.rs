@@ -12,7 +12,7 @@ use super::access::BlockReader;
 use super::plain::PAGE_SANDBOX;
 use super::request::{GatewayRequest, Target, dag_fault};
 use super::trustless::unsized_empty;
-use crate::api::http::problem::Failure;
+use crate::api::common::problem::Failure;
 
 /// Everything but the unreserved characters of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

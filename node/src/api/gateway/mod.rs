@@ -27,8 +27,8 @@ use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::http::problem::{self, Failure};
-use super::http::{Api, Services, auth, public};
+use super::common::problem::{self, Failure};
+use super::common::{Api, Services, auth, guests};
 use access::Authorizer;
 use request::GatewayRequest;
 
@@ -99,7 +99,7 @@ async fn read_root(
     let Some(token) = auth::Credential::bearer(&request.parts.headers) else {
         let slot = services.guests.admit(api.node.env()).await?;
         let response = Box::pin(respond(&api, &authorizer, None, root, &request)).await;
-        let response = response.map_err(public::redact)?;
+        let response = response.map_err(guests::redact)?;
         return Ok(response.map(|body| services.guests.pace(api.node.env(), body, slot)));
     };
     match token.latest_principal(&api, &services).await? {

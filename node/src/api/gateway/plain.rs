@@ -8,9 +8,9 @@ use protocol::{Cid, Fault};
 use super::access::BlockReader;
 use super::request::{GatewayRequest, Target, dag_fault, set_header};
 use super::{listing, media_type};
-use crate::api::http::Api;
-use crate::api::http::entity::{Entity, Payload, attachment};
-use crate::api::http::problem::Failure;
+use crate::api::common::Api;
+use crate::api::common::entity::{Entity, Payload, attachment};
+use crate::api::common::problem::Failure;
 
 const INDEX_PAGE: &str = "index.html";
 

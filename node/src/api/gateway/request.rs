@@ -11,7 +11,7 @@ use protocol::dag::directory::{Lookup, LookupStep};
 use protocol::{Cid, Fault, Kind};
 
 use super::access::BlockReader;
-use crate::api::http::headers::{insert, list};
+use crate::api::common::headers::{insert, list};
 
 pub(super) struct GatewayRequest {
     /// The percent-decoded path below the CID.

@@ -14,9 +14,9 @@ use protocol::{Cid, Fault, Kind, car};
 use super::PROBE_CID;
 use super::access::BlockReader;
 use super::request::{GatewayRequest, Target, dag_fault, set_header};
-use crate::api::http::Api;
-use crate::api::http::entity::{Entity, Payload, attachment};
-use crate::api::http::problem::Failure;
+use crate::api::common::Api;
+use crate::api::common::entity::{Entity, Payload, attachment};
+use crate::api::common::problem::Failure;
 
 /// Responds for the empty identity CID, which is not stored.
 pub(super) fn probe(request: &GatewayRequest) -> Result<Response, Failure> {

@@ -5,9 +5,10 @@ use protocol::metadata::s3::{self, BucketChange, S3Op, VersionChange};
 use protocol::metadata::{BucketName, ObjectName, ObjectVersion, Op, Source, check, query};
 use protocol::{Fault, Kind, api};
 
-use super::auth::Caller;
-use super::problem::Failure;
-use super::{Api, PAGE_MAX, info, params, proposed};
+use super::{PAGE_MAX, info, proposed};
+use crate::api::common::auth::Caller;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, params};
 use crate::meta::Freshness;
 
 /// Stops anonymous listing of a bucket.

@@ -7,10 +7,11 @@ use axum::extract::{Query, State};
 use protocol::api;
 use protocol::metadata::{Actor, AuditEntry, FeatureLevel, Source, query};
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, documents, id_of, limit_of};
+use super::{documents, id_of, limit_of};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 
 /// Lists administrative actions, newest first.
 ///

@@ -12,13 +12,10 @@ use futures::stream;
 use protocol::{Fault, api};
 use tokio::sync::mpsc;
 
-use super::auth::Caller;
-use super::problem::Failure;
-use super::{Api, Services};
+use crate::api::common::auth::Caller;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, Services};
 use crate::env::Env;
-
-/// Backups served at once. Each holds a frozen view, and Raft needs the others for its snapshots.
-pub(super) const BACKUPS_MAX: usize = 1;
 
 /// How long a client may stall before its backup is abandoned.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);

@@ -15,13 +15,14 @@ use protocol::limits::{BLOCK_BYTES_MAX, DISK_RESERVE_BYTES_MAX, WAY_BLOCKS_MAX};
 use protocol::metadata::{ObjectName, Source};
 use protocol::{Cid, Fault, Kind, OwnerId, api};
 
-use super::auth::{Caller, GUARDED};
 use super::content::{CidPath, options, parse_cid, upload_of};
-use super::entity::{Entity, Payload};
+use super::named;
 use super::objects::{name_of, version_of};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, body, named};
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::entity::{Entity, Payload};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, body};
 use crate::env::{Disk, Env};
 use crate::objects::block_at_path;
 

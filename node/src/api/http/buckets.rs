@@ -9,10 +9,11 @@ use protocol::api;
 use protocol::limits::KEEP_VERSIONS_MAX;
 use protocol::metadata::{AccessOp, BucketName, Op, Source, UserName, query};
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, PAGE_MAX, acl, info, limit_of, missing, named, proposed};
+use super::{PAGE_MAX, acl, info, limit_of, missing, named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::meta::Freshness;
 
 /// Lists the buckets that the caller can see, sorted by name.

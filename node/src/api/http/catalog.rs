@@ -8,10 +8,10 @@ use protocol::api;
 use protocol::catalog::{Known, Reach};
 use protocol::metadata::{Source, query};
 
-use super::Api;
-use super::auth::{Caller, GUARDED};
-use super::problem::Failure;
 use super::search::{millis, state_of};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::problem::Failure;
 use crate::env::Env;
 use crate::search::{Asked, Part};
 

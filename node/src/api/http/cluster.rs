@@ -11,10 +11,11 @@ use protocol::metadata::{Label, Member, MemberState, Op, Outcome, Source, Ticket
 use protocol::topology::Zone;
 use protocol::{Fault, Kind, PeerId, WallTime};
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, PAGE_MAX, documents, id_of, named, proposed};
+use super::{PAGE_MAX, documents, id_of, named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::api::monitor::cluster;
 use crate::cluster::removal;
 use crate::env::Env;

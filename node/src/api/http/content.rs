@@ -15,11 +15,12 @@ use protocol::metadata::{Op, Outcome, Source, UserName, query};
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Fault, Kind, OwnerId};
 
-use super::auth::{Caller, GUARDED};
-use super::entity::{Entity, Payload};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, body, documents, info, limit_of, named, proposed, request_id};
+use super::{documents, info, limit_of, named, proposed, request_id};
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::entity::{Entity, Payload};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, body};
 use crate::objects::{Root, UploadOptions, within_quota};
 
 /// The CID segment of a path, or the error if it is not valid UTF-8.

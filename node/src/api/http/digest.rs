@@ -10,7 +10,7 @@ use protocol::api::{DigestAlgorithm, parse_digests};
 use sha2::digest::DynDigest;
 
 use super::headers::list;
-use super::problem::Failure;
+use crate::api::common::problem::Failure;
 
 /// Digest headers, each with the prefix that turns its items into `ALGORITHM=VALUE`.
 const HEADERS: [(&str, &str); 4] =

@@ -7,10 +7,11 @@ use axum::extract::{Query, State};
 use protocol::api;
 use protocol::metadata::BucketName;
 
-use super::auth::Caller;
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, limit_of, named};
+use super::{limit_of, named};
+use crate::api::common::Api;
+use crate::api::common::auth::Caller;
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::repair::fsck;
 
 /// Checks one page of object versions and pins against the blocks on all members.

@@ -11,10 +11,11 @@ use protocol::metadata::{
     Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, UserName, query,
 };
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, named, proposed};
+use super::{named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 
 /// Lists the grants on a bucket or of a user.
 ///

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use protocol::{Fault, Kind};
 
 use super::digest::Verifier;
-use super::problem::{self, Failure};
-use super::{Api, body};
+use crate::api::common::headers::{insert, list};
+use crate::api::common::problem::{self, Failure};
+use crate::api::common::{Api, body};
 use crate::api::gateway;
 
 /// The only route whose writes take preconditions.
@@ -102,16 +103,6 @@ fn unsupported_encoding(headers: &HeaderMap) -> Option<Response> {
     Some(response)
 }
 
-/// Returns the comma-separated items on all lines of a header. A line that is not ASCII yields one
-/// item that matches nothing.
-pub(in crate::api) fn list<'a>(
-    headers: &'a HeaderMap,
-    name: &'static str,
-) -> impl Iterator<Item = &'a str> {
-    let lines = headers.get_all(name).into_iter().map(|line| line.to_str().unwrap_or("?"));
-    lines.flat_map(|line| line.split(',')).map(str::trim).filter(|item| !item.is_empty())
-}
-
 /// Adds the protective headers that the handler did not set itself.
 pub(super) fn add_defaults(response: &mut Response) {
     // A 304 overwrites the headers of the cached response, which has its own already.
@@ -130,11 +121,5 @@ pub(super) fn make_inert(response: &mut Response) {
         (header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'"),
     ] {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
-    }
-}
-
-pub(in crate::api) fn insert(response: &mut Response, name: HeaderName, value: &str) {
-    if let Ok(value) = HeaderValue::from_str(value) {
-        response.headers_mut().insert(name, value);
     }
 }

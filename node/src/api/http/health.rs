@@ -12,8 +12,8 @@ use protocol::metadata::{Source, query};
 use protocol::topology::Topology;
 use protocol::{Fault, Kind};
 
-use super::problem::Failure;
-use super::{Api, Services};
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, Services};
 use crate::env::Env;
 use crate::meta::Freshness;
 

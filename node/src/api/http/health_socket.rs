@@ -13,7 +13,8 @@ use axum::Router;
 use axum::routing::get;
 use tokio::net::UnixListener;
 
-use super::{Api, health};
+use super::health;
+use crate::api::common::Api;
 
 /// A bound socket for readiness probes.
 #[derive(Debug)]

@@ -10,10 +10,11 @@ use protocol::Fault;
 use protocol::api::{self, LockAnswer, LockOp, LockState};
 use protocol::metadata::{Access, Lock, Op, Outcome, Source, query};
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, documents, limit_of, proposed};
+use super::{documents, limit_of, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::objects::{Acquire, acquire_lock, lock_name};
 
 /// The default lease time of a lock.

@@ -7,9 +7,9 @@ use protocol::metadata::{
 };
 use protocol::{Fault, Kind};
 
-use super::Api;
-use super::auth::{Caller, GUARDED};
-use super::problem::Failure;
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::problem::Failure;
 use crate::meta::Freshness;
 
 pub(super) fn bucket(name: &BucketName) -> Failure {

@@ -1,23 +1,19 @@
-//! The HTTP API: its router and shared state. `protocol::api` defines the JSON types.
+//! The native HTTP API, and the routers that serve it with the other front ends.
+//! `protocol::api` defines the JSON types.
 
 mod acl;
 mod audit;
-pub(super) mod auth;
 mod backup;
 mod blocks;
-pub(super) mod body;
 mod buckets;
 mod catalog;
 mod cluster;
-mod conditions;
 mod content;
 mod digest;
 mod documents;
-pub(super) mod entity;
 mod fsck;
 mod grants;
-mod guests;
-pub(super) mod headers;
+mod headers;
 mod health;
 mod health_socket;
 mod info;
@@ -26,9 +22,7 @@ mod missing;
 mod objects;
 mod observe;
 mod openapi;
-mod params;
-pub(super) mod problem;
-pub(super) mod public;
+mod public;
 mod queue;
 mod quotas;
 mod repair;
@@ -36,99 +30,35 @@ mod s3_keys;
 mod search;
 mod server;
 mod session;
-mod session_store;
 mod settings;
 mod stale;
 mod status;
 mod user_metadata;
 mod users;
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use axum::middleware;
 use axum::routing::get;
 use axum::{Extension, Router};
-use prometheus_client::registry::Registry;
-use protocol::Instant;
 use protocol::limits::GUEST_RATE;
 use protocol::metadata::{Op, Outcome, RequestId};
-use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::monitor::Monitor;
-use crate::env::Env;
-use crate::env::real::RealEnv;
-use crate::node::Node;
+use super::common::Services;
+use super::common::auth::{self, Caller};
+use super::common::params::{self, Params};
+use super::common::problem::{self, Failure};
 use crate::objects::{new_request, propose};
-use auth::Caller;
-use guests::GuestLimits;
-use params::Params;
-use problem::Failure;
-use session_store::SessionStore;
 
+pub use super::common::Api;
 pub use health_socket::HealthSocket;
 pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 
 /// The default and maximum page size of a listing.
 const PAGE_MAX: usize = 1000;
-
-/// The state that all handlers share.
-#[derive(Debug)]
-pub struct Api {
-    /// This peer.
-    pub node: Node<RealEnv>,
-    /// The metrics of all its services.
-    pub registry: Registry,
-    /// Set when shutdown begins, so that readiness probes fail and event streams end.
-    pub stopping: AtomicBool,
-    /// Whether `/healthz`, `/readyz` and `/metrics` require a token.
-    pub private_metrics: bool,
-}
-
-impl Api {
-    fn now(&self) -> Instant {
-        self.node.env().now()
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Relaxed)
-    }
-}
-
-/// State that a router owns. Handlers receive it as a request extension.
-pub(super) struct Services {
-    monitor: Monitor,
-    pub(super) guests: GuestLimits,
-    sessions: Mutex<SessionStore>,
-    cookie_name: String,
-    event_streams: Arc<Semaphore>,
-    backups: Arc<Semaphore>,
-    /// The uptime from which a failed request may be logged as a warning again.
-    next_warning_s: AtomicU64,
-}
-
-impl Services {
-    fn start(api: &Arc<Api>, guest_rate: u64) -> Self {
-        let weak = Arc::downgrade(api);
-        let is_stopping = move || weak.upgrade().is_none_or(|api| api.is_stopping());
-        Self {
-            monitor: Monitor::start(api.node.clone(), is_stopping),
-            guests: GuestLimits::new(guest_rate),
-            sessions: Mutex::default(),
-            cookie_name: session::cookie_name(api.node.peers().view().own()),
-            event_streams: Arc::new(Semaphore::new(status::STREAMS_MAX)),
-            backups: Arc::new(Semaphore::new(backup::BACKUPS_MAX)),
-            next_warning_s: AtomicU64::new(0),
-        }
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, SessionStore> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Options of [`router_with`].
 #[derive(Clone, Copy, Debug)]

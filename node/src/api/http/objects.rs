@@ -16,15 +16,15 @@ use protocol::metadata::{
 };
 use protocol::{Fault, Kind};
 
-use super::auth::{Caller, GUARDED};
-use super::conditions::Validators;
-use super::entity::Entity;
-use super::params::{self, Params};
-use super::problem::Failure;
 use super::{
-    Api, acl, body, content, documents, headers, info, limit_of, missing, named, proposed,
-    request_id, user_metadata,
+    acl, content, documents, info, limit_of, missing, named, proposed, request_id, user_metadata,
 };
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::conditions::Validators;
+use crate::api::common::entity::Entity;
+use crate::api::common::params::{self, Params};
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, body, headers};
 use crate::meta::Freshness;
 use crate::objects::{
     Change, Description, EditAt, new_request, put_object_with_metadata, within_quota,

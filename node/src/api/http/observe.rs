@@ -17,7 +17,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use protocol::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
-use super::{Api, Services, headers};
+use super::headers;
+use crate::api::common::{Api, Services};
 use crate::api::monitor::{RouteLabels, is_failure};
 use crate::api::s3::{OperationName, RequestId};
 use crate::env::Env;

@@ -8,12 +8,13 @@ use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use protocol::metadata::{Source, query};
 use protocol::{Fault, Kind, api};
-use tracing::debug;
 
-use super::entity::Entity;
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, Services, objects};
+use super::objects;
+use crate::api::common::entity::Entity;
+use crate::api::common::guests::redact;
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, Services};
 use crate::meta::Freshness;
 
 /// Downloads the current version of a published object, without a token.
@@ -55,13 +56,4 @@ async fn find(api: &Api, bucket: &str, key: &str) -> Result<Entity, Failure> {
     // Shared caches may keep it but must revalidate, so unpublishing takes effect at once.
     entity.cache_control = "public, no-cache";
     Ok(entity)
-}
-
-/// Server errors can name peers and paths, which guests must not see.
-pub(in crate::api) fn redact(Failure(mut fault): Failure) -> Failure {
-    if fault.kind.http_status() >= 500 {
-        debug!(err = %fault, "cannot serve a public link");
-        fault.detail = "the cluster cannot serve this link now; try again later".to_owned();
-    }
-    Failure(fault)
 }

@@ -7,9 +7,10 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use protocol::api;
 
-use super::auth::Caller;
-use super::problem::Failure;
-use super::{Api, id_of};
+use super::id_of;
+use crate::api::common::Api;
+use crate::api::common::auth::Caller;
+use crate::api::common::problem::Failure;
 use crate::work::LetterWish;
 
 /// Returns this peer's job queue.

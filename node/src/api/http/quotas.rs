@@ -9,9 +9,10 @@ use axum::http::HeaderMap;
 use protocol::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
 use protocol::{Fault, api};
 
-use super::auth::{Caller, GUARDED};
-use super::problem::Failure;
-use super::{Api, named, proposed};
+use super::{named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::problem::Failure;
 use crate::meta::Freshness;
 
 /// Returns a user's quota and usage.

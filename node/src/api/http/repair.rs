@@ -7,10 +7,10 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use protocol::api;
 
-use super::auth::Caller;
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, Services};
+use crate::api::common::auth::Caller;
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, Services};
 
 /// Returns repair and scrub progress, and known data loss.
 ///

@@ -11,9 +11,10 @@ use protocol::metadata::{
     query,
 };
 
-use super::auth::Caller;
-use super::problem::Failure;
-use super::{Api, documents, named, proposed};
+use super::{documents, named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::Caller;
+use crate::api::common::problem::Failure;
 use crate::env::Env;
 use crate::meta::Freshness;
 

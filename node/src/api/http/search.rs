@@ -11,11 +11,11 @@ use protocol::metadata::Source;
 use protocol::search::Query as Wish;
 use protocol::{WallTime, api};
 
-use super::Api;
-use super::auth::{Caller, GUARDED};
 use super::documents::time_text;
-use super::params::Params;
-use super::problem::Failure;
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::env::Env;
 use crate::index::Page;
 use crate::search::{Asked, FoundHit, Part, Scope, Searched};

@@ -1,4 +1,4 @@
-//! `/api/v1/session`: browser sign-in, the session cookie and CSRF protection.
+//! `/api/v1/session`: browser sign-in and sign-out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +8,15 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::{Fault, Kind, PeerId, api};
+use protocol::api;
 
-use super::auth::{Credential, INVALID_TOKEN, LOCAL_FIRST, unauthorized};
-use super::problem::Failure;
+use super::documents;
 use super::server::Tls;
-use super::session_store::{SESSION_LIFETIME, SecretHash};
-use super::{Api, Services, body, documents};
+use crate::api::common::auth::{Credential, INVALID_TOKEN, LOCAL_FIRST, unauthorized};
+use crate::api::common::cookie::{check_csrf, from_cookie};
+use crate::api::common::problem::Failure;
+use crate::api::common::session_store::SESSION_LIFETIME;
+use crate::api::common::{Api, Services, body};
 use crate::api::token;
 use crate::env::Env;
 
@@ -92,38 +94,6 @@ fn end_session(services: &Services, headers: &HeaderMap) {
     if let Some(session) = from_cookie(services, headers) {
         services.sessions().remove(&session);
     }
-}
-
-/// Returns a peer's cookie name. Browsers share cookies between the ports of a host.
-pub(super) fn cookie_name(peer: PeerId) -> String {
-    let id = peer.to_string();
-    format!("shoal_session_{}", &id[id.len() - 12..])
-}
-
-/// Returns the session that a request's cookie names.
-pub(super) fn from_cookie(services: &Services, headers: &HeaderMap) -> Option<SecretHash> {
-    headers.get_all(header::COOKIE).iter().find_map(|line| {
-        // Cookies of other applications on this host need not be ASCII.
-        let line = String::from_utf8_lossy(line.as_bytes());
-        let mut cookies = line.split(';').filter_map(|cookie| cookie.trim().split_once('='));
-        cookies.find(|(name, _)| *name == services.cookie_name).map(|(_, id)| token::hash_of(id))
-    })
-}
-
-/// Rejects a request that another origin could have made the browser send.
-///
-/// `SameSite` is not enough, because other ports and subdomains count as the same site. They cannot
-/// add a custom header without a CORS preflight, which this server never grants.
-pub(super) fn check_csrf(method: &Method, headers: &HeaderMap) -> Result<(), Fault> {
-    let site = headers.get("sec-fetch-site");
-    let detail = if site.is_some_and(|site| site != "same-origin" && site != "none") {
-        "a session cannot be used from another origin; open the console or send a bearer token"
-    } else if !method.is_safe() && !headers.contains_key("x-shoal-csrf") {
-        "session requests other than GET and HEAD require the header X-Shoal-CSRF: 1"
-    } else {
-        return Ok(());
-    };
-    Err(Fault::new(Kind::Denied, detail))
 }
 
 fn set_cookie(

@@ -11,9 +11,10 @@ use protocol::metadata::{ControlOp, FeatureLevel, Member, Op, Refusal, Source, q
 use protocol::topology::ReplicaCount;
 use protocol::{Fault, api};
 
-use super::auth::Caller;
-use super::problem::Failure;
-use super::{Api, propose, proposed, request_id};
+use super::{propose, proposed, request_id};
+use crate::api::common::Api;
+use crate::api::common::auth::Caller;
+use crate::api::common::problem::Failure;
 use crate::cluster::all_members;
 use crate::meta::Freshness;
 

@@ -9,14 +9,11 @@ use axum::{Extension, Json};
 use futures::stream;
 use protocol::{Fault, api};
 
-use super::auth::Credential;
-use super::problem::Failure;
-use super::{Api, Services};
+use crate::api::common::auth::Credential;
+use crate::api::common::problem::Failure;
+use crate::api::common::{Api, STREAMS_MAX, Services};
 use crate::api::monitor::INTERVAL;
 use crate::env::Env;
-
-/// Event streams open at once. Each occupies a connection.
-pub(super) const STREAMS_MAX: usize = 64;
 
 /// Returns the health of the cluster and the load of every peer.
 ///

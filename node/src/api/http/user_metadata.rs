@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use protocol::metadata::s3::{S3Op, UserMetadata};
 use protocol::metadata::{ObjectName, Op};
 
-use super::params::{self, Params};
-use super::problem::Failure;
+use crate::api::common::params::{self, Params};
+use crate::api::common::problem::Failure;
 
 /// Takes the `metadata=NAME=VALUE` parameters of a write.
 pub(super) fn from_params(params: &mut Params) -> Result<UserMetadata, Failure> {

@@ -11,10 +11,11 @@ use protocol::metadata::{
 };
 use protocol::{Fault, Kind};
 
-use super::auth::{Caller, GUARDED};
-use super::params::Params;
-use super::problem::Failure;
-use super::{Api, documents, id_of, limit_of, named, proposed};
+use super::{documents, id_of, limit_of, named, proposed};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
 use crate::api::token;
 use crate::env::Env;
 use crate::meta::Freshness;

@@ -23,7 +23,7 @@ use super::error::{Error, ErrorDocument, Result, error, error_document};
 use super::handoff::{self, Received};
 use super::intake::{self, Reservation};
 use super::{auth, cross_origin, form, render};
-use crate::api::http::{Services, body};
+use crate::api::common::{Services, body};
 use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::node::Node;

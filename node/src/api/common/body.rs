@@ -80,7 +80,7 @@ pub(in crate::api) fn pieces<E: Env>(
 
 /// Returns a download as a response body. An error closes the connection before the last byte,
 /// which is how HTTP signals a truncated body.
-pub(super) fn of_download(download: Download) -> Body {
+pub(in crate::api) fn of_download(download: Download) -> Body {
     Body::from_stream(stream::unfold(Some(download), |state| async {
         let mut download = state?;
         let piece = download.next().await?;
@@ -93,7 +93,7 @@ pub(super) fn of_download(download: Download) -> Body {
 ///
 /// # Errors
 /// [`Kind::Invalid`] if it exceeds `max` bytes, is cut off or stalls.
-pub(super) async fn whole(
+pub(in crate::api) async fn whole(
     mut pieces: impl Stream<Item = Result<Bytes, Fault>> + Unpin,
     max: usize,
 ) -> Result<Bytes, Fault> {

@@ -14,7 +14,7 @@ const REFUSAL_BYTES_MAX: usize = 4096;
 
 /// An error that a handler returns to the client.
 #[derive(Debug)]
-pub(in crate::api) struct Failure(pub(super) Fault);
+pub(in crate::api) struct Failure(pub(in crate::api) Fault);
 
 impl Failure {
     pub(in crate::api) fn invalid(detail: impl Into<String>) -> Self {
@@ -54,7 +54,7 @@ fn respond(status: StatusCode, problem: &Problem, retry_after_s: Option<u64>) ->
 
 /// Converts axum's plain-text rejections, such as an invalid path or JSON body, to problem
 /// documents.
-pub(super) async fn documented(response: Response) -> Response {
+pub(in crate::api) async fn documented(response: Response) -> Response {
     let status = response.status();
     let is_text = response
         .headers()
@@ -68,12 +68,12 @@ pub(super) async fn documented(response: Response) -> Response {
     at_status(status, &Fault::new(Kind::Invalid, detail))
 }
 
-pub(super) async fn no_such_path(uri: Uri) -> Response {
+pub(in crate::api) async fn no_such_path(uri: Uri) -> Response {
     let path: String = uri.path().chars().take(200).collect();
     Failure(Fault::new(Kind::NotFound, format!("no route matches {path}"))).into_response()
 }
 
-pub(super) async fn no_such_method(method: Method, uri: Uri) -> Response {
+pub(in crate::api) async fn no_such_method(method: Method, uri: Uri) -> Response {
     let path: String = uri.path().chars().take(200).collect();
     let fault = Fault::new(Kind::Invalid, format!("{path} does not support {method}"));
     at_status(StatusCode::METHOD_NOT_ALLOWED, &fault)
@@ -85,7 +85,7 @@ pub(in crate::api) fn at_status(status: StatusCode, fault: &Fault) -> Response {
     respond(status, &problem, None)
 }
 
-pub(super) fn panicked(_payload: Box<dyn Any + Send + 'static>) -> Response {
+pub(in crate::api) fn panicked(_payload: Box<dyn Any + Send + 'static>) -> Response {
     error!("a request handler panicked");
     let detail = "internal error; search this peer's log for the X-Request-Id of this response";
     Failure(Fault::new(Kind::Internal, detail)).into_response()

@@ -11,27 +11,27 @@ use super::headers::list;
 
 /// What preconditions are compared with.
 #[derive(Clone, Copy)]
-pub(super) struct Validators {
+pub(in crate::api) struct Validators {
     /// `None` for a delete marker.
-    pub(super) cid: Option<Cid>,
-    pub(super) version: Option<u64>,
+    pub(in crate::api) cid: Option<Cid>,
+    pub(in crate::api) version: Option<u64>,
     /// `None` for content addressed by CID, which never changes.
-    pub(super) modified: Option<WallTime>,
+    pub(in crate::api) modified: Option<WallTime>,
 }
 
 impl Validators {
-    pub(super) fn etag(&self) -> Option<String> {
+    pub(in crate::api) fn etag(&self) -> Option<String> {
         self.cid.map(|cid| format!("\"{cid}\""))
     }
 
     /// Returns the modification time in whole seconds, as HTTP dates have it.
-    pub(super) fn last_modified(&self) -> Option<SystemTime> {
+    pub(in crate::api) fn last_modified(&self) -> Option<SystemTime> {
         let seconds = self.modified?.as_unix_millis() / 1000;
         Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
     }
 
     /// Evaluates the preconditions. Returns whether the response is 304; fails with 412.
-    pub(super) fn is_not_modified(
+    pub(in crate::api) fn is_not_modified(
         &self,
         headers: &HeaderMap,
         subject: &str,
@@ -63,7 +63,7 @@ impl Validators {
     ///
     /// A date in `If-Range` always fails: two versions can share a second, and the client would join
     /// parts of both.
-    pub(super) fn range(&self, headers: &HeaderMap) -> Asked {
+    pub(in crate::api) fn range(&self, headers: &HeaderMap) -> Asked {
         if list(headers, "if-range").any(|tag| !tag.starts_with('"') || !self.matches(tag)) {
             return Asked::All;
         }

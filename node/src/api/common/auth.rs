@@ -14,7 +14,7 @@ use protocol::{Fault, Kind};
 
 use super::problem::{self, Failure};
 use super::session_store::SecretHash;
-use super::{Api, Services, session};
+use super::{Api, Services, cookie};
 use crate::api::monitor::outage_reason;
 use crate::api::token;
 use crate::env::Env;
@@ -22,30 +22,30 @@ use crate::meta::Freshness;
 
 /// The freshness that `GET` handlers read with. [`guard`] has already waited for every write that
 /// was acknowledged before the request arrived.
-pub(super) const GUARDED: Freshness = Freshness::Local;
+pub(in crate::api) const GUARDED: Freshness = Freshness::Local;
 
 /// The authenticated user and the id of their token.
 #[derive(Clone, Debug)]
-pub(super) struct Caller {
-    pub(super) principal: Principal,
+pub(in crate::api) struct Caller {
+    pub(in crate::api) principal: Principal,
     token: u64,
 }
 
 impl Caller {
-    pub(super) const fn user(&self) -> &User {
+    pub(in crate::api) const fn user(&self) -> &User {
         self.principal.user()
     }
 
     /// Returns the actor for a command. The command applies only if the token is still valid then.
-    pub(super) fn actor(&self) -> Actor {
+    pub(in crate::api) fn actor(&self) -> Actor {
         Actor::Bearer { user: self.user().name.clone(), token: self.token }
     }
 
-    pub(super) fn is_admin(&self) -> bool {
+    pub(in crate::api) fn is_admin(&self) -> bool {
         self.user().role == Role::Admin
     }
 
-    pub(super) fn must_be_admin(&self) -> Result<(), Failure> {
+    pub(in crate::api) fn must_be_admin(&self) -> Result<(), Failure> {
         if self.is_admin() {
             return Ok(());
         }
@@ -76,7 +76,7 @@ pub(in crate::api) enum Credential {
 
 impl Credential {
     /// Extracts the credential. A bearer token takes precedence; a cookie must pass the CSRF check.
-    pub(super) fn of(
+    pub(in crate::api) fn of(
         services: &Services,
         method: &Method,
         headers: &HeaderMap,
@@ -84,8 +84,8 @@ impl Credential {
         if let Some(token) = Self::bearer(headers) {
             return Ok(Some(token));
         }
-        let Some(session) = session::from_cookie(services, headers) else { return Ok(None) };
-        session::check_csrf(method, headers)?;
+        let Some(session) = cookie::from_cookie(services, headers) else { return Ok(None) };
+        cookie::check_csrf(method, headers)?;
         Ok(Some(Self::Session(session)))
     }
 
@@ -106,7 +106,7 @@ impl Credential {
 
     /// Looks the user up with each freshness in turn, until one finds the token. An expired token
     /// has no user.
-    pub(super) async fn caller(
+    pub(in crate::api) async fn caller(
         self,
         api: &Api,
         services: &Services,
@@ -134,7 +134,7 @@ impl Credential {
     }
 
     /// Looks the user up in this peer's copy of the metadata.
-    pub(super) async fn local_caller(
+    pub(in crate::api) async fn local_caller(
         self,
         api: &Api,
         services: &Services,
@@ -144,11 +144,11 @@ impl Credential {
 }
 
 /// Lookups that need no quorum, unless the token is too new for this peer to know it.
-pub(super) const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
+pub(in crate::api) const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
 
 /// Requires a valid credential. Reads first catch up with all revocations; writes are checked again
 /// when they commit.
-pub(super) async fn guard(
+pub(in crate::api) async fn guard(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     request: Request,
@@ -160,7 +160,7 @@ pub(super) async fn guard(
 
 /// Requires a valid credential on routes that work without quorum. A revoked token is accepted until
 /// this peer learns of the revocation.
-pub(super) async fn guard_local(
+pub(in crate::api) async fn guard_local(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     request: Request,

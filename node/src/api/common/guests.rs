@@ -1,4 +1,5 @@
 //! Limits on public links: request rate, concurrent downloads and bandwidth, for all guests together.
+//! Also hides the details of server errors from guests.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +10,9 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use protocol::{Fault, Instant, Kind};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tracing::debug;
 
+use super::problem::Failure;
 use crate::env::Env;
 use crate::env::real::RealEnv;
 
@@ -60,7 +63,7 @@ pub(in crate::api) struct GuestLimits {
 }
 
 impl GuestLimits {
-    pub(super) fn new(bytes_per_second: u64) -> Self {
+    pub(in crate::api) fn new(bytes_per_second: u64) -> Self {
         Self {
             requests: RateLimiter::new(REQUESTS_PER_SECOND),
             bytes: Arc::new(RateLimiter::new(bytes_per_second)),
@@ -129,6 +132,15 @@ async fn forward(
         }
     }
     Some(())
+}
+
+/// Server errors can name peers and paths, which guests must not see.
+pub(in crate::api) fn redact(Failure(mut fault): Failure) -> Failure {
+    if fault.kind.http_status() >= 500 {
+        debug!(err = %fault, "cannot serve a public link");
+        fault.detail = "the cluster cannot serve this link now; try again later".to_owned();
+    }
+    Failure(fault)
 }
 
 #[cfg(test)]

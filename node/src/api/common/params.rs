@@ -21,10 +21,10 @@ type Taken = BTreeMap<(String, Method), BTreeSet<String>>;
 
 /// The query parameters that each route accepts, according to its OpenAPI description.
 #[derive(Clone, Debug)]
-pub(super) struct Described(Arc<Taken>);
+pub(in crate::api) struct Described(Arc<Taken>);
 
 impl Described {
-    pub(super) fn of(description: &OpenApi) -> Self {
+    pub(in crate::api) fn of(description: &OpenApi) -> Self {
         let mut taken = Taken::new();
         for (path, item) in &description.paths.paths {
             for (method, operation) in [
@@ -75,7 +75,7 @@ fn query_of(operation: &Operation) -> BTreeSet<String> {
 }
 
 /// Middleware that rejects unknown query parameters before the handler runs.
-pub(super) async fn described(
+pub(in crate::api) async fn described(
     State(described): State<Described>,
     path: MatchedPath,
     Query(query): Query<Vec<(String, String)>>,
@@ -90,15 +90,15 @@ pub(super) async fn described(
 
 /// A request's query parameters, in order. [`described`] has already rejected unknown ones.
 #[derive(Debug)]
-pub(super) struct Params(Vec<(String, String)>);
+pub(in crate::api) struct Params(Vec<(String, String)>);
 
 impl Params {
-    pub(super) fn new(query: Vec<(String, String)>) -> Self {
+    pub(in crate::api) fn new(query: Vec<(String, String)>) -> Self {
         Self(query)
     }
 
     /// Takes a parameter that may appear at most once.
-    pub(super) fn take(&mut self, name: &str) -> Result<Option<String>, Failure> {
+    pub(in crate::api) fn take(&mut self, name: &str) -> Result<Option<String>, Failure> {
         let mut found = self.take_all(name);
         let first = found.pop();
         match found.is_empty() {
@@ -110,7 +110,7 @@ impl Params {
     }
 
     /// Takes all values of a repeatable parameter.
-    pub(super) fn take_all(&mut self, name: &str) -> Vec<String> {
+    pub(in crate::api) fn take_all(&mut self, name: &str) -> Vec<String> {
         let (found, left) =
             std::mem::take(&mut self.0).into_iter().partition(|(key, _)| key == name);
         self.0 = left;
@@ -118,7 +118,7 @@ impl Params {
     }
 
     /// Takes and parses a parameter. `expected` describes a valid value for the error message.
-    pub(super) fn parse<T: std::str::FromStr>(
+    pub(in crate::api) fn parse<T: std::str::FromStr>(
         &mut self,
         name: &str,
         expected: &str,
@@ -131,7 +131,7 @@ impl Params {
     }
 
     /// Takes a boolean parameter. An empty value means true.
-    pub(super) fn flag(&mut self, name: &str) -> Result<Option<bool>, Failure> {
+    pub(in crate::api) fn flag(&mut self, name: &str) -> Result<Option<bool>, Failure> {
         match self.take(name)?.as_deref() {
             None => Ok(None),
             Some("" | "true") => Ok(Some(true)),
@@ -142,7 +142,10 @@ impl Params {
 }
 
 /// Parses the `NAME=VALUE` values of the parameter `what`.
-pub(super) fn pairs(what: &str, texts: Vec<String>) -> Result<BTreeMap<String, String>, Failure> {
+pub(in crate::api) fn pairs(
+    what: &str,
+    texts: Vec<String>,
+) -> Result<BTreeMap<String, String>, Failure> {
     let mut pairs = BTreeMap::new();
     for text in texts {
         let Some((name, value)) = text.split_once('=') else {
@@ -156,7 +159,7 @@ pub(super) fn pairs(what: &str, texts: Vec<String>) -> Result<BTreeMap<String, S
 }
 
 /// Parses `If-Match` and `If-None-Match` (RFC 9110, section 13.1).
-pub(super) fn precondition(headers: &HeaderMap) -> Result<Precondition, Failure> {
+pub(in crate::api) fn precondition(headers: &HeaderMap) -> Result<Precondition, Failure> {
     Ok(Precondition {
         if_match: condition(headers, &header::IF_MATCH)?,
         if_none_match: condition(headers, &header::IF_NONE_MATCH)?,
@@ -186,7 +189,7 @@ fn condition(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Match>, Fa
 }
 
 /// Parses the `X-Shoal-Request` header.
-pub(super) fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failure> {
+pub(in crate::api) fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failure> {
     let Some(value) = headers.get(&REQUEST_HEADER) else { return Ok(None) };
     let text = text_of(&REQUEST_HEADER, value)?;
     let id: Result<protocol::OwnerId, _> = text.parse();
@@ -199,7 +202,7 @@ pub(super) fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failu
 }
 
 /// Returns the media type of a request's body.
-pub(super) fn content_type(headers: &HeaderMap) -> Result<Option<String>, Failure> {
+pub(in crate::api) fn content_type(headers: &HeaderMap) -> Result<Option<String>, Failure> {
     let Some(value) = headers.get(header::CONTENT_TYPE) else { return Ok(None) };
     text_of(&header::CONTENT_TYPE, value).map(|text| Some(text.to_owned()))
 }

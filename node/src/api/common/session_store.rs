@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol::Instant;
 
-pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(in crate::api) const SESSION_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 const SESSIONS_MAX: usize = 10_000;
 
@@ -13,7 +13,7 @@ const SESSIONS_MAX: usize = 10_000;
 const SESSIONS_PER_TOKEN_MAX: usize = 32;
 
 /// SHA-256 of a token or a session id.
-pub(super) type SecretHash = [u8; 32];
+pub(in crate::api) type SecretHash = [u8; 32];
 
 struct Session {
     token: SecretHash,
@@ -21,22 +21,22 @@ struct Session {
 }
 
 #[derive(Default)]
-pub(super) struct SessionStore(BTreeMap<SecretHash, Session>);
+pub(in crate::api) struct SessionStore(BTreeMap<SecretHash, Session>);
 
 impl SessionStore {
     /// Adds a session, evicting the oldest one if a limit is reached.
-    pub(super) fn insert(&mut self, id: SecretHash, token: SecretHash, now: Instant) {
+    pub(in crate::api) fn insert(&mut self, id: SecretHash, token: SecretHash, now: Instant) {
         self.make_room(SESSIONS_PER_TOKEN_MAX, |session| session.token == token);
         self.make_room(SESSIONS_MAX, |_| true);
         self.0.insert(id, Session { token, expires: now.after(SESSION_LIFETIME) });
     }
 
     /// Returns the token of a session that has not expired.
-    pub(super) fn token(&self, id: &SecretHash, now: Instant) -> Option<SecretHash> {
+    pub(in crate::api) fn token(&self, id: &SecretHash, now: Instant) -> Option<SecretHash> {
         self.0.get(id).filter(|session| now < session.expires).map(|session| session.token)
     }
 
-    pub(super) fn remove(&mut self, id: &SecretHash) {
+    pub(in crate::api) fn remove(&mut self, id: &SecretHash) {
         self.0.remove(id);
     }
 

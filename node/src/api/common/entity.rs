@@ -67,9 +67,9 @@ pub(in crate::api) struct Entity {
     /// `BUCKET/KEY` or a CID.
     name: String,
     content_type: String,
-    pub(super) validators: Validators,
-    pub(super) cache_control: &'static str,
-    pub(super) headers: Vec<(HeaderName, String)>,
+    pub(in crate::api) validators: Validators,
+    pub(in crate::api) cache_control: &'static str,
+    pub(in crate::api) headers: Vec<(HeaderName, String)>,
 }
 
 impl Entity {
@@ -86,7 +86,7 @@ impl Entity {
     }
 
     /// Returns an entity that is addressed by name, and so may be replaced at any time.
-    pub(super) fn object(name: &ObjectName, content: &Content, modified: WallTime) -> Self {
+    pub(in crate::api) fn object(name: &ObjectName, content: &Content, modified: WallTime) -> Self {
         Self {
             payload: Payload::File(Root::Named(content.root)),
             name: format!("{}/{}", name.bucket, name.key),
@@ -102,7 +102,10 @@ impl Entity {
     }
 
     /// Applies the `download` query parameter.
-    pub(super) fn with_download_name(mut self, params: &mut Params) -> Result<Self, Failure> {
+    pub(in crate::api) fn with_download_name(
+        mut self,
+        params: &mut Params,
+    ) -> Result<Self, Failure> {
         let Some(name) = params.take("download")? else { return Ok(self) };
         let default = self.name.rsplit('/').find(|segment| !segment.is_empty());
         let value = match name.as_str() {
@@ -114,7 +117,7 @@ impl Entity {
     }
 
     /// Applies the `type` query parameter.
-    pub(super) fn with_preview_type(self, params: &mut Params) -> Result<Self, Failure> {
+    pub(in crate::api) fn with_preview_type(self, params: &mut Params) -> Result<Self, Failure> {
         let Some(content_type) = params.take("type")? else { return Ok(self) };
         let is_token = |text: &str| {
             (1..128).contains(&text.len())
