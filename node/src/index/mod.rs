@@ -12,6 +12,7 @@ mod marks;
 mod parts;
 mod phrase;
 mod query;
+mod search;
 mod storage;
 mod words;
 
@@ -20,8 +21,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use protocol::{Fault, Kind};
 
 pub use document::{Document, Id};
-pub use handle::{Found, Hit, Index, IndexChange, Page};
+pub use handle::{Index, IndexChange};
 pub use marks::marks;
+pub use search::{Found, Hit, Page};
 pub use words::Words;
 
 /// Runs an index operation and turns a panic into an error. The index is derived data, so a panic

@@ -17,6 +17,7 @@ mod headers;
 mod health;
 mod health_socket;
 mod info;
+mod listings;
 mod locks;
 mod missing;
 mod objects;
@@ -103,10 +104,10 @@ pub fn routers_with_s3(
 
 fn native_routes(api: Arc<Api>, services: Arc<Services>) -> Router {
     let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
-        .routes(routes!(objects::owned))
-        .routes(routes!(objects::list))
+        .routes(routes!(listings::owned))
+        .routes(routes!(listings::list))
         .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
-        .routes(routes!(objects::versions))
+        .routes(routes!(listings::versions))
         .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))
         .routes(routes!(buckets::show, buckets::create, buckets::set, buckets::remove))

@@ -1,0 +1,122 @@
+//! `/api/v1/objects` and `/api/v1/versions`: paged listings of objects and their versions.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use protocol::api;
+use protocol::metadata::query::ListQuery;
+use protocol::metadata::{BucketName, ObjectVersion, Source, UserName, query};
+
+use super::objects::{name_of, version_of};
+use super::{info, limit_of, missing, named};
+use crate::api::common::Api;
+use crate::api::common::auth::{Caller, GUARDED};
+use crate::api::common::params::Params;
+use crate::api::common::problem::Failure;
+
+/// Lists the objects and folders in a bucket.
+#[utoipa::path(get, path = "/api/v1/objects/{bucket}",
+    params(("prefix" = Option<String>, Query), ("delimiter" = Option<String>, Query),
+        ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
+        ("owner" = Option<String>, Query),
+        ("metadata" = Option<bool>, Query, description = "Include each object's user metadata")),
+    responses((status = 200, body = api::ObjectInfoList)))]
+pub(super) async fn list(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::ObjectInfoList>, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let mut params = Params::new(query);
+    let list = ListQuery {
+        prefix: params.take("prefix")?.unwrap_or_default(),
+        delimiter: params.take("delimiter")?.filter(|text| !text.is_empty()),
+        after: params.take("after")?,
+        owner: params.take("owner")?.map(|text| named(UserName::new(&text))).transpose()?,
+        limit: limit_of(&mut params)?,
+    };
+    let with_metadata = params.flag("metadata")?.unwrap_or(false);
+    let wanted = bucket.clone();
+    let read = move |state: &dyn Source| {
+        if caller.principal.bucket(state, &wanted)?.is_none() {
+            return Ok(None);
+        }
+        let found = query::list(state, &wanted, &list)?;
+        let objects = info::listed(state, &found.objects, with_metadata)?;
+        Ok(Some(api::ObjectInfoList { objects, prefixes: found.prefixes, next: found.next }))
+    };
+    let found = api.node.meta().read(GUARDED, read).await?;
+    Ok(Json(found.ok_or_else(|| missing::bucket(&bucket))?))
+}
+
+/// Lists one user's objects across all buckets that the caller can see.
+#[utoipa::path(get, path = "/api/v1/objects",
+    params(("owner" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+    responses((status = 200, body = api::ObjectInfoList)))]
+pub(super) async fn owned(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::ObjectInfoList>, Failure> {
+    let mut params = Params::new(query);
+    let owner = match params.take("owner")? {
+        Some(text) => named(UserName::new(&text))?,
+        None => caller.user().name.clone(),
+    };
+    let after = match params.take("after")? {
+        Some(text) => {
+            let (bucket, key) = text.split_once('/').ok_or_else(|| {
+                Failure::invalid(format!("after={text:?} is not of the form BUCKET/KEY"))
+            })?;
+            Some(name_of(bucket, key)?)
+        }
+        None => None,
+    };
+    let limit = limit_of(&mut params)?;
+    let read = move |state: &dyn Source| {
+        let found = caller.principal.objects_of(state, &owner, after.as_ref(), limit)?;
+        let next = found.last().filter(|_| found.len() == limit);
+        let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
+        let objects = info::listed(state, &found, false)?;
+        Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next })
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
+}
+
+/// Lists an object's versions, newest first.
+#[utoipa::path(get, path = "/api/v1/versions/{bucket}/{*key}",
+    params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+    responses((status = 200, body = api::VersionInfoList), (status = 404, body = api::Problem)))]
+pub(super) async fn versions(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path((bucket, key)): Path<(String, String)>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::VersionInfoList>, Failure> {
+    let name = name_of(&bucket, &key)?;
+    let mut params = Params::new(query);
+    let after = params.take("after")?.map(|text| version_of(&text)).transpose()?;
+    let limit = limit_of(&mut params)?;
+    let (wanted, principal) = (name.clone(), caller.principal.clone());
+    let read = move |state: &dyn Source| {
+        if !principal.may_read(state, &wanted.bucket)? {
+            return Ok(Vec::new());
+        }
+        let current =
+            query::object(state, &wanted.bucket, &wanted.key)?.map(|current| current.version);
+        let found = query::versions(state, &wanted.bucket, &wanted.key, after, limit)?;
+        let describe = |version: &ObjectVersion| {
+            info::object(state, &wanted, version, current == Some(version.version))
+        };
+        found.iter().map(describe).collect()
+    };
+    let versions: Vec<api::ObjectInfo> = api.node.meta().read(GUARDED, read).await?;
+    if versions.is_empty() && after.is_none() {
+        return Err(missing::object(&api, &caller, &name, None).await);
+    }
+    let last = versions.last().filter(|_| versions.len() == limit);
+    let next = last.and_then(|last| last.details.object.version.clone());
+    Ok(Json(api::VersionInfoList { versions, next }))
+}
