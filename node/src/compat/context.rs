@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protocol::transfer::SpreadRule;
+use protocol::transfer::ForwardPolicy;
 
 use super::flows::{FlowMetrics, Planted};
 use crate::cache::BlockCache;
@@ -28,7 +28,7 @@ pub struct Context<E: Env> {
     pub sessions: Sessions,
     pub locks: LockWaits,
     pub work: Work,
-    pub spread: SpreadRule,
+    pub spread: ForwardPolicy,
     pub metrics: FlowMetrics,
     pub planted: Planted,
     state: Arc<TransferState>,
@@ -56,7 +56,7 @@ impl<E: Env> Context<E> {
             sessions,
             locks: LockWaits::default(),
             work,
-            spread: SpreadRule::default(),
+            spread: ForwardPolicy::default(),
             metrics: FlowMetrics::default(),
             planted: Planted::default(),
             state: Arc::default(),
@@ -77,7 +77,7 @@ impl<E: Env> Context<E> {
 
     /// Sets the rule for relaying replicas.
     #[must_use]
-    pub fn with_spread(self, spread: SpreadRule) -> Self {
+    pub fn with_spread(self, spread: ForwardPolicy) -> Self {
         Self { spread, ..self }
     }
 

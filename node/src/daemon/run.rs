@@ -25,7 +25,7 @@ use node::{
 use prometheus_client::registry::Registry;
 use protocol::metadata::DisplayName;
 use protocol::repair::{BudgetSettings, ScrubSettings};
-use protocol::transfer::SpreadRule;
+use protocol::transfer::ForwardPolicy;
 use protocol::{Fault, Kind, byte_count};
 use rustix::fs::Mode;
 use tokio::net::TcpListener;
@@ -156,7 +156,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             store: StoreSettings::with_capacity(capacity_bytes),
             cache_bytes: settings.cache_bytes,
             heal: HealSettings::with_away(settings.away),
-            spread: SpreadRule::default(),
+            spread: ForwardPolicy::default(),
             work: WorkSettings {
                 budget: BudgetSettings::at_most(settings.repair_rate),
                 steals: settings.steal,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use protocol::index::Place;
+use protocol::index::BlockLocation;
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
@@ -48,7 +48,7 @@ impl Case {
             let mut batch = Batch::default();
             batch.put(self.map, vec![value], vec![value; VALUE_BYTES]);
             if self.map == Map::Small {
-                let place = Place::Small { bytes: 0, checksum: 0 };
+                let place = BlockLocation::Small { bytes: 0, checksum: 0 };
                 batch.put(Map::Blocks, vec![value], place.encode());
             }
             let is_synced = synced.contains(&value);

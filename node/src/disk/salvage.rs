@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use protocol::index::{self, Place, TOTALS_KEY, Totals, footprint};
+use protocol::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint};
 use protocol::record::checksum;
 use protocol::{Cid, OwnerId};
 use rocksdb::{
@@ -114,7 +114,7 @@ impl Salvage<'_> {
         let mut totals = totals.and_then(|value| Totals::decode(&value)).unwrap_or_default();
         totals.blocks += 1;
         totals.small_bytes += footprint(length.into());
-        let place = Place::Small { bytes: length, checksum: checksum(bytes) };
+        let place = BlockLocation::Small { bytes: length, checksum: checksum(bytes) };
         let mut batch = placeholder(db, cid);
         batch.put_cf(family(db, Map::Small), &key, bytes);
         batch.put_cf(family(db, Map::Blocks), &key, place.encode());

@@ -70,12 +70,12 @@ pub struct Membership {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GuestProtocol {
     /// Joining with a ticket. Messages are limited by
-    /// [`protocol::limits::GUEST_QUESTION_BYTES_MAX`] and
-    /// [`protocol::limits::GUEST_ANSWER_BYTES_MAX`].
+    /// [`protocol::limits::JOIN_REQUEST_BYTES_MAX`] and
+    /// [`protocol::limits::JOIN_RESPONSE_BYTES_MAX`].
     Join,
     /// Reading public content. Messages are limited by
-    /// [`protocol::limits::OVERLAY_QUESTION_BYTES_MAX`] and
-    /// [`protocol::limits::OVERLAY_ANSWER_BYTES_MAX`].
+    /// [`protocol::limits::OVERLAY_REQUEST_BYTES_MAX`] and
+    /// [`protocol::limits::OVERLAY_RESPONSE_BYTES_MAX`].
     Overlay,
 }
 
@@ -101,7 +101,7 @@ pub enum Verdict {
     Blame,
 }
 
-/// A request from a guest, which waits at most [`protocol::limits::GUEST_PATIENCE`] for the
+/// A request from a guest, which waits at most [`protocol::limits::NON_MEMBER_REQUEST_TIMEOUT`] for the
 /// response.
 #[derive(Debug)]
 pub struct GuestQuestion {
@@ -156,7 +156,7 @@ pub trait Net: Clone + Send + Sync + 'static {
     ///
     /// Each address must end in `/p2p/<peer id>`, and only that peer's response is accepted.
     /// `question` must fit the protocol's size limit, and may be delivered more than once. Each
-    /// address gets at most [`protocol::limits::GUEST_PATIENCE`]. Cancel-safe.
+    /// address gets at most [`protocol::limits::NON_MEMBER_REQUEST_TIMEOUT`]. Cancel-safe.
     ///
     /// # Errors
     /// [`NetError::Unanswered`], [`NetError::Stopped`]

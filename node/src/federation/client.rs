@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, Stream, StreamExt as _};
 use protocol::PeerId;
-use protocol::catalog::{Answer, CatalogError, Question};
+use protocol::catalog::{CatalogError, OverlayRequest, OverlayResponse};
 
 use super::FederationContext;
 use crate::env::{Env, GuestProtocol, Net};
@@ -26,10 +26,10 @@ pub(super) enum RequestError {
 pub(crate) async fn send_request<E: Env>(
     env: &E,
     addresses: Vec<String>,
-    request: &Question,
-) -> Option<(PeerId, Answer)> {
+    request: &OverlayRequest,
+) -> Option<(PeerId, OverlayResponse)> {
     let (peer, response) = send_bytes(env, addresses, request.encode().ok()?).await?;
-    Some((peer, Answer::decode(&response).ok()?))
+    Some((peer, OverlayResponse::decode(&response).ok()?))
 }
 
 /// Yields the addresses that respond, fastest first. Each probe requests only the peer's own
@@ -41,7 +41,7 @@ pub(super) fn probe_all<E: Env>(
     let probe = |address: String| {
         let env = env.clone();
         async move {
-            let request = Question::HeadsOf { clusters: Vec::new() };
+            let request = OverlayRequest::HeadsOf { clusters: Vec::new() };
             send_request(&env, vec![address.clone()], &request).await.map(|_| address)
         }
     };
@@ -62,14 +62,14 @@ pub(super) async fn first_responsive<E: Env>(env: &E, addresses: Vec<String>) ->
 pub(super) async fn send_pull_request<E: Env>(
     context: &FederationContext<E>,
     address: String,
-    request: &Question,
-) -> Result<Answer, RequestError> {
+    request: &OverlayRequest,
+) -> Result<OverlayResponse, RequestError> {
     let request = request.encode().map_err(|_| RequestError::NoResponse)?;
     context.metrics.pull_request_bytes.inc_by(request.len() as u64);
     let reply = send_bytes(&context.env, vec![address], request).await;
     let (_, response) = reply.ok_or(RequestError::NoResponse)?;
     context.metrics.pulled_bytes.inc_by(response.len() as u64);
-    Answer::decode(&response).map_err(RequestError::Malformed)
+    OverlayResponse::decode(&response).map_err(RequestError::Malformed)
 }
 
 async fn send_bytes<E: Env>(

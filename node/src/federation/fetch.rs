@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::catalog::{Answer, Answered, Question};
-use protocol::dag::{ByteRange, Reader, Ways};
+use protocol::catalog::{OverlayRequest, OverlayResponse, SourceOutcome};
+use protocol::dag::{BlockPaths, ByteRange, Reader};
 use protocol::limits::{CHUNK_BYTES, UNREAD_MAX};
 use protocol::transfer::fault_of;
 use protocol::{Cid, Fault, Kind};
@@ -72,7 +72,7 @@ pub(super) async fn open<E: Env>(
         root,
         sources,
         reader: Reader::new(root, range),
-        ways: Ways::new(root),
+        ways: BlockPaths::new(root),
         in_flight: FuturesUnordered::new(),
         target,
         ready: None,
@@ -128,7 +128,7 @@ struct FetchTask<E: Env> {
     root: Cid,
     sources: SharedSources,
     reader: Reader,
-    ways: Ways,
+    ways: BlockPaths,
     in_flight: FuturesUnordered<BoxFuture<'static, FetchedBlock>>,
     target: Option<ImportTarget>,
     /// The next piece to deliver.
@@ -236,7 +236,7 @@ pub(super) async fn get<E: Env>(
     path: Vec<Cid>,
 ) -> Result<Bytes, Fault> {
     let cid = path.last().copied().unwrap_or(root);
-    let request = Question::Block { root, path };
+    let request = OverlayRequest::Block { root, path };
     let (mut is_missing, mut tried, mut looked_up) = (false, BTreeSet::new(), false);
     for attempt in 1..=ATTEMPTS_MAX {
         let next = sources.lock().next_contact();
@@ -261,37 +261,37 @@ pub(super) async fn get<E: Env>(
         tried.insert(contact.clone());
         let sent_at = context.env.now();
         let outcome = match send_request(&context.env, vec![contact.clone()], &request).await {
-            Some((peer, Answer::Block(bytes))) => {
+            Some((peer, OverlayResponse::Block(bytes))) => {
                 let checked = bytes.clone();
                 if context.env.compute(move || cid.matches(&checked)).await {
                     let took = context.env.now().since(sent_at);
-                    sources.lock().note(&contact, Answered::Right(took), attempt);
+                    sources.lock().note(&contact, SourceOutcome::Right(took), attempt);
                     return Ok(bytes);
                 }
                 context.objects.metrics.corrupt_blocks.inc();
                 debug!(%peer, %cid, "remote peer sent a block that does not match its CID");
-                Answered::Wrong
+                SourceOutcome::Wrong
             }
-            Some((_, Answer::NotFound)) => {
+            Some((_, OverlayResponse::NotFound)) => {
                 is_missing = true;
-                Answered::Missing
+                SourceOutcome::Missing
             }
-            Some((_, Answer::Busy { retry_after_ms })) => {
+            Some((_, OverlayResponse::Busy { retry_after_ms })) => {
                 // A busy peer may still have the block.
                 tried.remove(&contact);
-                Answered::Busy(Duration::from_millis(retry_after_ms.into()))
+                SourceOutcome::Busy(Duration::from_millis(retry_after_ms.into()))
             }
             Some((
                 _,
-                Answer::Heads(_)
-                | Answer::Compared(_)
-                | Answer::Changes { .. }
-                | Answer::Reconcile { .. }
-                | Answer::Entries(_)
-                | Answer::Summary { .. }
-                | Answer::Found(_),
-            )) => Answered::Wrong,
-            None => Answered::Not,
+                OverlayResponse::Heads(_)
+                | OverlayResponse::Compared(_)
+                | OverlayResponse::Changes { .. }
+                | OverlayResponse::Reconcile { .. }
+                | OverlayResponse::Entries(_)
+                | OverlayResponse::Summary { .. }
+                | OverlayResponse::Found(_),
+            )) => SourceOutcome::Wrong,
+            None => SourceOutcome::Not,
         };
         let pause = sources.lock().note(&contact, outcome, attempt);
         context.env.sleep_until(context.env.now().after(pause)).await;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use protocol::catalog::{Answer, Heads, Question};
+use protocol::catalog::{Heads, OverlayRequest, OverlayResponse};
 use protocol::format::Blob;
-use protocol::limits::CATALOG_CLUSTERS_TOLD_MAX;
+use protocol::limits::HEADS_PER_RESPONSE_MAX;
 
 use super::client::send_request;
 use crate::env::Env;
@@ -26,18 +26,18 @@ pub(super) async fn sync_heads<E: Env>(
 
 async fn request_heads<E: Env>(env: &E, contact: String, known: Option<Heads>) -> Vec<Blob> {
     let request = match known {
-        None => Question::Heads,
+        None => OverlayRequest::Heads,
         Some(known) => {
             let clusters = match known.only() {
                 Some(clusters) => clusters,
                 None => newer_clusters(env, &contact, known).await,
             };
             // Every response also includes the head of the responder's cluster.
-            Question::HeadsOf { clusters }
+            OverlayRequest::HeadsOf { clusters }
         }
     };
     match send_request(env, vec![contact], &request).await {
-        Some((_, Answer::Heads(heads))) => heads,
+        Some((_, OverlayResponse::Heads(heads))) => heads,
         Some(_) | None => Vec::new(),
     }
 }
@@ -46,14 +46,14 @@ async fn request_heads<E: Env>(env: &E, contact: String, known: Option<Heads>) -
 async fn newer_clusters<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::ClusterId> {
     let Ok((mut comparison, mut message)) = known.compare() else { return Vec::new() };
     loop {
-        let request = Question::CompareHeads { message };
-        let Some((_, Answer::Compared(response))) =
+        let request = OverlayRequest::CompareHeads { message };
+        let Some((_, OverlayResponse::Compared(response))) =
             send_request(env, vec![contact.to_owned()], &request).await
         else {
             return Vec::new();
         };
         let step = move || {
-            let next = comparison.step(&response, CATALOG_CLUSTERS_TOLD_MAX);
+            let next = comparison.step(&response, HEADS_PER_RESPONSE_MAX);
             (comparison, next)
         };
         let next;

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use protocol::dag::{Audit, AuditError, AuditStep, ByteRange, Content};
-use protocol::limits::WAY_BLOCKS_MAX;
+use protocol::limits::BLOCK_PATH_LENGTH_MAX;
 use protocol::metadata::{Actor, ContentType, DIRECTORY_TYPE};
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
 
@@ -134,8 +134,10 @@ impl<E: Env> Import<'_, E> {
         step: AuditStep,
         path: Vec<Cid>,
     ) -> Result<(AuditStep, Bytes), Fault> {
-        if path.len() > WAY_BLOCKS_MAX {
-            return Err(self.invalid(&format!("it is more than {WAY_BLOCKS_MAX} blocks deep")));
+        if path.len() > BLOCK_PATH_LENGTH_MAX {
+            return Err(
+                self.invalid(&format!("it is more than {BLOCK_PATH_LENGTH_MAX} blocks deep"))
+            );
         }
         let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
         let bytes = self.fetch(path).await?;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::catalog::{
-    ClusterKey, Entry, EntryId, Head, Items, Left, SIGNATURE_BYTES, SignedEntry, Standing, Tally,
-    next_issued, refresh_period,
+    CatalogVersion, ClusterKey, Entry, EntryId, Head, Items, RemainingEntries, SIGNATURE_BYTES,
+    SignedEntry, Tally, next_issued, refresh_period,
 };
 use protocol::limits::{
     CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
@@ -71,7 +71,7 @@ impl EntryList {
     }
 
     /// Returns the catalog version. The entries are at least this recent.
-    pub(super) const fn standing(&self) -> Standing {
+    pub(super) const fn standing(&self) -> CatalogVersion {
         standing(&self.catalog)
     }
 
@@ -82,8 +82,8 @@ impl EntryList {
     }
 
     /// Returns which of the requester's entries, up to sequence number `after`, still exist.
-    pub(super) fn left(&self, after: u64, has: Tally) -> Left {
-        Left::of(has, self.entries.get(..self.count_through(after)).unwrap_or_default())
+    pub(super) fn left(&self, after: u64, has: Tally) -> RemainingEntries {
+        RemainingEntries::of(has, self.entries.get(..self.count_through(after)).unwrap_or_default())
     }
 
     /// Counts the entries up to and including `sequence`.
@@ -97,12 +97,12 @@ impl EntryList {
     }
 }
 
-pub(super) const fn standing(catalog: &Catalog) -> Standing {
-    Standing { epoch: catalog.epoch, sequence: catalog.sequence }
+pub(super) const fn standing(catalog: &Catalog) -> CatalogVersion {
+    CatalogVersion { epoch: catalog.epoch, sequence: catalog.sequence }
 }
 
 /// Signing time, catalog version and the signed head.
-type CachedHead = (Instant, Standing, Bytes);
+type CachedHead = (Instant, CatalogVersion, Bytes);
 
 /// A shared handle to the local catalog.
 #[derive(Clone, Debug, Default)]
@@ -309,7 +309,7 @@ async fn key_of<E: Env>(context: &FederationContext<E>) -> Result<Option<Cluster
 async fn sign<E: Env>(
     context: &FederationContext<E>,
     catalog: Catalog,
-    standing: Standing,
+    standing: CatalogVersion,
     issued: WallTime,
 ) -> Result<Option<Bytes>, Fault> {
     let Some(key) = key_of(context).await?.filter(|_| catalog.sequence > 0) else {

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{Answer, Entry};
+use protocol::catalog::{Entry, OverlayResponse};
 use protocol::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
 use protocol::metadata::{Catalog, query};
-use protocol::search::Outline;
+use protocol::search::SummaryBuilder;
 use protocol::{Fault, Instant};
 use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
@@ -75,13 +75,13 @@ impl LocalSummary {
         &self,
         context: &FederationContext<E>,
         from: u64,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<OverlayResponse, Fault> {
         let Ok(_guard) = self.build_lock.try_lock() else {
-            return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
+            return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
         };
         let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
         if catalog.entries > SUMMARY_NAMES_MAX.into() {
-            return Ok(Answer::NotFound);
+            return Ok(OverlayResponse::NotFound);
         }
         let now = context.env.now();
         let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -94,12 +94,12 @@ impl LocalSummary {
             }
         };
         if cached.bytes.is_empty() {
-            return Ok(Answer::NotFound);
+            return Ok(OverlayResponse::NotFound);
         }
         let length = cached.bytes.len();
         let from = usize::try_from(from).unwrap_or(length).min(length);
         let part = cached.bytes.slice(from..length.min(from + SUMMARY_PART_BYTES));
-        Ok(Answer::Summary { standing: standing(&cached.of), length: length as u64, part })
+        Ok(OverlayResponse::Summary { standing: standing(&cached.of), length: length as u64, part })
     }
 }
 
@@ -108,7 +108,7 @@ async fn build<E: Env>(
     catalog: Catalog,
 ) -> Result<CachedSummary, Fault> {
     let began = context.env.now();
-    let (mut outline, mut after) = (Outline::default(), None);
+    let (mut outline, mut after) = (SummaryBuilder::default(), None);
     loop {
         let epoch = catalog.epoch;
         let page = context.meta.read(Freshness::Local, move |state| {

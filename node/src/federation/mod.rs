@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use protocol::catalog::{Heads, Known};
+use protocol::catalog::{ClusterStatus, Heads};
 use protocol::limits::PROVIDER_SEARCHES_MAX;
 use protocol::search::{Summaries, Summary};
 use protocol::{Cid, ClusterId, Instant};
@@ -81,7 +81,7 @@ pub struct Catalogs {
 /// A snapshot of the registry for readers.
 #[derive(Debug, Default)]
 struct RegistrySnapshot {
-    known: Arc<Vec<Known>>,
+    known: Arc<Vec<ClusterStatus>>,
     /// Number of clusters in the overlay, including those not stored.
     clusters: usize,
     heads: Arc<Vec<Bytes>>,
@@ -124,7 +124,7 @@ impl Catalogs {
 
     /// Returns the known remote clusters, sorted by ID.
     #[must_use]
-    pub fn known(&self) -> Arc<Vec<Known>> {
+    pub fn known(&self) -> Arc<Vec<ClusterStatus>> {
         Arc::clone(&self.snapshot().known)
     }
 
@@ -225,7 +225,7 @@ impl Catalogs {
         self.snapshot().clusters.max(1)
     }
 
-    fn publish(&self, known: Vec<Known>, clusters: usize, heads: Vec<Bytes>, all: Heads) {
+    fn publish(&self, known: Vec<ClusterStatus>, clusters: usize, heads: Vec<Bytes>, all: Heads) {
         let (known, heads, all) = (Arc::new(known), Arc::new(heads), Some(Arc::new(all)));
         *self.snapshot() = RegistrySnapshot { known, clusters, heads, all };
     }

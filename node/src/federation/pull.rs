@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::catalog::{
-    Answer, CatalogError, Differs, Entry, EntryId, Head, Items, Pull, Pulled, Pulling, Question,
-    SignedEntry, Standing, Tally,
+    CatalogError, CatalogVersion, Entry, EntryId, Head, Items, OverlayRequest, OverlayResponse,
+    Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
 };
 use protocol::fault_injection::Bug;
 use protocol::format::FormatError;
@@ -54,7 +54,7 @@ pub(super) struct PullCursor {
 /// The result of a pull and the last head that it saw.
 pub(super) struct PullResult {
     pub(super) cluster: ClusterId,
-    pub(super) pulled: Pulled,
+    pub(super) pulled: PullOutcome,
     /// The new index state, if known.
     pub(super) cursor: Option<PullCursor>,
     /// Entries now stored, if known.
@@ -67,7 +67,7 @@ pub(super) struct PullResult {
 impl PullResult {
     /// Returns the result for a cluster that did not respond.
     pub(super) const fn silent(cluster: ClusterId) -> Self {
-        let pulled = Pulled::Unreached;
+        let pulled = PullOutcome::Unreached;
         Self { cluster, pulled, cursor: None, held: None, taken: 0, head: None }
     }
 }
@@ -121,22 +121,22 @@ pub(super) async fn pull<E: Env>(
     let ended = puller.run().await;
     let held = puller.held;
     let pulled = match ended {
-        Ok(standing) => Pulled::Whole { standing, entries: held.unwrap_or(0) },
-        Err(PullError::Unreached) => Pulled::Unreached,
+        Ok(standing) => PullOutcome::Whole { standing, entries: held.unwrap_or(0) },
+        Err(PullError::Unreached) => PullOutcome::Unreached,
         Err(PullError::OverQuota) => {
             debug!(%cluster, "remote catalog is larger than announced");
-            Pulled::Unreached
+            PullOutcome::Unreached
         }
         Err(PullError::Lied(why)) => {
             warn!(%cluster, why, "remote cluster sent an invalid catalog");
-            Pulled::Lied
+            PullOutcome::Lied
         }
         Err(PullError::Failed(err)) => {
             warn!(%cluster, %err, "cannot store remote catalog");
-            Pulled::Unreached
+            PullOutcome::Unreached
         }
     };
-    let cursor = puller.cursor.filter(|_| matches!(pulled, Pulled::Whole { .. }));
+    let cursor = puller.cursor.filter(|_| matches!(pulled, PullOutcome::Whole { .. }));
     PullResult { cluster, pulled, cursor, held, taken: puller.taken, head: puller.last_head }
 }
 
@@ -161,7 +161,7 @@ struct CatalogPull<E: Env> {
 }
 
 impl<E: Env> CatalogPull<E> {
-    async fn run(&mut self) -> Result<Standing, PullError> {
+    async fn run(&mut self) -> Result<CatalogVersion, PullError> {
         if let Some(standing) = self.pull_changes().await? {
             return Ok(standing);
         }
@@ -176,7 +176,7 @@ impl<E: Env> CatalogPull<E> {
     /// Reconciles and applies the differences. Returns `None` if an advertised entry was not
     /// delivered. Either it was just withdrawn or the contact is lagging, and another pass will
     /// tell.
-    async fn reconcile(&mut self) -> Result<Option<Standing>, PullError> {
+    async fn reconcile(&mut self) -> Result<Option<CatalogVersion>, PullError> {
         let held = self.held().await?;
         let (standing, differs) = self.compare(&held).await?;
         let stays = held.len().saturating_sub(differs.surplus.len()) as u64;
@@ -237,15 +237,18 @@ impl<E: Env> CatalogPull<E> {
     }
 
     /// Returns the differences and the catalog version that they apply to.
-    async fn compare(&mut self, held: &[(u64, EntryId)]) -> Result<(Standing, Differs), PullError> {
+    async fn compare(
+        &mut self,
+        held: &[(u64, EntryId)],
+    ) -> Result<(CatalogVersion, SetDifference), PullError> {
         let items = Items::of(held.iter().copied())?;
-        let (mut pulling, mut message) = Pulling::begin(items)?;
-        let mut first: Option<Standing> = None;
+        let (mut pulling, mut message) = Reconciler::begin(items)?;
+        let mut first: Option<CatalogVersion> = None;
         loop {
             let cluster = self.pull.cluster;
-            let request = Question::Reconcile { cluster, message };
+            let request = OverlayRequest::Reconcile { cluster, message };
             let (now, response) = self.request_current(&request).await?;
-            let Answer::Reconcile { message: response, .. } = response else {
+            let OverlayResponse::Reconcile { message: response, .. } = response else {
                 return Err(PullError::Unreached);
             };
             // Contacts may be at different versions. The result is at least as recent as the oldest
@@ -268,11 +271,13 @@ impl<E: Env> CatalogPull<E> {
     /// Returns a response and its catalog version from a contact that is not behind the known head.
     async fn request_current(
         &mut self,
-        request: &Question,
-    ) -> Result<(Standing, Answer), PullError> {
+        request: &OverlayRequest,
+    ) -> Result<(CatalogVersion, OverlayResponse), PullError> {
         for _ in 0..=self.pull.contacts.len() {
             let response = self.request(request).await?;
-            let (Answer::Reconcile { head, .. } | Answer::Changes { head, .. }) = &response else {
+            let (OverlayResponse::Reconcile { head, .. } | OverlayResponse::Changes { head, .. }) =
+                &response
+            else {
                 return Err(PullError::Unreached);
             };
             let received = Head::checked(head)?;
@@ -298,8 +303,8 @@ impl<E: Env> CatalogPull<E> {
 
     /// Fetches and verifies those entries that still exist, in request order.
     async fn fetch(&mut self, ids: &[EntryId]) -> Result<Vec<(EntryId, Entry)>, PullError> {
-        let request = Question::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
-        let Answer::Entries(received) = self.request(&request).await? else {
+        let request = OverlayRequest::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
+        let OverlayResponse::Entries(received) = self.request(&request).await? else {
             return Err(PullError::Unreached);
         };
         let key = self.pull.key;
@@ -325,7 +330,7 @@ impl<E: Env> CatalogPull<E> {
     }
 
     /// Tries the contacts until one responds.
-    async fn request(&mut self, request: &Question) -> Result<Answer, PullError> {
+    async fn request(&mut self, request: &OverlayRequest) -> Result<OverlayResponse, PullError> {
         for attempt in 0..ATTEMPTS_MAX {
             if self.context.env.now() > self.deadline {
                 break;
@@ -336,7 +341,7 @@ impl<E: Env> CatalogPull<E> {
             let Some(contact) = self.pull.contacts.first().cloned() else { break };
             let was_last = attempt as usize + 1 >= self.pull.contacts.len();
             match send_pull_request(&self.context, contact, request).await {
-                Ok(Answer::Busy { retry_after_ms }) => {
+                Ok(OverlayResponse::Busy { retry_after_ms }) => {
                     let pause = Duration::from_millis(u64::from(retry_after_ms.min(5_000)));
                     self.context.env.sleep_until(self.context.env.now().after(pause)).await;
                     self.pull.contacts.rotate_left(1);

@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use protocol::catalog::{Book, BookLimits, CatalogError, Heard, Kept};
+use protocol::catalog::{
+    CatalogError, CatalogRegistry, ClusterRecord, HeadOutcome, RegistryLimits,
+};
 use protocol::format::{Blob, FORMAT_VERSION, FormatError};
-use protocol::limits::{CATALOG_ASK_PAUSE, CATALOG_CLUSTERS_TOLD_MAX, LIST_ROWS_MAX};
+use protocol::limits::{CATALOG_ASK_PAUSE, HEADS_PER_RESPONSE_MAX, LIST_ROWS_MAX};
 use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
@@ -63,7 +65,7 @@ pub(super) enum RegistryEvent {
 pub(crate) async fn run_registry<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
-    limits: BookLimits,
+    limits: RegistryLimits,
     gossip: mpsc::Receiver<Gossip>,
 ) {
     let Some(index) = catalogs.index().cloned() else { return };
@@ -71,8 +73,8 @@ pub(crate) async fn run_registry<E: Env>(
     index.monitor(&context.env);
     // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
     let (events, mut inbox) = mpsc::channel(PULLS_MAX + HEAD_SYNCS_MAX + 1);
-    let mut registry = CatalogRegistry {
-        book: Book::new(limits.clone()),
+    let mut registry = RegistryTask {
+        book: CatalogRegistry::new(limits.clone()),
         limits,
         write_lock: Arc::new(Mutex::new(())),
         events,
@@ -95,12 +97,12 @@ pub(crate) async fn run_registry<E: Env>(
     registry.run(gossip, &mut inbox).await;
 }
 
-struct CatalogRegistry<E: Env> {
+struct RegistryTask<E: Env> {
     context: FederationContext<E>,
     catalogs: Catalogs,
     index: Index,
-    book: Book,
-    limits: BookLimits,
+    book: CatalogRegistry,
+    limits: RegistryLimits,
     write_lock: Arc<Mutex<()>>,
     events: mpsc::Sender<RegistryEvent>,
     pulls: usize,
@@ -118,7 +120,7 @@ struct CatalogRegistry<E: Env> {
     senders: LruCache<PeerId, (Instant, u32)>,
 }
 
-impl<E: Env> CatalogRegistry<E> {
+impl<E: Env> RegistryTask<E> {
     /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     async fn open(&mut self) -> Result<(), Fault> {
         let now = self.context.env.now();
@@ -133,7 +135,7 @@ impl<E: Env> CatalogRegistry<E> {
             from = [&last[..], &[0]].concat().into();
             for (key, row) in page {
                 let cluster = key[..].try_into().ok().map(ClusterId::from_bytes);
-                let kept = Kept::decode(&row).ok();
+                let kept = ClusterRecord::decode(&row).ok();
                 // The catalog was evicted, but the peer stopped before removing its entries.
                 let was_evicted = kept.as_ref().is_some_and(|kept| kept.held == 0);
                 let is_indexed = cluster.is_some_and(|cluster| found.contains(&cluster));
@@ -160,7 +162,7 @@ impl<E: Env> CatalogRegistry<E> {
     async fn repair_index(&mut self) {
         self.index.repair(&self.context.env).await;
         self.cursors.clear();
-        self.book = Book::new(self.limits.clone());
+        self.book = CatalogRegistry::new(self.limits.clone());
         if let Err(err) = self.open().await {
             warn!(%err, "cannot reload the catalog registry; clusters will be rediscovered");
         }
@@ -280,14 +282,14 @@ impl<E: Env> CatalogRegistry<E> {
             if bytes.first() == Some(&FORMAT_VERSION) { Verdict::Keep } else { Verdict::Blame }
         } else {
             match self.hear(&bytes) {
-                Heard::New(_) => Verdict::Pass,
+                HeadOutcome::New(_) => Verdict::Pass,
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
-                Heard::Soon
-                | Heard::Old
-                | Heard::Refused(CatalogError::Format(FormatError::Version { .. })) => {
+                HeadOutcome::Soon
+                | HeadOutcome::Old
+                | HeadOutcome::Refused(CatalogError::Format(FormatError::Version { .. })) => {
                     Verdict::Keep
                 }
-                Heard::Refused(err) => {
+                HeadOutcome::Refused(err) => {
                     debug!(peer = %from, %err, "invalid catalog head in gossip");
                     self.context.metrics.heads_refused.inc();
                     Verdict::Blame
@@ -330,9 +332,9 @@ impl<E: Env> CatalogRegistry<E> {
         });
     }
 
-    fn hear(&mut self, head: &Bytes) -> Heard {
+    fn hear(&mut self, head: &Bytes) -> HeadOutcome {
         let heard = self.book.hear(self.context.env.now(), self.context.env.wall(), head);
-        if let Heard::New(cluster) = &heard {
+        if let HeadOutcome::New(cluster) = &heard {
             debug!(%cluster, "new catalog head received");
         }
         self.on_head();
@@ -426,7 +428,7 @@ impl<E: Env> CatalogRegistry<E> {
     /// Writes changed clusters and deletes evicted ones.
     async fn persist(
         &mut self,
-        changed: Vec<(ClusterId, Option<Kept>)>,
+        changed: Vec<(ClusterId, Option<ClusterRecord>)>,
         durability: Durability,
     ) -> Result<(), Fault> {
         let mut batch = Batch::default();
@@ -454,7 +456,7 @@ impl<E: Env> CatalogRegistry<E> {
         self.book.summaries_kept(self.context.env.now(), |cluster| summaries.has(cluster));
         drop(summaries);
         let known = self.book.known(self.context.env.now());
-        let latest = self.book.heads(CATALOG_CLUSTERS_TOLD_MAX - 1);
+        let latest = self.book.heads(HEADS_PER_RESPONSE_MAX - 1);
         self.catalogs.publish(known, self.book.clusters(), latest, self.book.all_heads());
     }
 }

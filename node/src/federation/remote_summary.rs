@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use protocol::catalog::{Answer, Pull, Pulled, Question, Standing};
+use protocol::catalog::{CatalogVersion, OverlayRequest, OverlayResponse, Pull, PullOutcome};
 use protocol::format::FormatError;
 use protocol::limits::SUMMARY_BYTES_MAX;
 use protocol::search::Summary;
@@ -36,7 +36,7 @@ pub(super) async fn fetch_summary<E: Env>(
     pull: Pull,
 ) -> PullResult {
     let cluster = pull.cluster;
-    let (started, mut pulled) = (context.env.now(), Pulled::Unreached);
+    let (started, mut pulled) = (context.env.now(), PullOutcome::Unreached);
     for contact in &pull.contacts {
         if let Some(ended) = fetch(&context, &catalogs, cluster, contact, started).await {
             pulled = ended;
@@ -54,8 +54,8 @@ async fn fetch<E: Env>(
     cluster: ClusterId,
     contact: &str,
     started: Instant,
-) -> Option<Pulled> {
-    let (mut all, mut of): (BytesMut, Option<(Standing, u64)>) = (BytesMut::new(), None);
+) -> Option<PullOutcome> {
+    let (mut all, mut of): (BytesMut, Option<(CatalogVersion, u64)>) = (BytesMut::new(), None);
     let mut tries = 0;
     loop {
         let time =
@@ -63,11 +63,12 @@ async fn fetch<E: Env>(
         if context.env.now() > started.after(time) {
             return None;
         }
-        let request = Question::Summary { cluster, from: all.len() as u64 };
+        let request = OverlayRequest::Summary { cluster, from: all.len() as u64 };
         let response = send_request(&context.env, vec![contact.to_owned()], &request).await;
-        let Some((_, Answer::Summary { standing, length, part })) = response else {
+        let Some((_, OverlayResponse::Summary { standing, length, part })) = response else {
             tries += 1;
-            if tries > ATTEMPTS_MAX || !matches!(response, Some((_, Answer::Busy { .. }))) {
+            if tries > ATTEMPTS_MAX || !matches!(response, Some((_, OverlayResponse::Busy { .. })))
+            {
                 return None;
             }
             context.env.sleep_until(context.env.now().after(RETRY_DELAY)).await;
@@ -76,7 +77,7 @@ async fn fetch<E: Env>(
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         if bytes > SUMMARY_BYTES_MAX || part.len() > bytes.saturating_sub(all.len()) {
             warn!(%cluster, bytes, "catalog summary exceeds its size limit");
-            return Some(Pulled::Lied);
+            return Some(PullOutcome::Lied);
         }
         if of.is_some_and(|of| of != (standing, length)) || part.is_empty() {
             tries += 1;
@@ -90,7 +91,7 @@ async fn fetch<E: Env>(
         of = Some((standing, length));
         if !catalogs.summaries().expect(cluster, bytes, context.env.now()) {
             info!(%cluster, bytes, "catalog summary does not fit in the summary cache");
-            return Some(Pulled::Crowded);
+            return Some(PullOutcome::Crowded);
         }
         all.extend_from_slice(&part);
         if all.len() == bytes {
@@ -99,14 +100,14 @@ async fn fetch<E: Env>(
                 Ok(summary) => {
                     debug!(%cluster, bytes, names = summary.names(), "catalog summary fetched");
                     let is_kept = catalogs.summaries().keep(cluster, summary, context.env.now());
-                    let summed = Pulled::Summed { standing, bytes: length };
-                    Some(if is_kept { summed } else { Pulled::Crowded })
+                    let summed = PullOutcome::Summed { standing, bytes: length };
+                    Some(if is_kept { summed } else { PullOutcome::Crowded })
                 }
                 // A newer format is not misbehaviour.
-                Err(FormatError::Version { .. }) => Some(Pulled::Crowded),
+                Err(FormatError::Version { .. }) => Some(PullOutcome::Crowded),
                 Err(err) => {
                     warn!(%cluster, %err, "cannot decode catalog summary");
-                    Some(Pulled::Lied)
+                    Some(PullOutcome::Lied)
                 }
             };
         }

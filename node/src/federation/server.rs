@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{Answer, Head, Left, Question, SignedEntry, Tally};
+use protocol::catalog::{
+    Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
+};
 
 use protocol::format::Blob;
 
@@ -60,7 +62,7 @@ pub(crate) async fn serve<E: Env>(
     let comparing = Arc::new(Semaphore::new(COMPARING_MAX));
     while let Some(GuestQuestion { from, question, answer }) = requests.recv().await {
         let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else {
-            let busy = Answer::Busy { retry_after_ms: BUSY_MS };
+            let busy = OverlayResponse::Busy { retry_after_ms: BUSY_MS };
             // The requester may have disconnected.
             drop(busy.encode().map(|busy| answer.send(busy)));
             continue;
@@ -69,7 +71,7 @@ pub(crate) async fn serve<E: Env>(
         let comparing = Arc::clone(&comparing);
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();
-            let result = match Question::decode(&question) {
+            let result = match OverlayRequest::decode(&question) {
                 Ok(question) => {
                     let result = respond(&context, &catalogs, &search, &comparing, question);
                     result.await
@@ -81,7 +83,7 @@ pub(crate) async fn serve<E: Env>(
             };
             let result = result.unwrap_or_else(|err| {
                 debug!(peer = %from, %err, "request from remote cluster failed");
-                Answer::Busy { retry_after_ms: BUSY_MS }
+                OverlayResponse::Busy { retry_after_ms: BUSY_MS }
             });
             if let Ok(bytes) = result.encode() {
                 context.metrics.response_bytes.inc_by(bytes.len() as u64);
@@ -97,53 +99,55 @@ async fn respond<E: Env>(
     catalogs: &Catalogs,
     search: &impl PublicSearch,
     comparing: &Semaphore,
-    question: Question,
-) -> Result<Answer, Fault> {
+    question: OverlayRequest,
+) -> Result<OverlayResponse, Fault> {
     // A stale peer could serve objects that have been withdrawn.
     let status = context.meta.status();
     let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + APPLY_LAG_MAX;
     let is_disconnected = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
     if is_behind || is_disconnected {
-        return Ok(Answer::Busy { retry_after_ms: BUSY_MS });
+        return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
     }
     if question.catalog().is_some_and(|cluster| cluster != context.meta.cluster()) {
-        return Ok(Answer::NotFound);
+        return Ok(OverlayResponse::NotFound);
     }
     let own = catalogs.own();
     match question {
-        Question::Heads => {
+        OverlayRequest::Heads => {
             let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
             heads.extend(catalogs.heads());
-            Ok(Answer::Heads(heads.into_iter().map(Blob).collect()))
+            Ok(OverlayResponse::Heads(heads.into_iter().map(Blob).collect()))
         }
-        Question::HeadsOf { clusters } => {
+        OverlayRequest::HeadsOf { clusters } => {
             let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
             heads.extend(catalogs.all_heads().map(|all| all.told(&clusters)).unwrap_or_default());
-            Ok(Answer::Heads(heads.into_iter().map(Blob).collect()))
+            Ok(OverlayResponse::Heads(heads.into_iter().map(Blob).collect()))
         }
-        Question::CompareHeads { message } => {
+        OverlayRequest::CompareHeads { message } => {
             let _permit = comparing.acquire().await;
-            let Some(all) = catalogs.all_heads() else { return Ok(Answer::NotFound) };
+            let Some(all) = catalogs.all_heads() else { return Ok(OverlayResponse::NotFound) };
             let result = context.env.compute(move || all.answer(&message)).await;
-            result.map(Answer::Compared).map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
+            result
+                .map(OverlayResponse::Compared)
+                .map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
         }
-        Question::Reconcile { message, .. } => {
+        OverlayRequest::Reconcile { message, .. } => {
             let _permit = comparing.acquire().await;
             reconcile(context, own, message).await
         }
-        Question::Entries { ids, .. } => {
+        OverlayRequest::Entries { ids, .. } => {
             let _permit = comparing.acquire().await;
-            Ok(Answer::Entries(own.entries(context, ids).await?))
+            Ok(OverlayResponse::Entries(own.entries(context, ids).await?))
         }
-        Question::Block { root, path } => public_block(context, root, path).await,
-        Question::Changes { after, has, .. } => {
+        OverlayRequest::Block { root, path } => public_block(context, root, path).await,
+        OverlayRequest::Changes { after, has, .. } => {
             let _permit = comparing.acquire().await;
             changes(context, own, after, has).await
         }
-        Question::Summary { from, .. } => own.outline.part(context, from).await,
-        Question::Search { query, limit, .. } => {
+        OverlayRequest::Summary { from, .. } => own.outline.part(context, from).await,
+        OverlayRequest::Search { query, limit, .. } => {
             let _permit = comparing.acquire().await;
-            Ok(Answer::Found(find(context, search, &query, limit).await?))
+            Ok(OverlayResponse::Found(find(context, search, &query, limit).await?))
         }
     }
 }
@@ -153,14 +157,14 @@ async fn respond<E: Env>(
 async fn head_and_entries<E: Env>(
     context: &FederationContext<E>,
     own: &LocalCatalog,
-) -> Result<Result<(Bytes, Arc<EntryList>), Answer>, Fault> {
+) -> Result<Result<(Bytes, Arc<EntryList>), OverlayResponse>, Fault> {
     // Read the head first, so that the list is at least as recent.
-    let Some(head) = own.head(context).await? else { return Ok(Err(Answer::NotFound)) };
+    let Some(head) = own.head(context).await? else { return Ok(Err(OverlayResponse::NotFound)) };
     let listed = own.listed(context).await?;
     let result =
         Head::checked(&head).map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
     if listed.standing() < result.standing {
-        return Ok(Err(Answer::Busy { retry_after_ms: BUSY_MS }));
+        return Ok(Err(OverlayResponse::Busy { retry_after_ms: BUSY_MS }));
     }
     Ok(Ok((head, listed)))
 }
@@ -170,7 +174,7 @@ async fn changes<E: Env>(
     own: &LocalCatalog,
     after: u64,
     has: Option<Tally>,
-) -> Result<Answer, Fault> {
+) -> Result<OverlayResponse, Fault> {
     let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
         Err(answer) => return Ok(answer),
@@ -180,14 +184,14 @@ async fn changes<E: Env>(
             let listed = Arc::clone(&listed);
             context.env.compute(move || listed.left(after, has)).await
         }
-        None => Left::All,
+        None => RemainingEntries::All,
     };
     // The requester must reconcile anyway, which also finds the new entries.
-    if left == Left::Unsaid {
-        return Ok(Answer::Changes { head, left, entries: Vec::new(), next: None });
+    if left == RemainingEntries::Unsaid {
+        return Ok(OverlayResponse::Changes { head, left, entries: Vec::new(), next: None });
     }
     let (entries, next) = LocalCatalog::entries_after(context, &listed, after).await?;
-    Ok(Answer::Changes { head, left, entries, next })
+    Ok(OverlayResponse::Changes { head, left, entries, next })
 }
 
 /// Returns the signed public entries that best match a query.
@@ -213,7 +217,7 @@ async fn reconcile<E: Env>(
     context: &FederationContext<E>,
     own: &LocalCatalog,
     message: Bytes,
-) -> Result<Answer, Fault> {
+) -> Result<OverlayResponse, Fault> {
     let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
         Err(answer) => return Ok(answer),
@@ -221,7 +225,7 @@ async fn reconcile<E: Env>(
     let compare = move || listed.items.answer(&message);
     let result = context.env.compute(compare).await;
     let message = result.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
-    Ok(Answer::Reconcile { head, message })
+    Ok(OverlayResponse::Reconcile { head, message })
 }
 
 /// Returns the last block of `path`, after verifying that it is reachable from a public root.
@@ -229,11 +233,13 @@ async fn public_block<E: Env>(
     context: &FederationContext<E>,
     root: Cid,
     path: Vec<Cid>,
-) -> Result<Answer, Fault> {
+) -> Result<OverlayResponse, Fault> {
     let is_public =
         context.meta.read(Freshness::Local, move |state| query::is_public(state, &root));
     if !is_public.await? {
-        return Ok(Answer::NotFound);
+        return Ok(OverlayResponse::NotFound);
     }
-    Ok(block_at_path(&context.objects, root, &path).await?.map_or(Answer::NotFound, Answer::Block))
+    Ok(block_at_path(&context.objects, root, &path)
+        .await?
+        .map_or(OverlayResponse::NotFound, OverlayResponse::Block))
 }

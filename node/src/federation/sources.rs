@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::stream::StreamExt as _;
-use protocol::catalog::{Answered, Known, ProviderKey, Reach, Sources};
-use protocol::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_PATIENCE};
+use protocol::catalog::{ClusterStatus, ProviderKey, Reachability, SourceOutcome, Sources};
+use protocol::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_LOOKUP_TIMEOUT};
 use protocol::{Cid, ClusterId, Fault, Kind};
 use tokio::sync::{OnceCell, oneshot};
 
@@ -94,19 +94,19 @@ pub(super) async fn sources<E: Env>(
     let sources = SharedSources::default();
     let listed: Vec<ClusterId> = listed.iter().filter_map(|entry| Some(entry.listed?.0)).collect();
     let known = catalogs.known();
-    let is_allowed = |known: &&Known| known.reach != Reach::CutOff;
+    let is_allowed = |known: &&ClusterStatus| known.reach != Reachability::CutOff;
     let lists = known.iter().filter(is_allowed).filter(|known| listed.contains(&known.cluster));
-    let mut lists: Vec<&Known> = lists.collect();
+    let mut lists: Vec<&ClusterStatus> = lists.collect();
     // Shuffle, or an attacker could rank first by creating clusters with low IDs.
     context.env.prng().shuffle(&mut lists);
-    lists.sort_by_key(|known| known.reach == Reach::Unreached);
+    lists.sort_by_key(|known| known.reach == Reachability::Unreached);
     catalogs.note_used(lists.iter().map(|known| known.cluster));
     // Interleave the clusters so that no single one fills the list.
     for at in 0..CATALOG_CONTACTS_MAX {
         let contacts = lists.iter().filter_map(|known| known.contacts.get(at).cloned());
         contacts.for_each(|contact| sources.lock().add(contact));
     }
-    if lists.iter().all(|known| known.reach == Reach::Unreached) {
+    if lists.iter().all(|known| known.reach == Reachability::Unreached) {
         let is_unlisted = sources.lock().is_empty();
         if is_unlisted {
             sources.find_more_providers(context, catalogs, root).await?;
@@ -129,7 +129,7 @@ async fn probe_sources<E: Env>(env: &E, catalogs: &Catalogs, sources: &SharedSou
     let Some(permit) = env.within(PROBE_TIMEOUT, acquire).await else { return };
     // Rank responsive sources first, then unprobed ones, then unresponsive ones.
     for contact in contacts.iter().chain(contacts.iter().take(PROBES_MAX)) {
-        sources.lock().note(contact, Answered::Not, 1);
+        sources.lock().note(contact, SourceOutcome::Not, 1);
     }
     contacts.truncate(PROBES_MAX);
     let (found, first) = oneshot::channel();
@@ -143,7 +143,7 @@ async fn probe_sources<E: Env>(env: &E, catalogs: &Catalogs, sources: &SharedSou
                 biased; // prefer a response to the deadline
                 contact = responsive.next() => {
                     let Some(contact) = contact else { break };
-                    sources.lock().note(&contact, Answered::Right(Duration::ZERO), 1);
+                    sources.lock().note(&contact, SourceOutcome::Right(Duration::ZERO), 1);
                     if let Some(found) = found.take() {
                         end = end.min(own.now().after(PROBE_GRACE));
                         // The caller may have stopped waiting.
@@ -192,7 +192,7 @@ async fn find_providers<E: Env>(
     };
     let mut found = context.env.net().providers(ProviderKey::of(&root));
     if is_needed {
-        let first = context.env.within(PROVIDER_PATIENCE, found.recv()).await.flatten();
+        let first = context.env.within(PROVIDER_LOOKUP_TIMEOUT, found.recv()).await.flatten();
         let Some(first) = first else {
             catalogs.note_missed(root, context.env.now());
             return Err(not_found());
@@ -202,7 +202,7 @@ async fn find_providers<E: Env>(
     // Free the lookup slot when the fetch is dropped or the timeout passes again.
     let sources = Arc::downgrade(&sources.sources);
     let env = context.env.clone();
-    let end = env.now().after(PROVIDER_PATIENCE);
+    let end = env.now().after(PROVIDER_LOOKUP_TIMEOUT);
     context.env.spawn("catalog.seek", async move {
         while sources.strong_count() > 0 && env.now() < end {
             tokio::select! {

@@ -4,9 +4,9 @@
 //! does not read the index, and assumes that each document matches the query.
 
 use protocol::api::{Mark, Marked};
-use protocol::limits::SEARCH_MARKS_MAX;
+use protocol::limits::SEARCH_HIGHLIGHTS_MAX;
 use protocol::search::relevance::{errors_forgiven, part_errors_forgiven};
-use protocol::search::{Clause, Query, Wanted};
+use protocol::search::{Clause, Condition, Query};
 use tantivy::Term;
 use tantivy::query::{DfaWrapper, FuzzyTermQuery};
 use tantivy::schema::Field;
@@ -76,12 +76,12 @@ impl<'a> Highlighter<'a> {
         // Content type parameters are not indexed.
         let content_type = document.content_type.split(';').next().unwrap_or_default();
         self.mark(content_type, (Marked::ContentType, None), &mut marks);
-        marks.truncate(SEARCH_MARKS_MAX);
+        marks.truncate(SEARCH_HIGHLIGHTS_MAX);
         marks
     }
 
     fn mark(&mut self, text: &str, (part, tag): (Marked, Option<&String>), marks: &mut Vec<Mark>) {
-        if marks.len() >= SEARCH_MARKS_MAX {
+        if marks.len() >= SEARCH_HIGHLIGHTS_MAX {
             return;
         }
         let mut found = Vec::new();
@@ -97,7 +97,7 @@ impl<'a> Highlighter<'a> {
             }
         }
         let chars = |bytes: usize| text.get(..bytes).map_or(0, |before| before.chars().count());
-        let marked = merge_ranges(found).into_iter().take(SEARCH_MARKS_MAX);
+        let marked = merge_ranges(found).into_iter().take(SEARCH_HIGHLIGHTS_MAX);
         marks.extend(marked.map(|(start, end)| Mark {
             part,
             tag: tag.cloned(),
@@ -110,18 +110,18 @@ impl<'a> Highlighter<'a> {
     fn matches_filter(&self, part: Marked, tag: Option<&String>, text: &str) -> bool {
         let mut wanted = self.query.clauses.iter().filter(|clause| !clause.excludes);
         wanted.any(|Clause { wanted, .. }| match (part, wanted) {
-            (Marked::Bucket, Wanted::Bucket(bucket)) => bucket == text,
-            (Marked::TagName, Wanted::Tag { name, .. }) => name == text,
-            (Marked::TagValue, Wanted::Tag { name, value }) => {
+            (Marked::Bucket, Condition::Bucket(bucket)) => bucket == text,
+            (Marked::TagName, Condition::Tag { name, .. }) => name == text,
+            (Marked::TagValue, Condition::Tag { name, value }) => {
                 Some(name) == tag && value.as_deref() == Some(text)
             }
-            (Marked::ContentType, Wanted::Type(_)) => true,
+            (Marked::ContentType, Condition::Type(_)) => true,
             _ => false,
         })
     }
 }
 
-/// Returns up to [`SEARCH_MARKS_MAX`] highlights for each document. The documents must be hits of
+/// Returns up to [`SEARCH_HIGHLIGHTS_MAX`] highlights for each document. The documents must be hits of
 /// `query`.
 #[must_use]
 pub fn marks<'a>(
@@ -140,14 +140,15 @@ fn patterns(
 ) -> Vec<Vec<Pattern>> {
     let required = query.clauses.iter().filter(|clause| !clause.excludes);
     let phrases = required.filter_map(|Clause { wanted, .. }| {
-        let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
+        let (Condition::Word(text) | Condition::Phrase(text) | Condition::Prefix(text)) = wanted
+        else {
             return None;
         };
         let mut words = tokenize(text);
         let last = words.pop()?;
-        let last = if matches!(wanted, Wanted::Prefix(_)) {
+        let last = if matches!(wanted, Condition::Prefix(_)) {
             Pattern::Prefix(last)
-        } else if matches!(wanted, Wanted::Word(_)) && words.is_empty() {
+        } else if matches!(wanted, Condition::Word(_)) && words.is_empty() {
             Pattern::fuzzy(&last, typos(&last))
         } else {
             Pattern::Exact(last)
@@ -188,7 +189,7 @@ fn merge_ranges(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
 #[cfg(test)]
 mod tests {
     use protocol::api::{Mark, Marked};
-    use protocol::limits::SEARCH_MARKS_MAX;
+    use protocol::limits::SEARCH_HIGHLIGHTS_MAX;
     use protocol::search::Query;
 
     use super::super::{Document, marks};
@@ -258,7 +259,7 @@ mod tests {
 
     #[test]
     fn limits_and_merges_highlights() {
-        assert_eq!(marked(&"a ".repeat(500), "a").len(), SEARCH_MARKS_MAX);
+        assert_eq!(marked(&"a ".repeat(500), "a").len(), SEARCH_HIGHLIGHTS_MAX);
         // Overlapping matches merge into one highlight.
         assert_eq!(marked("a b a b a", "\"a b a\""), [(Marked::Key, "a b a b a".to_owned())]);
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::catalog::Entry;
 use protocol::metadata::Tags;
-use protocol::search::{Outline, Query, Summary, Wish, whom_to_ask};
+use protocol::search::{Query, Summary, SummaryBuilder, SummaryQuery, select_clusters};
 use protocol::{Cid, Codec, Prng, WallTime};
 
 use super::index_test::{document, index_of, keys};
@@ -32,17 +32,17 @@ fn entry(key: &str) -> Entry {
     }
 }
 
-fn summary_matches((name, rest): (Vec<String>, Vec<String>), wish: &Wish) -> bool {
-    let mut outline = Outline::default();
+fn summary_matches((name, rest): (Vec<String>, Vec<String>), wish: &SummaryQuery) -> bool {
+    let mut outline = SummaryBuilder::default();
     outline.add(name, rest);
     let summary = Summary::decode(outline.encode().unwrap()).unwrap();
-    !whom_to_ask(wish, &[(Arc::new(summary), 0)]).is_empty()
+    !select_clusters(wish, &[(Arc::new(summary), 0)]).is_empty()
 }
 
 /// Whether a query is sent to a cluster that publishes only this key.
 fn is_routed(key: &str, query: &str) -> bool {
     let mut words = Words::default();
-    let wish = Wish::with_parts(&Query::parse(query).unwrap(), |text| words.split(text));
+    let wish = SummaryQuery::with_parts(&Query::parse(query).unwrap(), |text| words.split(text));
     summary_matches(words.summary_terms(&entry(key)), &wish)
 }
 
@@ -126,8 +126,8 @@ fn summaries_are_compatible_with_peers_that_know_only_whole_words() {
         (REPORT, "报", false),
     ] {
         let parsed = Query::parse(query).unwrap();
-        let old = Wish::of(&parsed, |text| words.of(text));
-        let new = Wish::with_parts(&parsed, |text| words.split(text));
+        let old = SummaryQuery::of(&parsed, |text| words.of(text));
+        let new = SummaryQuery::with_parts(&parsed, |text| words.split(text));
         assert_eq!(summary_matches(words.summary_terms(&entry(key)), &old), expected, "{query}");
         assert_eq!(summary_matches(words.of_entry(&entry(key)), &new), expected, "{query}");
     }

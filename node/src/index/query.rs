@@ -10,7 +10,7 @@ use protocol::search::relevance::{
     ALIKE_SCORE, NAME_BOOST, PART_ALIKE_SCORE, PART_SCORE, PREFIX_SCORE, errors_forgiven,
     part_errors_forgiven,
 };
-use protocol::search::{Clause, Query, Wanted};
+use protocol::search::{Clause, Condition, Query};
 use tantivy::Term;
 use tantivy::query::{
     AllQuery, BooleanQuery, BoostQuery, ConstScoreQuery, DisjunctionMaxQuery, EmptyQuery,
@@ -69,7 +69,7 @@ fn compile(
     let mut clauses: Vec<(Occur, BoxedQuery)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
         // The caller has already applied cluster filters.
-        if matches!(wanted, Wanted::Cluster(_)) {
+        if matches!(wanted, Condition::Cluster(_)) {
             continue;
         }
         let occur = if *excludes { Occur::MustNot } else { Occur::Must };
@@ -92,9 +92,10 @@ struct Compiler<'a> {
 
 impl Compiler<'_> {
     /// Matches a clause against whole words and word parts. The better score counts.
-    fn wanted(&mut self, wanted: &Wanted, is_exact: bool) -> BoxedQuery {
+    fn wanted(&mut self, wanted: &Condition, is_exact: bool) -> BoxedQuery {
         let whole = self.whole(wanted, is_exact);
-        let (Wanted::Word(text) | Wanted::Phrase(text) | Wanted::Prefix(text)) = wanted else {
+        let (Condition::Word(text) | Condition::Phrase(text) | Condition::Prefix(text)) = wanted
+        else {
             return whole;
         };
         let parts = self.words.parts(text);
@@ -104,7 +105,7 @@ impl Compiler<'_> {
         if has_compound(text) {
             fields.extend([(self.fields.name, NAME_BOOST), (self.fields.words, 1.0)]);
         }
-        let allows_typos = matches!(wanted, Wanted::Word(_)) && leading.is_empty() && !is_exact;
+        let allows_typos = matches!(wanted, Condition::Word(_)) && leading.is_empty() && !is_exact;
         let errors = if allows_typos { part_errors_forgiven(last) } else { 0 };
         let mut alternatives = vec![whole];
         for (field, boost) in fields {
@@ -113,7 +114,7 @@ impl Compiler<'_> {
                 let fuzzy = self.fuzzy(field, FuzzyTermQuery::new(term.clone(), errors, true));
                 alternatives.push(Box::new(ConstScoreQuery::new(fuzzy, PART_ALIKE_SCORE * boost)));
             }
-            let query: BoxedQuery = match (matches!(wanted, Wanted::Prefix(_)), leading) {
+            let query: BoxedQuery = match (matches!(wanted, Condition::Prefix(_)), leading) {
                 (false, []) => Box::new(TermQuery::new(term, IndexRecordOption::Basic)),
                 (false, _) => Box::new(PhraseQuery::new(terms(field, &parts))),
                 (true, []) => self.fuzzy(field, FuzzyTermQuery::new_prefix(term, 0, true)),
@@ -132,21 +133,21 @@ impl Compiler<'_> {
         Box::new(DisjunctionMaxQuery::new(alternatives))
     }
 
-    fn whole(&mut self, wanted: &Wanted, is_exact: bool) -> BoxedQuery {
+    fn whole(&mut self, wanted: &Condition, is_exact: bool) -> BoxedQuery {
         let fields = self.fields;
         match wanted {
-            Wanted::Word(text) => match &self.words.of(text)[..] {
+            Condition::Word(text) => match &self.words.of(text)[..] {
                 [word] => any([
                     self.word(fields.name, word, is_exact, NAME_BOOST),
                     self.word(fields.words, word, is_exact, 1.0),
                 ]),
                 words => self.phrase(words),
             },
-            Wanted::Phrase(text) => {
+            Condition::Phrase(text) => {
                 let words = self.words.of(text);
                 self.phrase(&words)
             }
-            Wanted::Prefix(text) => {
+            Condition::Prefix(text) => {
                 let words = self.words.of(text);
                 let fields = [(fields.name, NAME_BOOST), (fields.words, 1.0)];
                 match words.split_last() {
@@ -166,16 +167,16 @@ impl Compiler<'_> {
                     })),
                 }
             }
-            Wanted::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
-            Wanted::Type(text) => exact(fields.content_type, text),
-            Wanted::Owner(text) => exact(self.owner, text),
-            Wanted::Bucket(text) => exact(fields.bucket, text),
-            Wanted::Size { least, most } => {
+            Condition::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
+            Condition::Type(text) => exact(fields.content_type, text),
+            Condition::Owner(text) => exact(self.owner, text),
+            Condition::Bucket(text) => exact(fields.bucket, text),
+            Condition::Size { least, most } => {
                 let bound = |bytes: u64| Bound::Included(Term::from_field_u64(fields.size, bytes));
                 let range = RangeQuery::new(bound(*least), bound(*most));
                 Box::new(ConstScoreQuery::new(Box::new(range), 0.0))
             }
-            Wanted::Cluster(_) => Box::new(AllQuery),
+            Condition::Cluster(_) => Box::new(AllQuery),
         }
     }
 

@@ -7,7 +7,7 @@ use std::io;
 
 use protocol::PeerId;
 use protocol::format::FormatError;
-use protocol::raft::{Ballot, Configuration, Configured, Content, Place, Record};
+use protocol::raft::{self, Ballot, Configuration, Content, Record, StoredConfiguration};
 
 use super::types::{
     Entry, LeaderId, LogId, Membership, Payload, Proposal, RaftNode, StoredMembership, Vote,
@@ -17,11 +17,11 @@ pub(super) fn invalid_data(error: FormatError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-pub(super) fn place(id: LogId) -> Place {
-    Place { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }
+pub(super) fn place(id: LogId) -> raft::LogId {
+    raft::LogId { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }
 }
 
-pub(super) fn log_id(place: Place) -> LogId {
+pub(super) fn log_id(place: raft::LogId) -> LogId {
     LogId::new(LeaderId { term: place.term, node_id: place.leader }, place.index)
 }
 
@@ -53,13 +53,18 @@ fn membership(configuration: Configuration) -> Result<Membership, FormatError> {
     })
 }
 
-pub(super) fn configured(stored: &StoredMembership) -> Configured {
-    Configured { at: stored.log_id().map(place), configuration: configuration(stored.membership()) }
+pub(super) fn configured(stored: &StoredMembership) -> StoredConfiguration {
+    StoredConfiguration {
+        at: stored.log_id().map(place),
+        configuration: configuration(stored.membership()),
+    }
 }
 
 /// # Errors
 /// [`FormatError::Malformed`] if the membership is invalid, such as a voter that is not a member.
-pub(super) fn stored_membership(configured: Configured) -> Result<StoredMembership, FormatError> {
+pub(super) fn stored_membership(
+    configured: StoredConfiguration,
+) -> Result<StoredMembership, FormatError> {
     Ok(StoredMembership::new(configured.at.map(log_id), membership(configured.configuration)?))
 }
 
@@ -102,7 +107,7 @@ mod tests {
 
     use bytes::Bytes;
     use protocol::PeerId;
-    use protocol::raft::{Configuration, Content, Place, Record};
+    use protocol::raft::{self, Configuration, Content, Record};
 
     use super::{configuration, entry, record};
     use crate::meta::types::{Membership, RaftNode};
@@ -115,7 +120,7 @@ mod tests {
         });
         let voters = vec![[1].into(), [1, 300].into()];
         let membership = Membership::new(voters, BTreeMap::from(seats)).unwrap();
-        let at = Place { term: 3, leader: 300, index: 7 };
+        let at = raft::LogId { term: 3, leader: 300, index: 7 };
         for content in [
             Content::Blank,
             Content::Command(Bytes::from_static(b"")),

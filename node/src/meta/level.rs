@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use protocol::metadata::{ControlOp, FeatureLevel, Member, Op, query};
-use protocol::raft::{Answer, Ask};
+use protocol::raft::{RaftRequest, RaftResponse};
 use protocol::{Fault, Kind};
 
 use super::controller::all_members;
@@ -16,7 +16,7 @@ use crate::env::Env;
 /// How long a member may take to report its build.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The only version that predates [`Ask::Version`].
+/// The only version that predates [`RaftRequest::Version`].
 const RELEASED_VERSION: &str = "0.1.0";
 
 /// The software that a member runs.
@@ -38,9 +38,12 @@ impl<E: Env> Meta<E> {
         if member.raft_id == self.raft_id().0 {
             return Some(self.own_build());
         }
-        match self.transport().ask(member.raft_id, member.peer, Ask::Version, VERSION_TIMEOUT).await
+        match self
+            .transport()
+            .ask(member.raft_id, member.peer, RaftRequest::Version, VERSION_TIMEOUT)
+            .await
         {
-            Ok(Answer::Version { version, level }) => Some(Build { version, level }),
+            Ok(RaftResponse::Version { version, level }) => Some(Build { version, level }),
             Err(fault) if fault.kind == Kind::Invalid => {
                 Some(Build { version: RELEASED_VERSION.to_owned(), level: FeatureLevel::RELEASED })
             }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
 use protocol::fault_injection::{Bug, Bugs};
-use protocol::raft::{Ballot, Place, Record, decode, encode};
+use protocol::raft::{self, Ballot, Record, decode, encode};
 use tokio::sync::oneshot;
 
 use super::convert::{self, entry_bytes, invalid_data};
@@ -174,7 +174,7 @@ impl<E: Env> Log<E> {
         let [vote, committed, purged] = stored;
         let vote = vote.map(|bytes| decode::<Ballot>("vote", &bytes)).transpose();
         let place = |bytes: Option<Bytes>| {
-            bytes.map(|bytes| decode::<Place>("place", &bytes)).transpose().map_err(corrupt)
+            bytes.map(|bytes| decode::<raft::LogId>("place", &bytes)).transpose().map_err(corrupt)
         };
         let mut state = State {
             vote: vote.map_err(corrupt)?.map(convert::vote),

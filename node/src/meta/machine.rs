@@ -21,7 +21,7 @@ use openraft::storage::{
 use protocol::metadata::{
     Draft, Effect, Source, StampedCommand, apply_stamped, encode_answer, query,
 };
-use protocol::raft::{Configured, Content, Progress, Record, encode};
+use protocol::raft::{Content, Progress, Record, StoredConfiguration, encode};
 
 use super::convert;
 use super::effects::EffectPublisher;
@@ -166,7 +166,7 @@ impl<E: Env> Machine<E> {
             if let Payload::Membership(membership) = &entry.payload {
                 let at = Some(convert::place(entry.log_id));
                 progress.configured =
-                    Configured { at, configuration: convert::configuration(membership) };
+                    StoredConfiguration { at, configuration: convert::configuration(membership) };
             }
         }
         // Before the write, so that neither a crash nor a reader gets ahead of the observer.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition};
-use protocol::raft::{ANYBODY, Answer, Ask};
+use protocol::raft::{ANY_RAFT_ID, RaftRequest, RaftResponse};
 use protocol::{Fault, Kind, PeerId};
 
 use super::convert;
@@ -31,7 +31,8 @@ impl<E: Env> Meta<E> {
         peer: PeerId,
         timeout: Duration,
     ) -> Result<Vec<(RaftId, PeerId)>, Fault> {
-        let Answer::Seats(seats) = self.transport().ask(ANYBODY, peer, Ask::Seats, timeout).await?
+        let RaftResponse::Seats(seats) =
+            self.transport().ask(ANY_RAFT_ID, peer, RaftRequest::Seats, timeout).await?
         else {
             return Err(Fault::new(
                 Kind::Unavailable,

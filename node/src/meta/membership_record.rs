@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use protocol::format::{FORMAT_VERSION, FormatError, decode, encode};
 use protocol::invite::Welcome;
-use protocol::limits::GUEST_ANSWER_BYTES_MAX;
+use protocol::limits::JOIN_RESPONSE_BYTES_MAX;
 use protocol::{ClusterId, Fault, Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ const LOCKED_VERSION: u8 = 2;
 const RECORD_NAME: &str = "the cluster membership record";
 
 /// Size limit of the record. It exceeds that of a join response.
-const BYTES_MAX: usize = 2 * GUEST_ANSWER_BYTES_MAX;
+const BYTES_MAX: usize = 2 * JOIN_RESPONSE_BYTES_MAX;
 
 /// How far a peer has got in becoming a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,8 +18,8 @@ use openraft::{OptionalSend, Snapshot};
 use protocol::format::Blob;
 use protocol::format::FormatError;
 use protocol::raft::{
-    Answer, Appended, Ask, BatchSize, Candidacy, Identity, Letter, Voted, is_snapshot_overdue,
-    open, seal,
+    self, Appended, BatchSize, Identity, RaftEnvelope, RaftRequest, RaftResponse, Voted,
+    is_snapshot_overdue, open, seal,
 };
 use protocol::timeouts::transfer_time;
 use protocol::wire::{Class, Reply, Request};
@@ -65,14 +65,15 @@ impl<E: Env> RaftTransport<E> {
         &self,
         to: u64,
         peer: PeerId,
-        ask: Ask,
+        ask: RaftRequest,
         timeout: Duration,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<RaftResponse, Fault> {
         let Identity { raft_id: from, cluster } = self.identity;
         let internal = |error: FormatError| {
             Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
-        let body = seal("Raft request", &Letter { cluster, from, to, ask }).map_err(internal)?;
+        let body =
+            seal("Raft request", &RaftEnvelope { cluster, from, to, ask }).map_err(internal)?;
         let timeout = timeout.saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
         match self.rpc.call(peer, Class::Control, request, timeout).await? {
@@ -146,10 +147,10 @@ impl<E: Env> MemberClient<E> {
     /// Sends `bytes` of entries or snapshot data, and adapts the batch size to the response time.
     async fn send_batch(
         &mut self,
-        ask: Ask,
+        ask: RaftRequest,
         bytes: usize,
         timeout: Duration,
-    ) -> Result<Answer, RPCError<Types>> {
+    ) -> Result<RaftResponse, RPCError<Types>> {
         let started = self.transport.env.now();
         let response = self.ask(ask, timeout).await;
         let elapsed = response.is_ok().then(|| self.transport.env.now().since(started));
@@ -158,12 +159,16 @@ impl<E: Env> MemberClient<E> {
         response
     }
 
-    async fn ask(&self, ask: Ask, timeout: Duration) -> Result<Answer, RPCError<Types>> {
+    async fn ask(
+        &self,
+        ask: RaftRequest,
+        timeout: Duration,
+    ) -> Result<RaftResponse, RPCError<Types>> {
         let noted = self.rollback_check.ensure_recorded(self.target, self.peer, timeout).await;
         noted.map_err(|fault| RPCError::Unreachable(Unreachable::from_string(fault)))?;
         let answer = self.transport.ask(self.target, self.peer, ask, timeout).await;
         match answer {
-            Ok(Answer::Misdelivered) => {
+            Ok(RaftResponse::Misdelivered) => {
                 let text = format!("peer {} is no longer Raft member {}", self.peer, self.target);
                 Err(RPCError::Unreachable(Unreachable::from_string(text)))
             }
@@ -175,16 +180,16 @@ impl<E: Env> MemberClient<E> {
     async fn request_vote(
         &self,
         request: VoteRequest<Types>,
-        ask: fn(Candidacy) -> Ask,
+        ask: fn(raft::VoteRequest) -> RaftRequest,
         option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let candidacy = Candidacy {
+        let candidacy = raft::VoteRequest {
             ballot: convert::ballot(request.vote),
             last: request.last_log_id.map(convert::place),
             transfer: request.leadership_transfer,
         };
         let answer = self.ask(ask(candidacy), option.hard_ttl()).await?;
-        let Answer::Voted(Voted { ballot, granted, last }) = answer else {
+        let RaftResponse::Voted(Voted { ballot, granted, last }) = answer else {
             return Err(unexpected());
         };
         Ok(VoteResponse::new(convert::vote(ballot), last.map(convert::log_id), granted))
@@ -219,8 +224,9 @@ impl<E: Env> MemberClient<E> {
             let bytes: usize = page.iter().map(|(key, value)| key.len() + value.len()).sum();
             sent_bytes += bytes as u64;
             let entries = page.into_iter().map(|(key, value)| (Blob(key), Blob(value))).collect();
-            let ask = Ask::Page { transfer, number, entries };
-            let Answer::Page(is_kept) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await? else {
+            let ask = RaftRequest::Page { transfer, number, entries };
+            let RaftResponse::Page(is_kept) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await?
+            else {
                 return Err(unexpected().into());
             };
             if !is_kept {
@@ -228,14 +234,14 @@ impl<E: Env> MemberClient<E> {
             }
             number += 1;
         }
-        let ask = Ask::Finish {
+        let ask = RaftRequest::Finish {
             transfer,
             pages: number,
             ballot: convert::ballot(vote),
             applied: snapshot.meta.last_log_id.map(convert::place),
             configured: convert::configured(&snapshot.meta.last_membership),
         };
-        let Answer::Finished(ballot) = self.ask(ask, INSTALL_TIMEOUT).await? else {
+        let RaftResponse::Finished(ballot) = self.ask(ask, INSTALL_TIMEOUT).await? else {
             return Err(unexpected().into());
         };
         let ballot = ballot.ok_or_else(|| broken("the receiver is missing snapshot pages"))?;
@@ -285,13 +291,13 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         let (count, bytes) = leading_batch(&request.entries, self.batch.bytes());
         let (batch, rest) = request.entries.split_at(count);
         let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_TIMEOUT };
-        let ask = Ask::Append {
+        let ask = RaftRequest::Append {
             ballot,
             previous: request.prev_log_id.map(convert::place),
             entries: batch.iter().map(convert::record).collect(),
             committed: request.leader_commit.map(convert::place),
         };
-        let Answer::Appended(appended) = self.send_batch(ask, bytes, timeout).await? else {
+        let RaftResponse::Appended(appended) = self.send_batch(ask, bytes, timeout).await? else {
             return Err(unexpected());
         };
         Ok(match appended {
@@ -314,7 +320,7 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.request_vote(request, Ask::Vote, &option).await
+        self.request_vote(request, RaftRequest::Vote, &option).await
     }
 
     async fn pre_vote(
@@ -322,7 +328,7 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.request_vote(request, Ask::PreVote, &option).await
+        self.request_vote(request, RaftRequest::PreVote, &option).await
     }
 
     async fn full_snapshot(
@@ -346,12 +352,12 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
         let last = request.last_log_id().copied();
-        let ask = Ask::Transfer {
+        let ask = RaftRequest::Transfer {
             ballot: convert::ballot(*request.from_leader()),
             to: *request.to_node_id(),
             last: last.map(convert::place),
         };
-        let Answer::Transfer(is_ready) = self.ask(ask, option.hard_ttl()).await? else {
+        let RaftResponse::Transfer(is_ready) = self.ask(ask, option.hard_ttl()).await? else {
             return Err(unexpected());
         };
         let refused = TransferLeaderError::LogNotFlushed { expected: last, actual: None };

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use protocol::raft::keeps_quiet;
+use protocol::raft::should_pause_sending;
 
 use super::handle::Meta;
 use crate::env::Env;
@@ -40,7 +40,7 @@ pub(super) async fn watch<E: Env>(meta: Meta<E>) {
         let election = meta.timeouts().scale(meta.settings().election.1);
         let status = meta.status();
         let silence = status.quorum_silence().unwrap_or_else(|| env.now().since(since));
-        let term = if keeps_quiet(silence, election) { status.term } else { NEVER };
+        let term = if should_pause_sending(silence, election) { status.term } else { NEVER };
         meta.replication_pause().0.store(term, Ordering::Relaxed);
         env.sleep_until(env.now().after(election / 4)).await;
     }

@@ -12,7 +12,7 @@ use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use protocol::metadata::{
     Actor, Command, Op, Outcome, Refusal, RequestId, StampedCommand, decode_answer,
 };
-use protocol::raft::{Answer, Ask};
+use protocol::raft::{RaftRequest, RaftResponse};
 use protocol::{Fault, Instant, Kind, PeerId, WallTime};
 
 use super::handle::Meta;
@@ -156,13 +156,13 @@ impl<E: Env> Meta<E> {
                 self.metrics().proposals_forwarded.inc();
                 // A leader that is silent for an election timeout has been replaced.
                 let timeout = self.settings().election.1.min(end.since(self.env().now()));
-                let ask = Ask::Propose(command.clone());
+                let ask = RaftRequest::Propose(command.clone());
                 match self.transport().ask(raft_id, peer, ask, timeout).await {
-                    Ok(Answer::Proposed(answer)) => Attempt::Done(answer),
-                    Ok(Answer::NotLeader(leader)) => Attempt::NotLeader(
+                    Ok(RaftResponse::Proposed(answer)) => Attempt::Done(answer),
+                    Ok(RaftResponse::NotLeader(leader)) => Attempt::NotLeader(
                         leader.map(|(id, key)| (id, PeerId::from_public_key(key))),
                     ),
-                    Ok(Answer::Misdelivered) => Attempt::NotLeader(None),
+                    Ok(RaftResponse::Misdelivered) => Attempt::NotLeader(None),
                     Ok(_) | Err(_) => Attempt::InDoubt,
                 }
             }
@@ -197,13 +197,13 @@ impl<E: Env> Meta<E> {
     }
 
     /// Proposes a command that another peer forwarded, if this peer leads.
-    pub(super) async fn propose_here(&self, command: &Bytes) -> Answer {
+    pub(super) async fn propose_here(&self, command: &Bytes) -> RaftResponse {
         match self.attempt_here(command).await {
-            Attempt::Done(answer) => Answer::Proposed(answer),
+            Attempt::Done(answer) => RaftResponse::Proposed(answer),
             Attempt::NotLeader(leader) => {
-                Answer::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
+                RaftResponse::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
             }
-            Attempt::InDoubt => Answer::InDoubt,
+            Attempt::InDoubt => RaftResponse::InDoubt,
         }
     }
 }

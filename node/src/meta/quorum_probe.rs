@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use protocol::Instant;
-use protocol::raft::{OutOfTouch, Touch};
+use protocol::raft::{NoQuorum, QuorumContact};
 
 use super::handle::Meta;
 use crate::env::Env;
@@ -41,9 +41,9 @@ impl<E: Env> Meta<E> {
     /// whose result a later call uses.
     ///
     /// # Errors
-    /// [`OutOfTouch`] if there was no contact, or a probe has not succeeded, for longer than an
+    /// [`NoQuorum`] if there was no contact, or a probe has not succeeded, for longer than an
     /// election takes.
-    pub fn in_touch(&self) -> Result<(), OutOfTouch> {
+    pub fn in_touch(&self) -> Result<(), NoQuorum> {
         let now = self.env().now();
         let quorum = self.status().quorum_silence();
         let unanswered = {
@@ -57,7 +57,7 @@ impl<E: Env> Meta<E> {
             }
             probe.since.map(|since| now.since(since))
         };
-        let touch = Touch { leader: self.leader_silence(), quorum, unanswered };
+        let touch = QuorumContact { leader: self.leader_silence(), quorum, unanswered };
         touch.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
     }
 

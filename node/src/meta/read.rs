@@ -14,7 +14,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
 use protocol::fault_injection::Bug;
 use protocol::metadata::{FeatureLevel, Source, SourceError, query};
-use protocol::raft::{Answer, Ask, Ballot};
+use protocol::raft::{Ballot, RaftRequest, RaftResponse};
 use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::oneshot;
 use tracing::error;
@@ -184,25 +184,25 @@ impl<E: Env> Meta<E> {
             let answer = tokio::select! {
                 biased; // prefer a response
                 answer = self.ask_read_index(leader, end) => answer,
-                () = watch_successor(self, leader, &mut watch) => Answer::NotLeader(None),
+                () = watch_successor(self, leader, &mut watch) => RaftResponse::NotLeader(None),
             };
             match answer {
-                Answer::ReadIndex(index) => return Ok(index),
-                Answer::NotLeader(leader) => {
+                RaftResponse::ReadIndex(index) => return Ok(index),
+                RaftResponse::NotLeader(leader) => {
                     hint = leader.map(|(id, key)| (id, PeerId::from_public_key(key)));
                 }
-                Answer::Appended(_)
-                | Answer::Voted(_)
-                | Answer::Transfer(_)
-                | Answer::Page(_)
-                | Answer::Finished(_)
-                | Answer::Proposed(_)
-                | Answer::InDoubt
-                | Answer::Misdelivered
-                | Answer::Seats(_)
-                | Answer::Noted
-                | Answer::Version { .. }
-                | Answer::Outdated(_) => {}
+                RaftResponse::Appended(_)
+                | RaftResponse::Voted(_)
+                | RaftResponse::Transfer(_)
+                | RaftResponse::Page(_)
+                | RaftResponse::Finished(_)
+                | RaftResponse::Proposed(_)
+                | RaftResponse::InDoubt
+                | RaftResponse::Misdelivered
+                | RaftResponse::Seats(_)
+                | RaftResponse::Noted
+                | RaftResponse::Version { .. }
+                | RaftResponse::Outdated(_) => {}
             }
             if self.env().now() >= end {
                 return Err(leader_timeout());
@@ -217,16 +217,17 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    async fn ask_read_index(&self, leader: Option<(u64, PeerId)>, end: Instant) -> Answer {
+    async fn ask_read_index(&self, leader: Option<(u64, PeerId)>, end: Instant) -> RaftResponse {
         match leader {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.read_index_here().await,
             Some((raft_id, peer)) => {
                 let timeout = self.settings().election.1.min(end.since(self.env().now()));
-                let request = self.own_vote().await.map_or(Ask::ReadIndex, Ask::ReadIndexAt);
+                let request =
+                    self.own_vote().await.map_or(RaftRequest::ReadIndex, RaftRequest::ReadIndexAt);
                 let answer = self.transport().ask(raft_id, peer, request, timeout).await;
-                answer.unwrap_or(Answer::NotLeader(None))
+                answer.unwrap_or(RaftResponse::NotLeader(None))
             }
-            None => Answer::NotLeader(None),
+            None => RaftResponse::NotLeader(None),
         }
     }
 
@@ -249,7 +250,7 @@ impl<E: Env> Meta<E> {
     ///
     /// If this leader holds the same vote now and the two form a quorum, then no later leader was
     /// elected before the read began. A round of heartbeats would prove no more, so it is skipped.
-    pub(super) async fn read_index_for(&self, follower: u64, ballot: Ballot) -> Answer {
+    pub(super) async fn read_index_for(&self, follower: u64, ballot: Ballot) -> RaftResponse {
         let (own, vote) = (self.raft_id().0, convert::vote(ballot));
         let confirmed = self.raft().with_raft_state(move |state| {
             let is_quorum = |voters: &BTreeSet<u64>| {
@@ -264,24 +265,24 @@ impl<E: Env> Meta<E> {
             (is_confirmed && committed.leader_id == vote.leader_id).then_some(committed.index)
         });
         match self.on_host(confirmed).await {
-            Ok(Some(index)) => Answer::ReadIndex(index),
+            Ok(Some(index)) => RaftResponse::ReadIndex(index),
             Ok(None) | Err(_) => self.read_index_here().await,
         }
     }
 
     /// Returns the read index, if a quorum confirms that this peer leads.
-    pub(super) async fn read_index_here(&self) -> Answer {
+    pub(super) async fn read_index_here(&self) -> RaftResponse {
         if self.bugs().has(Bug::StaleRead) && self.status().is_leader {
-            return Answer::ReadIndex(self.status().applied.unwrap_or(0));
+            return RaftResponse::ReadIndex(self.status().applied.unwrap_or(0));
         }
         let linearizer = self.raft().get_read_linearizer(ReadPolicy::ReadIndex);
         match self.on_host(linearizer).await {
-            Ok(linearizer) => Answer::ReadIndex(linearizer.read_log_id().index()),
+            Ok(linearizer) => RaftResponse::ReadIndex(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(other))) => {
                 let leader = leader_of(&other);
-                Answer::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
+                RaftResponse::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
             }
-            Err(_) => Answer::NotLeader(None),
+            Err(_) => RaftResponse::NotLeader(None),
         }
     }
 }

@@ -11,7 +11,8 @@ use protocol::metadata::{
     SourceError, StampedCommand, apply, apply_stamped, query, recovery_index,
 };
 use protocol::raft::{
-    Ballot, Configuration, Configured, Content, Identity, Place, Progress, Record, decode, encode,
+    Ballot, Configuration, Content, Identity, LogId, Progress, Record, StoredConfiguration, decode,
+    encode,
 };
 use protocol::{ClusterId, Fault, Kind, WallTime};
 
@@ -114,14 +115,14 @@ pub async fn finish_restore<D: Disk>(
     header: &BackupHeader,
     survivor: Survivor,
 ) -> Result<(), Fault> {
-    let applied = Place { term: 0, leader: 0, index: header.index };
+    let applied = LogId { term: 0, leader: 0, index: header.index };
     commit(disk, RESTORED_GENERATION, Some(applied), survivor).await
 }
 
 async fn commit<D: Disk>(
     disk: &D,
     generation: u32,
-    applied: Option<Place>,
+    applied: Option<LogId>,
     survivor: Survivor,
 ) -> Result<(), Fault> {
     let build = move |reader: &dyn MapReader| {
@@ -134,7 +135,7 @@ async fn commit<D: Disk>(
 fn recovery_batch(
     reader: &dyn MapReader,
     generation: u32,
-    applied: Option<Place>,
+    applied: Option<LogId>,
     Survivor { mut member, now }: Survivor,
 ) -> Result<Batch, Fault> {
     let stored = Generation::new(reader, generation);
@@ -145,7 +146,7 @@ fn recovery_batch(
         member = Member { raft_id: member.raft_id, ..known };
     }
     let (raft_id, key) = (member.raft_id, *member.peer.public_key());
-    let place = Place {
+    let place = LogId {
         term: last.map_or(0, |last| last.term) + 1,
         leader: raft_id,
         index: recovery_index(last.map_or(0, |last| last.index), now),
@@ -158,7 +159,7 @@ fn recovery_batch(
 
     let configuration =
         Configuration { voters: vec![[raft_id].into()], seats: [(raft_id, key)].into() };
-    let configured = Configured { at: Some(place), configuration };
+    let configured = StoredConfiguration { at: Some(place), configuration };
     let progress = Progress { generation, applied: Some(place), configured };
     let progress = encode("progress", &progress).map_err(failed)?;
     let mut batch = raft_state(cluster, place)?;
@@ -167,7 +168,7 @@ fn recovery_batch(
 }
 
 /// Returns the changes that discard the Raft log and state, and start new ones at `place`.
-fn raft_state(cluster: ClusterId, place: Place) -> Result<Batch, Fault> {
+fn raft_state(cluster: ClusterId, place: LogId) -> Result<Batch, Fault> {
     let mut batch = Batch::default();
     for map in [Map::RaftLog, Map::RaftState] {
         batch.delete_range(map, Bytes::new(), LAST_KEY.to_vec());
@@ -188,11 +189,11 @@ fn raft_state(cluster: ClusterId, place: Place) -> Result<Batch, Fault> {
 fn apply_tail(
     reader: &dyn MapReader,
     state: &mut Draft<'_, Generation<'_>>,
-    mut last: Option<Place>,
-) -> Result<Option<Place>, Fault> {
+    mut last: Option<LogId>,
+) -> Result<Option<LogId>, Fault> {
     query::level(state).map_err(failed)?.check_supported().map_err(failed)?;
     loop {
-        let next = |last: Option<Place>| last.map_or(0, |last| last.index + 1);
+        let next = |last: Option<LogId>| last.map_or(0, |last| last.index + 1);
         let from = next(last).to_be_bytes();
         let page = reader.scan(Map::RaftLog, &from, None, TAIL_PAGE_ENTRIES).map_err(failed)?;
         if page.is_empty() {

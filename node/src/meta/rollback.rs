@@ -20,7 +20,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use protocol::limits::META_MARKS_MAX;
-use protocol::raft::{Answer, Ask, Mark, Marks, Standing, decode, encode, is_enough, judge};
+use protocol::raft::{
+    Mark, MarkerCheck, Marks, RaftRequest, RaftResponse, check_markers, decode, encode,
+    has_marker_quorum,
+};
 use protocol::timeouts::TimeoutPreset;
 use protocol::{Fault, Instant, Kind, PeerId};
 use tracing::{debug, info};
@@ -156,10 +159,10 @@ impl<E: Env> RollbackCheck<E> {
         *self.inner.participation.value()
     }
 
-    fn judge(&self, remembered: Option<Mark>, markers: &Marks) -> Standing {
-        let standing = judge(remembered, markers);
-        let is_ignored = self.inner.is_disabled && standing == Standing::Outdated;
-        if is_ignored { Standing::Newer } else { standing }
+    fn check_markers(&self, remembered: Option<Mark>, markers: &Marks) -> MarkerCheck {
+        let standing = check_markers(remembered, markers);
+        let is_ignored = self.inner.is_disabled && standing == MarkerCheck::Outdated;
+        if is_ignored { MarkerCheck::Newer } else { standing }
     }
 
     /// Has a member record this peer's marker, unless it has already recorded one from this run.
@@ -194,10 +197,10 @@ impl<E: Env> RollbackCheck<E> {
         let markers = self.lock().own.clone();
         let number = markers.latest.number;
         let answer =
-            self.inner.transport.ask(raft_id, peer, Ask::CheckIn(markers), timeout).await?;
-        let remembered = if let Answer::Outdated(remembered) = answer {
+            self.inner.transport.ask(raft_id, peer, RaftRequest::CheckIn(markers), timeout).await?;
+        let remembered = if let RaftResponse::Outdated(remembered) = answer {
             Some(remembered)
-        } else if answer == Answer::Noted {
+        } else if answer == RaftResponse::Noted {
             None
         } else {
             let detail = format!("peer {peer} sent an unexpected response to the rollback check");
@@ -205,7 +208,9 @@ impl<E: Env> RollbackCheck<E> {
         };
         let mut state = self.lock();
         // The member may have recorded a later marker from this same directory in the meantime.
-        if remembered.is_some() && self.judge(remembered, &state.own) == Standing::Outdated {
+        if remembered.is_some()
+            && self.check_markers(remembered, &state.own) == MarkerCheck::Outdated
+        {
             drop(state);
             self.inner.failure.set_outdated(outdated(peer));
             return Err(Fault::new(Kind::Conflict, outdated(peer)));
@@ -231,13 +236,15 @@ impl<E: Env> RollbackCheck<E> {
         raft_id: u64,
         markers: &Marks,
         is_member: impl Fn(u64) -> bool,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<RaftResponse, Fault> {
         let _one = self.inner.recording.lock().await;
         let remembered = self.lock().remembered.get(&raft_id).copied();
-        match (self.judge(remembered, markers), remembered) {
-            (Standing::Outdated, Some(remembered)) => return Ok(Answer::Outdated(remembered)),
-            (Standing::Current, _) => return Ok(Answer::Noted),
-            (Standing::Newer | Standing::Outdated, _) => {}
+        match (self.check_markers(remembered, markers), remembered) {
+            (MarkerCheck::Outdated, Some(remembered)) => {
+                return Ok(RaftResponse::Outdated(remembered));
+            }
+            (MarkerCheck::Current, _) => return Ok(RaftResponse::Noted),
+            (MarkerCheck::Newer | MarkerCheck::Outdated, _) => {}
         }
         let mut batch = Batch::default();
         let mut gone = BTreeSet::new();
@@ -255,7 +262,7 @@ impl<E: Env> RollbackCheck<E> {
         let mut state = self.lock();
         state.remembered.retain(|id, _| !gone.contains(id));
         state.remembered.insert(raft_id, markers.latest);
-        Ok(Answer::Noted)
+        Ok(RaftResponse::Noted)
     }
 
     /// Converts the error of a marker write. A disk failure stops the peer.
@@ -275,7 +282,7 @@ impl<E: Env> RollbackCheck<E> {
 
 impl<E: Env> Meta<E> {
     /// Records a member's latest marker.
-    pub(super) async fn note(&self, raft_id: u64, markers: &Marks) -> Result<Answer, Fault> {
+    pub(super) async fn note(&self, raft_id: u64, markers: &Marks) -> Result<RaftResponse, Fault> {
         self.rollback_check().note(raft_id, markers, |id| self.peer_of(id).is_some()).await
     }
 
@@ -356,7 +363,8 @@ impl<E: Env> Meta<E> {
         let is_everybody = voters.iter().flatten().all(|id| *id == own || recorded_by.contains(id));
         let has_waited = self.env().now().since(rollback_check.inner.began)
             >= self.timeouts().scale(ALL_VOTERS_TIMEOUT);
-        if is_known && (is_everybody || has_waited && is_enough(&voters, own, &recorded_by)) {
+        if is_known && (is_everybody || has_waited && has_marker_quorum(&voters, own, &recorded_by))
+        {
             info!(voters = recorded_by.len(), "rollback check passed");
             self.start_participating();
         }

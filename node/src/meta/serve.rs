@@ -7,7 +7,8 @@
 use protocol::format::Blob;
 use protocol::format::FormatError;
 use protocol::raft::{
-    ANYBODY, Answer, Appended, Ask, Candidacy, Identity, Letter, Voted, open, seal,
+    self, ANY_RAFT_ID, Appended, Identity, RaftEnvelope, RaftRequest, RaftResponse, Voted, open,
+    seal,
 };
 use protocol::{Fault, Kind, PeerId};
 
@@ -29,45 +30,50 @@ impl<E: Env> Meta<E> {
     /// [`Kind::Invalid`] if it is malformed, or [`Kind::Internal`] if Raft has failed on this peer.
     pub async fn serve(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
-        let envelope: Letter = open("Raft request", &body).map_err(invalid)?;
+        let envelope: RaftEnvelope = open("Raft request", &body).map_err(invalid)?;
         let response = if self.is_addressed_to_us(from, &envelope) {
             self.handle_request(from, envelope.from, envelope.ask).await?
         } else {
             self.metrics().messages_refused.inc();
-            Answer::Misdelivered
+            RaftResponse::Misdelivered
         };
         seal("Raft response", &response).map_err(invalid)
     }
 
-    fn is_addressed_to_us(&self, from: PeerId, envelope: &Letter) -> bool {
+    fn is_addressed_to_us(&self, from: PeerId, envelope: &RaftEnvelope) -> bool {
         let Identity { raft_id, cluster } = self.identity();
         // Accept an unknown sender, because it may be a leader that joined recently.
         let seat = self.peer_of(envelope.from);
-        let is_for_anybody = envelope.to == ANYBODY && envelope.ask == Ask::Seats;
+        let is_for_anybody = envelope.to == ANY_RAFT_ID && envelope.ask == RaftRequest::Seats;
         envelope.cluster == cluster
             && (envelope.to == raft_id || is_for_anybody)
             && envelope.from != raft_id
             && seat.is_none_or(|peer| peer == from)
     }
 
-    async fn handle_request(&self, peer: PeerId, from: u64, ask: Ask) -> Result<Answer, Fault> {
+    async fn handle_request(
+        &self,
+        peer: PeerId,
+        from: u64,
+        ask: RaftRequest,
+    ) -> Result<RaftResponse, Fault> {
         match &ask {
-            Ask::Append { .. } | Ask::Page { .. } | Ask::Finish { .. } => {
+            RaftRequest::Append { .. } | RaftRequest::Page { .. } | RaftRequest::Finish { .. } => {
                 self.ready_for(from, peer, true).await?;
             }
-            Ask::Vote(_) | Ask::PreVote(_) | Ask::Transfer { .. } => {
+            RaftRequest::Vote(_) | RaftRequest::PreVote(_) | RaftRequest::Transfer { .. } => {
                 self.ready_for(from, peer, false).await?;
             }
             // These do not depend on votes or entries that a rollback could have lost.
-            Ask::Propose(_)
-            | Ask::ReadIndex
-            | Ask::ReadIndexAt(_)
-            | Ask::Seats
-            | Ask::CheckIn(_)
-            | Ask::Version => {}
+            RaftRequest::Propose(_)
+            | RaftRequest::ReadIndex
+            | RaftRequest::ReadIndexAt(_)
+            | RaftRequest::Seats
+            | RaftRequest::CheckIn(_)
+            | RaftRequest::Version => {}
         }
         match ask {
-            Ask::Append { ballot, previous, entries, committed } => {
+            RaftRequest::Append { ballot, previous, entries, committed } => {
                 let entries: Result<Vec<Entry>, FormatError> =
                     entries.into_iter().map(convert::entry).collect();
                 let request = AppendEntriesRequest {
@@ -81,7 +87,7 @@ impl<E: Env> Meta<E> {
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                     self.note_heard();
                 }
-                Ok(Answer::Appended(match response {
+                Ok(RaftResponse::Appended(match response {
                     AppendEntriesResponse::Success => Appended::All,
                     AppendEntriesResponse::PartialSuccess(until) => {
                         Appended::Part(until.map(convert::place))
@@ -92,31 +98,31 @@ impl<E: Env> Meta<E> {
                     }
                 }))
             }
-            Ask::Vote(candidacy) => {
+            RaftRequest::Vote(candidacy) => {
                 let response = self.on_host(self.raft().vote(vote_request(candidacy))).await;
-                Ok(Answer::Voted(voted(&response.map_err(failed)?)))
+                Ok(RaftResponse::Voted(voted(&response.map_err(failed)?)))
             }
-            Ask::PreVote(candidacy) => {
+            RaftRequest::PreVote(candidacy) => {
                 let response = self.on_host(self.raft().pre_vote(vote_request(candidacy))).await;
-                Ok(Answer::Voted(voted(&response.map_err(failed)?)))
+                Ok(RaftResponse::Voted(voted(&response.map_err(failed)?)))
             }
-            Ask::Transfer { ballot, to, last } => {
+            RaftRequest::Transfer { ballot, to, last } => {
                 let request = TransferLeaderRequest::new(
                     convert::vote(ballot),
                     to,
                     last.map(convert::log_id),
                 );
                 let response = self.on_host(self.raft().handle_transfer_leader(request)).await;
-                Ok(Answer::Transfer(response.map_err(failed)?.is_ok()))
+                Ok(RaftResponse::Transfer(response.map_err(failed)?.is_ok()))
             }
-            Ask::Page { transfer, number, entries } => {
+            RaftRequest::Page { transfer, number, entries } => {
                 let page = entries.into_iter().map(|(Blob(key), Blob(value))| (key, value));
                 let written = self.receiver().page(transfer, number, page.collect()).await;
-                Ok(Answer::Page(written.map_err(failed)?))
+                Ok(RaftResponse::Page(written.map_err(failed)?))
             }
-            Ask::Finish { transfer, pages, ballot, applied, configured } => {
+            RaftRequest::Finish { transfer, pages, ballot, applied, configured } => {
                 let Some(contents) = self.receiver().finish(transfer, pages).await else {
-                    return Ok(Answer::Finished(None));
+                    return Ok(RaftResponse::Finished(None));
                 };
                 let last_membership = convert::stored_membership(configured).map_err(malformed)?;
                 let last_log_id = applied.map(convert::log_id);
@@ -124,26 +130,26 @@ impl<E: Env> Meta<E> {
                 let snapshot = Snapshot { meta, snapshot: contents };
                 let install = self.raft().install_full_snapshot(convert::vote(ballot), snapshot);
                 let response = self.on_host(install).await.map_err(failed)?;
-                Ok(Answer::Finished(Some(convert::ballot(response.vote))))
+                Ok(RaftResponse::Finished(Some(convert::ballot(response.vote))))
             }
-            Ask::Propose(command) => Ok(self.propose_here(&command).await),
-            Ask::ReadIndex => Ok(self.read_index_here().await),
-            Ask::ReadIndexAt(ballot) => Ok(self.read_index_for(from, ballot).await),
-            Ask::Seats => {
+            RaftRequest::Propose(command) => Ok(self.propose_here(&command).await),
+            RaftRequest::ReadIndex => Ok(self.read_index_here().await),
+            RaftRequest::ReadIndexAt(ballot) => Ok(self.read_index_for(from, ballot).await),
+            RaftRequest::Seats => {
                 let seats = self.status().members.into_iter();
                 let seats = seats.map(|seat| (seat.raft_id.0, *seat.peer.public_key()));
-                Ok(Answer::Seats(seats.collect()))
+                Ok(RaftResponse::Seats(seats.collect()))
             }
-            Ask::CheckIn(marks) => self.note(from, &marks).await,
-            Ask::Version => {
+            RaftRequest::CheckIn(marks) => self.note(from, &marks).await,
+            RaftRequest::Version => {
                 let Build { version, level } = self.own_build();
-                Ok(Answer::Version { version, level })
+                Ok(RaftResponse::Version { version, level })
             }
         }
     }
 }
 
-fn vote_request(candidacy: Candidacy) -> VoteRequest<super::types::Types> {
+fn vote_request(candidacy: raft::VoteRequest) -> VoteRequest<super::types::Types> {
     let last = candidacy.last.map(convert::log_id);
     let mut request = VoteRequest::new(convert::vote(candidacy.ballot), last);
     request.leadership_transfer = candidacy.transfer;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::raft::{Place, quorum_silence};
+use protocol::raft::{self, quorum_silence};
 use protocol::timeouts::TimeoutPreset;
 use protocol::{Instant, PeerId};
 
@@ -23,7 +23,7 @@ impl std::fmt::Display for RaftId {
 
 /// Identifies one version of the membership. Every change produces a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MembershipAt(pub(super) Option<Place>);
+pub struct MembershipAt(pub(super) Option<raft::LogId>);
 
 /// One member of the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

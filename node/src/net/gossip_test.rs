@@ -4,7 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "driver tests spawn their own tasks")]
 
 use bytes::Bytes;
-use protocol::limits::{OVERLAY_ANSWER_BYTES_MAX, OVERLAY_QUESTION_BYTES_MAX};
+use protocol::limits::{OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX};
 use tokio::sync::mpsc;
 
 use super::test_peer::{PeerOptions, TestPeer, within_deadline};
@@ -152,11 +152,11 @@ async fn overlay_requests_respect_size_limits_and_record_peers() {
         );
         within_deadline("an answer", asked).await.ok().map(|(_, answer)| answer.len())
     };
-    for length in [0, 1, OVERLAY_ANSWER_BYTES_MAX] {
-        assert_eq!(ask(length, OVERLAY_QUESTION_BYTES_MAX).await, Some(length));
+    for length in [0, 1, OVERLAY_RESPONSE_BYTES_MAX] {
+        assert_eq!(ask(length, OVERLAY_REQUEST_BYTES_MAX).await, Some(length));
     }
-    assert_eq!(ask(OVERLAY_ANSWER_BYTES_MAX + 1, 10).await, None);
-    assert_eq!(ask(1, OVERLAY_QUESTION_BYTES_MAX + 1).await, None);
+    assert_eq!(ask(OVERLAY_RESPONSE_BYTES_MAX + 1, 10).await, None);
+    assert_eq!(ask(1, OVERLAY_REQUEST_BYTES_MAX + 1).await, None);
     assert_eq!(ask(2, 10).await, Some(2), "later requests still work");
     // Each peer now knows the other's address.
     assert!(honest.net.strangers().contains(&host.named_address()), "{:?}", honest.net.strangers());

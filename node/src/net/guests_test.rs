@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::limits::{GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX};
+use protocol::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
 use protocol::wire::Class;
 
 use super::test_peer::{PeerOptions, QUIC, TCP, TestPeer, frame, within_deadline};
@@ -85,17 +85,17 @@ async fn enforces_message_size_limits() {
     let guest = TestPeer::start(PeerOptions::default()).await;
     let asked = serve(&host);
     let address = vec![host.named_address()];
-    for length in [0, 1, GUEST_ANSWER_BYTES_MAX] {
+    for length in [0, 1, JOIN_RESPONSE_BYTES_MAX] {
         let mut question = length.to_string().into_bytes();
-        question.resize(GUEST_QUESTION_BYTES_MAX, b' ');
+        question.resize(JOIN_REQUEST_BYTES_MAX, b' ');
         let answer = ask(&guest, address.clone(), &question).await.unwrap();
         assert_eq!(answer, vec![5; length]);
     }
-    let too_much = (GUEST_ANSWER_BYTES_MAX + 1).to_string();
+    let too_much = (JOIN_RESPONSE_BYTES_MAX + 1).to_string();
     assert_eq!(ask(&guest, address.clone(), too_much.as_bytes()).await, None);
     assert_eq!(ask(&guest, address.clone(), b"no number").await, None);
     let before = asked.load(Ordering::Relaxed);
-    assert_eq!(ask(&guest, address, &[b' '; GUEST_QUESTION_BYTES_MAX + 1]).await, None);
+    assert_eq!(ask(&guest, address, &[b' '; JOIN_REQUEST_BYTES_MAX + 1]).await, None);
     assert_eq!(asked.load(Ordering::Relaxed), before);
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use protocol::PeerId;
 use protocol::api::Link;
 use protocol::catalog::ProviderKey;
-use protocol::limits::{CONTENT_SOURCES_MAX, GUEST_PATIENCE, INBOX_FRAMES_MAX};
+use protocol::limits::{CONTENT_SOURCES_MAX, INBOX_FRAMES_MAX, NON_MEMBER_REQUEST_TIMEOUT};
 use protocol::wire::{Class, Frame};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
@@ -281,7 +281,9 @@ impl Net for RealNet {
         let tried = addresses.len();
         for address in addresses {
             let asked = self.request_at(protocol, address, question.clone());
-            if let Some(answered) = timeout(GUEST_PATIENCE, asked).await.unwrap_or(Ok(None))? {
+            if let Some(answered) =
+                timeout(NON_MEMBER_REQUEST_TIMEOUT, asked).await.unwrap_or(Ok(None))?
+            {
                 return Ok(answered);
             }
         }

@@ -8,7 +8,7 @@ use protocol::metadata::{DisplayName, FeatureLevel};
 use protocol::repair::ScrubSettings;
 use protocol::timeouts::TimeoutPreset;
 use protocol::topology::Zone;
-use protocol::transfer::SpreadRule;
+use protocol::transfer::ForwardPolicy;
 
 use crate::Planted;
 use crate::cluster::Entry;
@@ -43,7 +43,7 @@ pub struct NodeSettings {
     /// `None` disables federation with other clusters.
     pub federation: Option<Federation>,
     /// When replicas of a large upload are forwarded by other peers.
-    pub spread: SpreadRule,
+    pub spread: ForwardPolicy,
     /// The placement cache, which peers in one process may share.
     pub placements: Placements,
     /// Injected bugs, for tests.

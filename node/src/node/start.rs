@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::catalog::BookLimits;
+use protocol::catalog::RegistryLimits;
 use protocol::limits::INBOX_FRAMES_MAX;
 use protocol::repair::ScrubSettings;
 use protocol::topology::ReplicaCount;
@@ -157,7 +157,7 @@ impl<E: Env> Node<E> {
         let gossip = net.take_gossip().ok_or_else(taken)?;
         // With federation off, dropping the receivers rejects remote requests.
         let Some(Federation { quota, .. }) = federation else { return Ok(()) };
-        let limits = BookLimits {
+        let limits = RegistryLimits {
             own: self.cluster,
             clusters: quota.clusters,
             entries_of_one: quota.entries_of_one,

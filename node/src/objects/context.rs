@@ -7,7 +7,7 @@ use std::time::Duration;
 use protocol::fault_injection::Bugs;
 use protocol::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
 use protocol::metadata::{query, session_of};
-use protocol::transfer::{Pace, SpreadRule, window_bytes_within};
+use protocol::transfer::{ForwardPolicy, LatencyTracker, window_bytes_within};
 use protocol::{Fault, Kind, OwnerId};
 use tokio::sync::Semaphore;
 
@@ -51,7 +51,7 @@ pub struct ObjectContext<E: Env> {
     /// The job queue.
     pub work: Work,
     /// When large uploads relay replicas between peers.
-    pub spread: SpreadRule,
+    pub spread: ForwardPolicy,
     /// Counters.
     pub metrics: ObjectMetrics,
     pub(crate) bugs: Bugs,
@@ -65,7 +65,7 @@ pub(crate) struct TransferState {
     pub(super) edit_queues: EditQueues,
     pub(crate) lost: LostContent,
     /// Latency estimates for other peers, shared by all downloads.
-    pace: Mutex<Pace>,
+    pace: Mutex<LatencyTracker>,
     /// The newest upload session that this peer has caught up with, or 0.
     settled: AtomicU64,
     /// The transfers' share of the memory budget.
@@ -157,7 +157,7 @@ impl<E: Env> ObjectContext<E> {
     }
 
     /// Returns the latency estimates.
-    pub(super) fn pace(&self) -> MutexGuard<'_, Pace> {
+    pub(super) fn pace(&self) -> MutexGuard<'_, LatencyTracker> {
         // A panic can leave the estimates slightly off, but they decay.
         self.state.pace.lock().unwrap_or_else(PoisonError::into_inner)
     }

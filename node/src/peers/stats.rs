@@ -88,6 +88,6 @@ pub(crate) async fn fetch_stats<E: Env>(
 mod tests {
     #[test]
     fn the_request_does_not_collide_with_an_inventory_request() {
-        assert!(protocol::repair::Question::decode(super::REQUEST_BODY).is_err());
+        assert!(protocol::repair::InventoryRequest::decode(super::REQUEST_BODY).is_err());
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use protocol::fault_injection::Bugs;
-use protocol::repair::Foreground;
+use protocol::repair::ClientLatency;
 use protocol::{Instant, PeerId};
 
 use super::{GcMetrics, RecoveryGate, ScanMetrics};
@@ -58,9 +58,9 @@ impl<E: Env> RepairContext<E> {
     }
 
     /// Returns the client load and latency on this peer.
-    pub(super) fn foreground(&self) -> Foreground {
+    pub(super) fn foreground(&self) -> ClientLatency {
         let (objects, rpc) = (&self.objects.metrics, self.rpc.metrics());
-        Foreground {
+        ClientLatency {
             fetched: objects.block_responses.tally(),
             read: rpc.reads_served.tally(),
             written: rpc.writes_served.tally(),

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use lru::LruCache;
 use protocol::api::Mark;
-use protocol::catalog::{Known, Reach};
+use protocol::catalog::{ClusterStatus, Reachability};
 use protocol::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol::metadata::{BucketName, ObjectKey, Source, SourceError, query};
-use protocol::search::{Clause, Query, Wanted};
+use protocol::search::{Clause, Condition, Query};
 use protocol::{ClusterId, Fault, Instant, Kind, WallTime};
 use tokio::sync::Semaphore;
 use tracing::warn;
@@ -109,7 +109,7 @@ pub struct Part {
     /// Time since the local data was last known to be complete, or `None` if it never was.
     pub age: Option<Duration>,
     /// Its reachability, or `None` for the local cluster.
-    pub reach: Option<Reach>,
+    pub reach: Option<Reachability>,
     /// The outcome of the remote query. `None` if its entries are stored locally or it has no
     /// summary.
     pub asked: Option<Asked>,
@@ -118,7 +118,7 @@ pub struct Part {
 impl Part {
     /// Describes a remote cluster.
     #[must_use]
-    pub fn of(known: Known, now: WallTime) -> Self {
+    pub fn of(known: ClusterStatus, now: WallTime) -> Self {
         Self {
             cluster: known.cluster,
             name: known.name.to_string(),
@@ -266,7 +266,7 @@ impl Search {
         catalogs: &Catalogs,
         index: &Index,
         query: &Query,
-        clusters: Vec<Known>,
+        clusters: Vec<ClusterStatus>,
         is_next_page: bool,
     ) -> Result<RemoteResults, Fault> {
         let Some(text) = query.for_others() else { return Ok(RemoteResults::default()) };
@@ -411,7 +411,7 @@ fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
 /// The clusters selected for a search.
 struct SelectedClusters {
     own: bool,
-    others: Vec<Known>,
+    others: Vec<ClusterStatus>,
 }
 
 /// Selects clusters by the scope and the query's cluster filters.
@@ -419,7 +419,7 @@ fn select_clusters(
     query: &Query,
     scope: &Scope,
     here: &Part,
-    known: &[Known],
+    known: &[ClusterStatus],
 ) -> Result<SelectedClusters, Fault> {
     let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
         let all = known.iter().map(|known| (known.cluster, known.name.as_str()));
@@ -445,7 +445,7 @@ fn select_clusters(
         Scope::Cluster(text) => all = named(text)?,
     }
     for Clause { excludes, wanted } in &query.clauses {
-        let Wanted::Cluster(text) = wanted else { continue };
+        let Condition::Cluster(text) = wanted else { continue };
         match (named(text), excludes) {
             (Ok(named), excludes) => all.retain(|cluster| named.contains(cluster) != *excludes),
             // Excluding an unknown cluster has no effect.

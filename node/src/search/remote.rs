@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::catalog::{Answer, CatalogError, Entry, Known, Question, Reach, SignedEntry};
-use protocol::limits::{ROUTE_PATIENCE, SEARCH_HITS_MAX};
-use protocol::search::{Query, Wish, whom_to_ask};
+use protocol::catalog::{
+    CatalogError, ClusterStatus, Entry, OverlayRequest, OverlayResponse, Reachability, SignedEntry,
+};
+use protocol::limits::{REMOTE_SEARCH_TIMEOUT, SEARCH_HITS_MAX};
+use protocol::search::{Query, SummaryQuery, select_clusters};
 use protocol::{ClusterId, Fault};
 use tokio::sync::Semaphore;
 use tracing::debug;
@@ -47,12 +49,12 @@ pub(super) struct RemoteResults {
 }
 
 /// Returns the clusters whose catalogs are too large to store.
-pub(super) fn oversized(known: &[Known]) -> Vec<Known> {
-    known.iter().filter(|known| known.reach == Reach::TooLarge).cloned().collect()
+pub(super) fn oversized(known: &[ClusterStatus]) -> Vec<ClusterStatus> {
+    known.iter().filter(|known| known.reach == Reachability::TooLarge).cloned().collect()
 }
 
 /// Queries the most promising clusters. Selection and the requests may each take up to
-/// [`ROUTE_PATIENCE`], though selection usually takes milliseconds. `running` limits CPU use, and
+/// [`REMOTE_SEARCH_TIMEOUT`], though selection usually takes milliseconds. `running` limits CPU use, and
 /// `text` is the query as sent to remote clusters.
 pub(super) async fn search_remote<E: Env>(
     context: &SearchContext<E>,
@@ -60,7 +62,7 @@ pub(super) async fn search_remote<E: Env>(
     running: &Arc<Semaphore>,
     index: &Index,
     (query, text): (&Query, String),
-    clusters: Vec<Known>,
+    clusters: Vec<ClusterStatus>,
 ) -> Result<RemoteResults, Fault> {
     let now = context.env.now();
     let mut parts = BTreeMap::new();
@@ -70,18 +72,18 @@ pub(super) async fn search_remote<E: Env>(
         parts.insert(known.cluster, if is_late { Asked::Late } else { Asked::PassedOver });
         (!is_late).then_some((known, summary))
     });
-    let (clusters, summaries): (Vec<Known>, Vec<_>) = summed.unzip();
+    let (clusters, summaries): (Vec<ClusterStatus>, Vec<_>) = summed.unzip();
     if clusters.is_empty() {
         return Ok(RemoteResults { parts, ..RemoteResults::default() });
     }
     let looked_for = query.clone();
     let choose = move || {
         let mut words = Words::default();
-        let wish = Wish::with_parts(&looked_for, |text| words.split(text));
-        let targets = whom_to_ask(&wish, &summaries).into_iter();
+        let wish = SummaryQuery::with_parts(&looked_for, |text| words.split(text));
+        let targets = select_clusters(&wish, &summaries).into_iter();
         let targets =
             targets.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
-        targets.collect::<Vec<(Known, u32)>>()
+        targets.collect::<Vec<(ClusterStatus, u32)>>()
     };
     let choosing = async {
         let permit = Arc::clone(running).acquire_owned().await;
@@ -92,13 +94,13 @@ pub(super) async fn search_remote<E: Env>(
     let chosen = tokio::select! {
         biased; // prefer a result to the deadline
         chosen = choosing => chosen,
-        () = context.env.sleep_until(now.after(ROUTE_PATIENCE)) => {
+        () = context.env.sleep_until(now.after(REMOTE_SEARCH_TIMEOUT)) => {
             debug!(clusters = parts.len(), "timed out selecting clusters to search");
             return Ok(RemoteResults { parts, ..RemoteResults::default() });
         }
     };
     // Time spent on selection does not count against the remote clusters.
-    let end = context.env.now().after(ROUTE_PATIENCE);
+    let end = context.env.now().after(REMOTE_SEARCH_TIMEOUT);
     // Request the same hits for every page, because a page's position depends on all of them.
     let limit = u32::try_from(SEARCH_HITS_MAX).unwrap_or(u32::MAX);
     let sent_at = context.env.now();
@@ -106,7 +108,7 @@ pub(super) async fn search_remote<E: Env>(
     for (known, promised) in chosen {
         parts.insert(known.cluster, Asked::Late);
         silent.insert(known.cluster);
-        let request = Question::Search { cluster: known.cluster, query: text.clone(), limit };
+        let request = OverlayRequest::Search { cluster: known.cluster, query: text.clone(), limit };
         remote_query.push(async move {
             let response = query_cluster(context, &known, &request).await;
             let answered_at = context.env.now();
@@ -173,7 +175,7 @@ pub(super) async fn search_remote<E: Env>(
 /// Converts a cluster's entries to documents. Fails if any signature is invalid.
 async fn checked<E: Env>(
     context: &SearchContext<E>,
-    known: &Known,
+    known: &ClusterStatus,
     entries: Vec<SignedEntry>,
 ) -> Result<Vec<Document>, CatalogError> {
     let (cluster, key, wall) = (known.cluster, known.key, context.env.wall());
@@ -188,8 +190,8 @@ async fn checked<E: Env>(
 /// Sends staggered requests to a cluster's contacts and returns the first response.
 async fn query_cluster<E: Env>(
     context: &SearchContext<E>,
-    known: &Known,
-    request: &Question,
+    known: &ClusterStatus,
+    request: &OverlayRequest,
 ) -> Option<Vec<SignedEntry>> {
     let mut contacts = known.contacts.clone();
     context.env.prng().shuffle(&mut contacts);
@@ -204,7 +206,7 @@ async fn query_cluster<E: Env>(
         });
     }
     while let Some(response) = remote_query.next().await {
-        if let Some((_, Answer::Found(entries))) = response {
+        if let Some((_, OverlayResponse::Found(entries))) = response {
             return Some(entries);
         }
     }

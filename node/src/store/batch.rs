@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use futures::future::join_all;
 use protocol::Cid;
-use protocol::index::{Place, block_key};
+use protocol::index::{BlockLocation, block_key};
 use protocol::limits::REPAIR_BATCH_BYTES_MAX;
 use protocol::record::checksum;
 use protocol::wire::{BlockOutcome, OwnedBlock};
@@ -27,8 +27,8 @@ impl<E: Env> Store<E> {
         let places = places.map_err(|error| self.shared.disk_error(error))?;
         let (mut keys, mut expected, mut room) = (Vec::new(), Vec::new(), REPAIR_BATCH_BYTES_MAX);
         for (position, (cid, place)) in cids.iter().zip(places).enumerate() {
-            if let Some(Place::Small { bytes, checksum: sum }) =
-                place.and_then(|place| Place::decode(&place))
+            if let Some(BlockLocation::Small { bytes, checksum: sum }) =
+                place.and_then(|place| BlockLocation::decode(&place))
                 && let Some(rest) = room.checked_sub(bytes.into())
             {
                 room = rest;

@@ -1,7 +1,7 @@
 //! The commands that `Store` handles send to the writer task.
 
 use bytes::Bytes;
-use protocol::index::Place;
+use protocol::index::BlockLocation;
 use protocol::wire::BlockOutcome;
 use protocol::{Cid, OwnerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -20,7 +20,7 @@ pub(super) enum Command {
     Release { owner: OwnerId, reply: ReplyTo<Released> },
     Depart { wanted: Vec<ConfirmedRange>, proviso: Proviso, reply: ReplyTo<DeletionStep> },
     SetAccepting { is_open: bool, reply: ReplyTo<()> },
-    MarkCorrupt { cid: Cid, seen: Option<Place>, reply: ReplyTo<()> },
+    MarkCorrupt { cid: Cid, seen: Option<BlockLocation>, reply: ReplyTo<()> },
     Stop { reply: oneshot::Sender<()> },
 }
 

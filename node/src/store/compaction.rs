@@ -5,7 +5,7 @@
 //! puts are delayed only briefly. The file is deleted only after the index durably records that it
 //! has no live blocks.
 
-use protocol::index::{self, Place, Segment, block_in, footprint, segment_key};
+use protocol::index::{self, BlockLocation, Segment, block_in, footprint, segment_key};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -195,8 +195,8 @@ impl<E: Env> Writer<E> {
         let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
         for Candidate { key, cid, offset } in candidates {
             let place = self.shared.lookup(&cid).await?;
-            let Some(place @ Place::Segment { bytes, .. }) = place.filter(|place| {
-                matches!(place, Place::Segment { number, offset: at, .. }
+            let Some(place @ BlockLocation::Segment { bytes, .. }) = place.filter(|place| {
+                matches!(place, BlockLocation::Segment { number, offset: at, .. }
                     if (*number, *at) == (victim, offset))
             }) else {
                 update.drop_record_key(key);
@@ -217,12 +217,12 @@ impl<E: Env> Writer<E> {
                     parts.push(Bytes::copy_from_slice(&header.encode()));
                     parts.push(payload);
                     let offset = start + moved_bytes;
-                    update.set_location(&cid, Place::Segment { number, offset, bytes });
+                    update.set_location(&cid, BlockLocation::Segment { number, offset, bytes });
                     moved_bytes += taken;
                 }
                 ReadResult::Intact(None, _) | ReadResult::Corrupt => {
                     corrupt.push(cid);
-                    update.set_location(&cid, Place::Corrupt);
+                    update.set_location(&cid, BlockLocation::Corrupt);
                 }
             }
         }

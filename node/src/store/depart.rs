@@ -6,7 +6,7 @@
 //! partition. A partition too large for one batch is first split into ranges whose digests add up
 //! to the confirmed one, so each range contains only confirmed references.
 
-use protocol::index::{self, Place};
+use protocol::index::{self, BlockLocation};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -250,7 +250,7 @@ impl<E: Env> Writer<E> {
                 update.delete_block(cid);
                 step.departed.blocks += 1;
                 step.departed.bytes += place.block_bytes();
-                if let Place::Small { bytes, .. } = place {
+                if let BlockLocation::Small { bytes, .. } = place {
                     freed_small_bytes += u64::from(*bytes);
                 }
             }
@@ -271,14 +271,14 @@ impl<E: Env> Writer<E> {
     async fn intact_blocks(
         &self,
         references: &[RowKey],
-    ) -> Result<Option<Vec<(Cid, Place)>>, StoreError> {
+    ) -> Result<Option<Vec<(Cid, BlockLocation)>>, StoreError> {
         let mut cids: Vec<Cid> = references.iter().map(|reference| reference.cid).collect();
         cids.dedup();
         let keys: Vec<Bytes> = cids.iter().map(index::block_key).collect();
         let places = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let places = places.map_err(|error| self.shared.disk_error(error))?;
         let blocks = cids.into_iter().zip(places).map(|(cid, value)| {
-            let place = Place::decode(&value?).filter(|place| place.is_held())?;
+            let place = BlockLocation::decode(&value?).filter(|place| place.is_held())?;
             Some((cid, place))
         });
         Ok(blocks.collect())

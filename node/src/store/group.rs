@@ -5,7 +5,7 @@
 //! the segment is truncated to its previous length.
 
 use protocol::fault_injection::Bug;
-use protocol::index::{Place, block_key, footprint, reference_keys};
+use protocol::index::{BlockLocation, block_key, footprint, reference_keys};
 use protocol::repair::RowKey;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -184,7 +184,10 @@ impl<E: Env> Writer<E> {
     }
 
     /// Returns the locations of the group's blocks that are in the index.
-    async fn places_of(&self, group: &[GroupWrite]) -> Result<BTreeMap<Cid, Place>, StoreError> {
+    async fn places_of(
+        &self,
+        group: &[GroupWrite],
+    ) -> Result<BTreeMap<Cid, BlockLocation>, StoreError> {
         let mut cids = Vec::new();
         for member in group {
             match member {
@@ -196,14 +199,14 @@ impl<E: Env> Writer<E> {
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let values = values.map_err(|error| self.shared.disk_error(error))?;
         let known = cids.into_iter().zip(values).filter_map(|(cid, value)| {
-            let place = Place::decode(&value?)?;
+            let place = BlockLocation::decode(&value?)?;
             Some((cid, place))
         });
         Ok(known.collect())
     }
 
     /// Returns the disk space that the group's new blocks need.
-    fn missing_bytes(&self, group: &[GroupWrite], places: &BTreeMap<Cid, Place>) -> u64 {
+    fn missing_bytes(&self, group: &[GroupWrite], places: &BTreeMap<Cid, BlockLocation>) -> u64 {
         let mut missing = BTreeMap::new();
         for member in group {
             if let GroupWrite::Put(put) = member
@@ -215,7 +218,7 @@ impl<E: Env> Writer<E> {
         missing.values().sum()
     }
 
-    fn needs_segment(&self, group: &[GroupWrite], places: &BTreeMap<Cid, Place>) -> bool {
+    fn needs_segment(&self, group: &[GroupWrite], places: &BTreeMap<Cid, BlockLocation>) -> bool {
         group.iter().any(|member| match member {
             GroupWrite::Put(put) => {
                 !self.is_small(put.bytes.len() as u64)
@@ -233,7 +236,7 @@ impl<E: Env> Writer<E> {
     fn plan(
         &self,
         group: &[GroupWrite],
-        places: &mut BTreeMap<Cid, Place>,
+        places: &mut BTreeMap<Cid, BlockLocation>,
         known: &BTreeSet<RowKey>,
     ) -> GroupPlan {
         let mut update = IndexUpdate::new(&self.table);
@@ -282,7 +285,7 @@ impl<E: Env> Writer<E> {
     fn plan_put(
         &self,
         put: &Put,
-        places: &mut BTreeMap<Cid, Place>,
+        places: &mut BTreeMap<Cid, BlockLocation>,
         update: &mut IndexUpdate<'_>,
         plan: &mut GroupPlan,
     ) -> Verdict {
@@ -317,12 +320,12 @@ impl<E: Env> Writer<E> {
                 plan.parts.push(put.bytes.clone());
                 plan.segment_bytes += taken;
                 self.shared.recent().note_written(put.cid, put.bytes.clone());
-                Place::Segment { number, offset, bytes }
+                BlockLocation::Segment { number, offset, bytes }
             }
             Some(_) | None => {
                 update.put_small(&put.cid, put.bytes.clone());
                 plan.synced = true;
-                Place::Small { bytes, checksum: checksum(&put.bytes) }
+                BlockLocation::Small { bytes, checksum: checksum(&put.bytes) }
             }
         };
         update.set_location(&put.cid, place);

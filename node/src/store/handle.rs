@@ -245,7 +245,7 @@ impl<E: Env> Store<E> {
         let entries = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let entries = entries.map_err(|error| self.shared.disk_error(error))?;
         let length = |entry: Option<Bytes>| {
-            let place = entry.and_then(|value| index::Place::decode(&value))?;
+            let place = entry.and_then(|value| index::BlockLocation::decode(&value))?;
             place.is_held().then(|| u32::try_from(place.block_bytes()).unwrap_or(u32::MAX))
         };
         Ok(entries.into_iter().map(length).collect())
@@ -381,7 +381,7 @@ impl<E: Env> Store<E> {
         let (mut from, until) = index::range_of(&index::owned_by(&owner));
         if let Some(after) = after {
             let [_, key] = index::reference_keys(&after, &owner);
-            from = index::behind(&key);
+            from = index::key_after(&key);
         }
         let found = self.shared.env.disk().scan(Map::References, from, until, limit).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;

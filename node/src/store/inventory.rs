@@ -4,7 +4,7 @@
 //! are omitted because they cannot be served, and so is the placeholder owner `OwnerId::REPAIR`.
 //! The `root` flag is always false, because nothing uses it. Only the index is read.
 
-use protocol::index::{self, Place};
+use protocol::index::{self, BlockLocation};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -57,7 +57,7 @@ impl RowsWanted {
         };
         let behind = self.after.map(|after| {
             let [key, _] = index::reference_keys(&after.cid, &after.owner);
-            index::behind(&key)
+            index::key_after(&key)
         });
         Some(behind.map_or(first.clone(), |behind| behind.max(first)))
     }
@@ -67,7 +67,7 @@ impl RowsWanted {
         let at = index::reference_in(key).map(|reference| Partition::of(&reference.cid));
         let (Some(partitions), Some(at)) = (&self.partitions, at.filter(|at| !self.has(*at)))
         else {
-            return Some(index::behind(key));
+            return Some(index::key_after(key));
         };
         let next = partitions.partition_point(|partition| *partition < at);
         partitions.get(next).map(|partition| index::references_from(*partition))
@@ -126,6 +126,7 @@ fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> 
 /// Returns a block's length, or `None` if it is missing or corrupt.
 fn held_bytes(reader: &dyn MapReader, cid: &Cid) -> Result<Option<u32>, DiskError> {
     let value = reader.get(Map::Blocks, &index::block_key(cid))?;
-    let place = value.and_then(|value| Place::decode(&value)).filter(|place| place.is_held());
+    let place =
+        value.and_then(|value| BlockLocation::decode(&value)).filter(|place| place.is_held());
     Ok(place.and_then(|place| u32::try_from(place.block_bytes()).ok()))
 }

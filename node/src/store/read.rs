@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::Cid;
-use protocol::index::{Place, block_key};
+use protocol::index::{BlockLocation, block_key};
 use protocol::record::{RECORD_HEADER_BYTES, RecordHeader, checksum};
 
 use super::command::Command;
@@ -108,24 +108,24 @@ impl<E: Env> Store<E> {
 
 impl<E: Env> Shared<E> {
     /// Returns a block's location in the index.
-    pub(super) async fn lookup(&self, cid: &Cid) -> Result<Option<Place>, StoreError> {
+    pub(super) async fn lookup(&self, cid: &Cid) -> Result<Option<BlockLocation>, StoreError> {
         let value = self.env.disk().get(Map::Blocks, block_key(cid)).await;
         let value = value.map_err(|error| self.disk_error(error))?;
-        Ok(value.and_then(|value| Place::decode(&value)))
+        Ok(value.and_then(|value| BlockLocation::decode(&value)))
     }
 
     async fn read(
         &self,
         cid: &Cid,
-        place: Place,
+        place: BlockLocation,
         cache: PageCache,
     ) -> Result<ReadResult, StoreError> {
         let read = match place {
-            Place::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
-            Place::Segment { number, offset, bytes } => {
+            BlockLocation::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
+            BlockLocation::Segment { number, offset, bytes } => {
                 self.read_record(cid, number, offset, bytes, cache).await
             }
-            Place::Corrupt => Ok(ReadResult::Corrupt),
+            BlockLocation::Corrupt => Ok(ReadResult::Corrupt),
         };
         match read {
             Ok(found) => Ok(found),
@@ -140,7 +140,7 @@ impl<E: Env> Shared<E> {
     pub(super) async fn read_twice(
         &self,
         cid: &Cid,
-        place: Place,
+        place: BlockLocation,
     ) -> Result<ReadResult, StoreError> {
         match self.read(cid, place, PageCache::Use).await? {
             ReadResult::Corrupt => self.read(cid, place, PageCache::Use).await,

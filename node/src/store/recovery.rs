@@ -8,7 +8,7 @@
 //! placeholder owner until repair has restored the real references.
 
 use protocol::index::{
-    self, Place, Segment, TOTALS_KEY, Totals, block_in, block_key, footprint, segment_in,
+    self, BlockLocation, Segment, TOTALS_KEY, Totals, block_in, block_key, footprint, segment_in,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -128,7 +128,9 @@ impl<E: Env> Writer<E> {
                 }
             }
             match page.last() {
-                Some((last, _)) if page.len() == STORE_STEP_RECORDS => from = index::behind(last),
+                Some((last, _)) if page.len() == STORE_STEP_RECORDS => {
+                    from = index::key_after(last)
+                }
                 Some(_) | None => return Ok(doomed),
             }
         }
@@ -276,11 +278,10 @@ impl<E: Env> Writer<E> {
         let keys = records.iter().map(|record| block_key(&record.header.cid)).collect();
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let values = values.map_err(|error| self.shared.disk_error(error))?;
-        let known = records
-            .iter()
-            .zip(values)
-            .filter_map(|(record, value)| Some((record.header.cid, Place::decode(&value?)?)));
-        let mut places: BTreeMap<Cid, Place> = known.collect();
+        let known = records.iter().zip(values).filter_map(|(record, value)| {
+            Some((record.header.cid, BlockLocation::decode(&value?)?))
+        });
+        let mut places: BTreeMap<Cid, BlockLocation> = known.collect();
         let mut update = IndexUpdate::new(&self.table);
         for Record { offset, header } in records {
             let old = places.get(&header.cid).copied();
@@ -293,7 +294,7 @@ impl<E: Env> Writer<E> {
             }
             // The later record wins, because it replaced one that was corrupt or being compacted.
             let (number, offset, bytes) = (tail.number, *offset, header.payload_bytes);
-            let place = Place::Segment { number, offset, bytes };
+            let place = BlockLocation::Segment { number, offset, bytes };
             update.set_location(&header.cid, place);
             places.insert(header.cid, place);
             if !header.moved || tail.index_lost {
@@ -349,20 +350,22 @@ impl<E: Env> Writer<E> {
                 let (Some(cid), Some(at)) = (block_in(value), index::offset_in(key)) else {
                     continue;
                 };
-                if let Some(place @ Place::Segment { number: its, offset, bytes }) =
+                if let Some(place @ BlockLocation::Segment { number: its, offset, bytes }) =
                     self.shared.lookup(&cid).await?
                     && (its, offset) == (number, at)
                     && at + footprint(bytes.into()) > end
                 {
                     update.vacate(&cid, place);
-                    update.set_location(&cid, Place::Corrupt);
+                    update.set_location(&cid, BlockLocation::Corrupt);
                     given_up += 1;
                 }
             }
             let changes = update.finish();
             self.commit(changes, Durability::Buffered).await?;
             match page.last() {
-                Some((last, _)) if page.len() == STORE_STEP_RECORDS => from = index::behind(last),
+                Some((last, _)) if page.len() == STORE_STEP_RECORDS => {
+                    from = index::key_after(last)
+                }
                 Some(_) | None => break,
             }
         }

@@ -43,7 +43,7 @@ fn is_referenced(reader: &dyn MapReader, cid: &Cid, owners: &[OwnerId]) -> Resul
     };
     let mut left = owners;
     while let (Some(first), Some(last)) = (left.first(), left.last()) {
-        let until = index::behind(&key(last));
+        let until = index::key_after(&key(last));
         let rows = reader.scan(Map::References, &key(first), Some(&until), 1)?;
         let Some(row) = rows.first().and_then(|(key, _)| index::reference_in(key)) else { break };
         match left.binary_search(&row.owner) {

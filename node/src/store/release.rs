@@ -4,7 +4,7 @@
 //! batch, so a crash cannot undo it.
 
 use protocol::OwnerId;
-use protocol::index::{self, Place, block_in, owner_in};
+use protocol::index::{self, BlockLocation, block_in, owner_in};
 use protocol::limits::STORE_RELEASE_STEP;
 
 use super::command::Released;
@@ -39,7 +39,7 @@ impl<E: Env> Writer<E> {
             update.delete_block(&cid);
             step.blocks += u64::from(place.is_held());
             step.bytes += place.block_bytes();
-            if let Place::Small { bytes, .. } = place {
+            if let BlockLocation::Small { bytes, .. } = place {
                 freed_small_bytes += u64::from(bytes);
             }
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use protocol::Cid;
-use protocol::index::{self, Place, footprint};
+use protocol::index::{self, BlockLocation, footprint};
 
 use super::error::StoreError;
 use super::handle::Store;
@@ -28,11 +28,12 @@ impl<E: Env> Store<E> {
         limit: usize,
     ) -> Result<Vec<Indexed>, StoreError> {
         self.shared.check()?;
-        let from = after.map_or_else(Bytes::new, |after| index::behind(&index::block_key(&after)));
+        let from =
+            after.map_or_else(Bytes::new, |after| index::key_after(&index::block_key(&after)));
         let found = self.shared.env.disk().scan(Map::Blocks, from, None, limit).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
         let indexed = found.into_iter().filter_map(|(key, value)| {
-            let place = Place::decode(&value)?;
+            let place = BlockLocation::decode(&value)?;
             let bytes = place.is_held().then(|| footprint(place.block_bytes()));
             Some(Indexed { cid: index::block_in(&key)?, bytes })
         });
@@ -44,7 +45,7 @@ impl<E: Env> Store<E> {
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn tell_corrupt(&self, cid: Cid) -> Result<(), StoreError> {
-        if self.shared.lookup(&cid).await? == Some(Place::Corrupt) {
+        if self.shared.lookup(&cid).await? == Some(BlockLocation::Corrupt) {
             self.shared.tell_corrupt(cid);
         }
         Ok(())

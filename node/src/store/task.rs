@@ -5,7 +5,7 @@
 //! does not touch the disk again.
 
 use protocol::fault_injection::Bugs;
-use protocol::index::{self, Place, SEGMENT_KEYS, Segment, segment_key};
+use protocol::index::{self, BlockLocation, SEGMENT_KEYS, Segment, segment_key};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -312,7 +312,11 @@ impl<E: Env> Writer<E> {
 
     /// Marks a block as corrupt. With `seen`, it does so only if the block is still at that
     /// location. Otherwise it verifies the block first.
-    async fn mark_corrupt(&mut self, cid: &Cid, seen: Option<Place>) -> Result<(), StoreError> {
+    async fn mark_corrupt(
+        &mut self,
+        cid: &Cid,
+        seen: Option<BlockLocation>,
+    ) -> Result<(), StoreError> {
         let Some(place) = self.shared.lookup(cid).await? else { return Ok(()) };
         if !place.is_held() || seen.is_some_and(|seen| seen != place) {
             return Ok(());
@@ -328,7 +332,7 @@ impl<E: Env> Writer<E> {
         }
         let mut update = IndexUpdate::new(&self.table);
         update.vacate(cid, place);
-        update.set_location(cid, Place::Corrupt);
+        update.set_location(cid, BlockLocation::Corrupt);
         let changes = update.finish();
         // No sync is needed: if a crash loses the mark, the next read finds the corruption again.
         self.commit(changes, Durability::Buffered).await?;

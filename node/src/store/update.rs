@@ -4,7 +4,7 @@
 //! table, so the two cannot diverge. Dropping a draft changes nothing.
 
 use protocol::index::{
-    self, Place, Segment, TOTALS_KEY, Totals, block_key, footprint, record_key, segment_key,
+    self, BlockLocation, Segment, TOTALS_KEY, Totals, block_key, footprint, record_key, segment_key,
 };
 use std::collections::BTreeMap;
 
@@ -42,15 +42,17 @@ impl<'a> IndexUpdate<'a> {
     }
 
     /// Records a block at `place` and counts its bytes. Vacate any previous location first.
-    pub(super) fn set_location(&mut self, cid: &Cid, place: Place) {
+    pub(super) fn set_location(&mut self, cid: &Cid, place: BlockLocation) {
         self.batch.put(Map::Blocks, block_key(cid), place.encode());
         match place {
-            Place::Small { bytes, .. } => self.totals.small_bytes += footprint(bytes.into()),
-            Place::Segment { number, offset, bytes } => {
+            BlockLocation::Small { bytes, .. } => {
+                self.totals.small_bytes += footprint(bytes.into())
+            }
+            BlockLocation::Segment { number, offset, bytes } => {
                 self.batch.put(Map::Segments, record_key(number, offset), block_key(cid));
                 self.segment(number).live += footprint(bytes.into());
             }
-            Place::Corrupt => return,
+            BlockLocation::Corrupt => return,
         }
         self.totals.blocks += 1;
     }
@@ -61,19 +63,19 @@ impl<'a> IndexUpdate<'a> {
     }
 
     /// Turns the bytes at `place` into garbage. The caller must then relocate or delete the block.
-    pub(super) fn vacate(&mut self, cid: &Cid, place: Place) {
+    pub(super) fn vacate(&mut self, cid: &Cid, place: BlockLocation) {
         match place {
-            Place::Small { bytes, .. } => {
+            BlockLocation::Small { bytes, .. } => {
                 self.batch.delete(Map::Small, block_key(cid));
                 let small = &mut self.totals.small_bytes;
                 *small = small.saturating_sub(footprint(bytes.into()));
             }
-            Place::Segment { number, offset, bytes } => {
+            BlockLocation::Segment { number, offset, bytes } => {
                 self.batch.delete(Map::Segments, record_key(number, offset));
                 let live = &mut self.segment(number).live;
                 *live = live.saturating_sub(footprint(bytes.into()));
             }
-            Place::Corrupt => return,
+            BlockLocation::Corrupt => return,
         }
         self.totals.blocks = self.totals.blocks.saturating_sub(1);
     }

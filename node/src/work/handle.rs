@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::limits::{REPAIRS_UNDER_WAY_MAX, WORK_SLOTS_MAX};
-use protocol::work::{DeadLetter, Job, JobId, JobSpec, LeaseName, Outcome, Summary};
+use protocol::limits::{REPAIRS_IN_FLIGHT_MAX, WORK_SLOTS_MAX};
+use protocol::work::{DeadLetter, Job, JobId, JobSpec, LeaseId, Outcome, Summary};
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{mpsc, oneshot};
 
@@ -12,7 +12,7 @@ use super::WorkMetrics;
 
 /// Commands that wait for the task. Repair submits all its jobs at once and reports whole batches.
 /// That must leave room for other peers' messages, because a dropped grant stalls its jobs for a lease.
-const COMMANDS_MAX: usize = 2 * REPAIRS_UNDER_WAY_MAX + 1_024;
+const COMMANDS_MAX: usize = 2 * REPAIRS_IN_FLIGHT_MAX + 1_024;
 
 /// A command for the queue task.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(super) enum Command {
     /// A waiter was cancelled. The job is removed unless it has other waiters.
     Cancel(JobId),
     /// A job that ran on this peer has finished.
-    Finished(LeaseName, Outcome),
+    Finished(LeaseId, Outcome),
     /// A job queue message from another peer.
     Message(PeerId, Bytes),
     /// Sets the other members that are online.
@@ -170,7 +170,7 @@ impl Work {
     }
 
     /// Reports the outcome of a job that ran on this peer.
-    pub(crate) async fn finished(&self, lease: LeaseName, outcome: Outcome) {
+    pub(crate) async fn finished(&self, lease: LeaseId, outcome: Outcome) {
         self.send_command(Command::Finished(lease, outcome)).await.ok();
     }
 

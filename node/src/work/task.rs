@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use protocol::wire::{Class, Message as Wire};
 use protocol::work::{
-    Change, Input, JobId, JobSpec, LeaseName, Message, Outcome, Output, Policy, Queue, Suits,
+    Affinity, Change, Input, JobId, JobSpec, LeaseId, Message, Outcome, Output, Policy, Queue,
 };
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
@@ -25,7 +25,7 @@ const COMMAND_BATCH_MAX: usize = 256;
 const SENDS_MAX: usize = 256;
 
 /// Rates how well a job suits a peer, based on the placement.
-pub(crate) type Suiting = Arc<dyn Fn(PeerId, &JobSpec) -> Suits + Send + Sync>;
+pub(crate) type Suiting = Arc<dyn Fn(PeerId, &JobSpec) -> Affinity + Send + Sync>;
 
 /// The channels on which a submitter learns that its job was accepted, and how it ended.
 type Waiting = (oneshot::Sender<Result<JobId, Fault>>, Ended);
@@ -241,7 +241,7 @@ impl<E: Env> QueueTask<E> {
             // The channel has room for every slot, so this fails only if the executor has stopped.
             let Err(unsent) = self.inbox.tasks.try_send(batch) else { continue };
             for Task { job, token } in unsent.into_inner() {
-                let lease = LeaseName { job: job.id, token };
+                let lease = LeaseId { job: job.id, token };
                 // Jobs that start in its place cannot run either.
                 let mut ignored = Vec::new();
                 self.handle(Input::Finished { lease, outcome: Outcome::Returned }, &mut ignored);

@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use percent_encoding::percent_decode;
-use protocol::limits::{BLOCK_BYTES_MAX, DISK_RESERVE_BYTES_MAX, WAY_BLOCKS_MAX};
+use protocol::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX, DISK_RESERVE_BYTES_MAX};
 use protocol::metadata::{ObjectName, Source};
 use protocol::{Cid, Fault, Kind, OwnerId, api};
 
@@ -83,8 +83,10 @@ pub(super) async fn read(
         }
         None => Vec::new(),
     };
-    if above.len() > WAY_BLOCKS_MAX {
-        return Err(Failure::invalid(format!("below must list at most {WAY_BLOCKS_MAX} CIDs")));
+    if above.len() > BLOCK_PATH_LENGTH_MAX {
+        return Err(Failure::invalid(format!(
+            "below must list at most {BLOCK_PATH_LENGTH_MAX} CIDs"
+        )));
     }
     let object = object_of(&headers)?;
     let bytes = if caller.principal.is_restricted() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use protocol::api;
-use protocol::catalog::{Known, Reach};
+use protocol::catalog::{ClusterStatus, Reachability};
 use protocol::metadata::{Source, query};
 
 use super::search::{millis, state_of};
@@ -32,7 +32,7 @@ pub(super) async fn clusters(
     };
     let wall = api.node.env().wall();
     let known = api.node.catalogs().known();
-    let part = |known: &Known| {
+    let part = |known: &ClusterStatus| {
         // Only a summary of this catalog is stored, so searches query its cluster if it may match.
         let is_asked = api.node.catalogs().is_summed(known.cluster);
         let asked = is_asked.then_some(Asked::Answered);
@@ -44,7 +44,7 @@ pub(super) async fn clusters(
     Ok(Json(api::Clusters { own, clusters }))
 }
 
-fn document(known: &Known, part: &Part) -> api::KnownCluster {
+fn document(known: &ClusterStatus, part: &Part) -> api::KnownCluster {
     api::KnownCluster {
         id: known.cluster.to_string(),
         name: known.name.to_string(),
@@ -52,7 +52,7 @@ fn document(known: &Known, part: &Part) -> api::KnownCluster {
         entries: known.entries,
         held: known.held,
         age_ms: part.age.map(millis),
-        reachable: known.reach == Reach::Reached,
+        reachable: known.reach == Reachability::Reached,
         state: state_of(part),
         contacts: known.contacts.clone(),
     }

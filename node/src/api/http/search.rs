@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use protocol::catalog::Reach;
+use protocol::catalog::Reachability;
 use protocol::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol::metadata::Source;
 use protocol::search::Query as Wish;
@@ -134,9 +134,9 @@ pub(super) fn state_of(part: &Part) -> api::SearchState {
         None => {}
     }
     match (part.reach, part.age) {
-        (Some(Reach::CutOff), _) => api::SearchState::CutOff,
-        (Some(Reach::TooLarge), _) => api::SearchState::TooLarge,
-        (Some(Reach::Unreached), _) => api::SearchState::Unreachable,
+        (Some(Reachability::CutOff), _) => api::SearchState::CutOff,
+        (Some(Reachability::TooLarge), _) => api::SearchState::TooLarge,
+        (Some(Reachability::Unreached), _) => api::SearchState::Unreachable,
         (_, None) => api::SearchState::Building,
         (_, Some(_)) => api::SearchState::Searched,
     }

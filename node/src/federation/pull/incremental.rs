@@ -4,7 +4,10 @@
 //! remote peer cannot list the removals or the digests disagree, the pull falls back to
 //! reconciliation.
 
-use protocol::catalog::{Answer, Entry, EntryId, Left, Question, SignedEntry, Standing, Tally};
+use protocol::catalog::{
+    CatalogVersion, Entry, EntryId, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry,
+    Tally,
+};
 use tracing::debug;
 
 use super::{CatalogPull, PullCursor, PullError, put};
@@ -19,7 +22,7 @@ impl PullCursor {
 impl<E: Env> CatalogPull<E> {
     /// Applies the changes and returns the catalog version reached, or `None` if reconciliation is
     /// needed.
-    pub(super) async fn pull_changes(&mut self) -> Result<Option<Standing>, PullError> {
+    pub(super) async fn pull_changes(&mut self) -> Result<Option<CatalogVersion>, PullError> {
         let cluster = self.pull.cluster;
         // The cursor is invalid until the pull completes.
         let PullCursor { last: mut after, mut tally } = match self.cursor.take() {
@@ -27,11 +30,11 @@ impl<E: Env> CatalogPull<E> {
             None => PullCursor::of(&self.held().await?),
         };
         let mut has = Some(tally);
-        let mut first: Option<Standing> = None;
+        let mut first: Option<CatalogVersion> = None;
         loop {
-            let request = Question::Changes { cluster, after, has };
+            let request = OverlayRequest::Changes { cluster, after, has };
             let (received, response) = self.request_current(&request).await?;
-            let Answer::Changes { left, entries, next, .. } = response else {
+            let OverlayResponse::Changes { left, entries, next, .. } = response else {
                 return Err(PullError::Unreached);
             };
             if has.take().is_some() {
@@ -73,19 +76,19 @@ impl<E: Env> CatalogPull<E> {
     /// needed.
     async fn apply_removals(
         &mut self,
-        left: &Left,
+        left: &RemainingEntries,
         had: Tally,
     ) -> Result<Option<Tally>, PullError> {
         match left {
-            Left::All => Ok(Some(had)),
-            Left::Runs { tally, .. } => {
+            RemainingEntries::All => Ok(Some(had)),
+            RemainingEntries::Runs { tally, .. } => {
                 let held = self.held().await?;
                 let Some(gone) = left.gone(&held) else { return Ok(None) };
                 debug!(cluster = %self.pull.cluster, gone = gone.len(), "catalog entries withdrawn");
                 self.queue_removals(gone.iter());
                 Ok(Some(*tally))
             }
-            Left::Unsaid => Ok(None),
+            RemainingEntries::Unsaid => Ok(None),
         }
     }
 

@@ -155,7 +155,7 @@ mod tests {
     use bytes::Bytes;
     use futures::io::Cursor;
     use libp2p::request_response::Codec as _;
-    use protocol::limits::{GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX};
+    use protocol::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
 
     use super::super::Limits;
     use super::{GuestCodec, Request, Response, SHORT_BYTES};
@@ -190,12 +190,12 @@ mod tests {
     #[test]
     fn enforces_message_size_limits() {
         let mut codec = codec();
-        for length in [0, 1, GUEST_QUESTION_BYTES_MAX] {
+        for length in [0, 1, JOIN_REQUEST_BYTES_MAX] {
             assert_eq!(read_request(&mut codec, &written(length)).unwrap().bytes, vec![7; length]);
         }
-        assert!(read_request(&mut codec, &written(GUEST_QUESTION_BYTES_MAX + 1)).is_err());
+        assert!(read_request(&mut codec, &written(JOIN_REQUEST_BYTES_MAX + 1)).is_err());
         for (length, passes) in
-            [(GUEST_ANSWER_BYTES_MAX, true), (GUEST_ANSWER_BYTES_MAX + 1, false)]
+            [(JOIN_RESPONSE_BYTES_MAX, true), (JOIN_RESPONSE_BYTES_MAX + 1, false)]
         {
             let bytes = Bytes::from(vec![8; length]);
             let response = Response { bytes, permit: None, open: Arc::default() };

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use libp2p::StreamProtocol;
 use protocol::limits::{
-    GUEST_ANSWER_BYTES_MAX, GUEST_QUESTION_BYTES_MAX, OVERLAY_ANSWER_BYTES_MAX,
-    OVERLAY_QUESTION_BYTES_MAX,
+    JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX, OVERLAY_REQUEST_BYTES_MAX,
+    OVERLAY_RESPONSE_BYTES_MAX,
 };
 
 use crate::env::GuestProtocol;
@@ -57,8 +57,8 @@ impl Limits {
         match protocol {
             GuestProtocol::Join => Self {
                 name: StreamProtocol::new("/shoal/guest/1"),
-                request_bytes_max: GUEST_QUESTION_BYTES_MAX,
-                response_bytes_max: GUEST_ANSWER_BYTES_MAX,
+                request_bytes_max: JOIN_REQUEST_BYTES_MAX,
+                response_bytes_max: JOIN_RESPONSE_BYTES_MAX,
                 read_permits: 64,
                 response_permits: 32,
                 inbound_per_peer: 4,
@@ -75,8 +75,8 @@ impl Limits {
                 let half = kib.div_ceil(2);
                 Self {
                     name: StreamProtocol::new("/shoal/overlay/1"),
-                    request_bytes_max: OVERLAY_QUESTION_BYTES_MAX,
-                    response_bytes_max: OVERLAY_ANSWER_BYTES_MAX,
+                    request_bytes_max: OVERLAY_REQUEST_BYTES_MAX,
+                    response_bytes_max: OVERLAY_RESPONSE_BYTES_MAX,
                     read_permits: 64,
                     response_permits: 16,
                     inbound_per_peer: 6,

@@ -13,7 +13,7 @@ mod rate_limiter;
 mod server;
 
 use libp2p::request_response::{Behaviour, Config, Event, ProtocolSupport};
-use protocol::limits::GUEST_PATIENCE;
+use protocol::limits::NON_MEMBER_REQUEST_TIMEOUT;
 
 pub(super) use client::{GuestClient, Reply};
 use codec::{GuestCodec, Request, Response};
@@ -28,7 +28,7 @@ pub(super) type GuestEvent = Event<Request, Response>;
 /// Returns the libp2p behaviour of one guest protocol.
 pub(super) fn guests(limits: &Limits) -> GuestBehaviour {
     let config = Config::default()
-        .with_request_timeout(GUEST_PATIENCE)
+        .with_request_timeout(NON_MEMBER_REQUEST_TIMEOUT)
         .with_max_concurrent_streams(limits.streams_per_connection);
     let protocols = [(limits.name.clone(), ProtocolSupport::Full)];
     Behaviour::with_codec(GuestCodec::new(limits), protocols, config)

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use libp2p::PeerId;
 use libp2p::request_response::ResponseChannel;
-use protocol::limits::GUEST_PATIENCE;
+use protocol::limits::NON_MEMBER_REQUEST_TIMEOUT;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, error};
@@ -90,7 +90,7 @@ impl GuestServer {
                 timeout(THROTTLE_DELAY_MAX, response_permits.acquire_owned()).await.ok()?.ok()?;
             let (answer, answered) = oneshot::channel();
             service.try_send(GuestQuestion { from: name, question, answer }).ok()?;
-            let bytes = timeout(GUEST_PATIENCE, answered).await.ok()?.ok()?;
+            let bytes = timeout(NON_MEMBER_REQUEST_TIMEOUT, answered).await.ok()?.ok()?;
             Some((channel, Response { bytes, permit: Some(permit), open }))
         };
         self.waiting.push(Box::pin(async move { (from, answer.await) }));

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use protocol::dag::{Audit, AuditError, AuditStep, Audited};
+use protocol::dag::{Audit, AuditError, AuditResult, AuditStep};
 use protocol::limits::CHUNK_BYTES;
 use protocol::transfer::UploadInput;
 use protocol::{Cid, Codec, Fault, Kind, OwnerId};
@@ -32,7 +32,7 @@ pub(crate) async fn adopt<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
     root: Cid,
-) -> Result<Audited, Fault> {
+) -> Result<AuditResult, Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
     let options = UploadOptions::default();
@@ -41,7 +41,7 @@ pub(crate) async fn adopt<E: Env>(
 }
 
 impl<E: Env> UploadTask<E> {
-    async fn adopt(mut self, root: Cid) -> Result<Audited, Fault> {
+    async fn adopt(mut self, root: Cid) -> Result<AuditResult, Fault> {
         let mut audit = Audit::new(root);
         let mut reads: FuturesUnordered<BoxFuture<BlockRead>> = FuturesUnordered::new();
         let mut is_ended = false;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use protocol::transfer::{Bring, Patience, SpreadRule};
+use protocol::transfer::{ForwardJob, ForwardPolicy, ForwardTimeouts};
 use protocol::wire::BlockOutcome;
 use protocol::{Cid, Fault, Instant, PeerId};
 use tokio::sync::oneshot;
@@ -19,7 +19,7 @@ use crate::env::Env;
 /// Tracks which other peers hold each block of an upload.
 #[derive(Debug)]
 pub(super) struct RelayPlan {
-    rule: SpreadRule,
+    rule: ForwardPolicy,
     offered_bytes: u64,
     blocks: BTreeMap<Cid, RelayedBlock>,
     timeouts: RelayTimeouts,
@@ -27,10 +27,10 @@ pub(super) struct RelayPlan {
 
 /// Latency observations shared by the replica writes of one upload.
 #[derive(Clone, Debug)]
-pub(super) struct RelayTimeouts(Arc<Mutex<Patience>>);
+pub(super) struct RelayTimeouts(Arc<Mutex<ForwardTimeouts>>);
 
 impl RelayTimeouts {
-    fn lock(&self) -> MutexGuard<'_, Patience> {
+    fn lock(&self) -> MutexGuard<'_, ForwardTimeouts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -57,8 +57,8 @@ pub(super) enum Route {
 }
 
 impl RelayPlan {
-    pub(super) fn new(rule: SpreadRule) -> Self {
-        let timeouts = RelayTimeouts(Arc::new(Mutex::new(Patience::new(rule))));
+    pub(super) fn new(rule: ForwardPolicy) -> Self {
+        let timeouts = RelayTimeouts(Arc::new(Mutex::new(ForwardTimeouts::new(rule))));
         Self { rule, offered_bytes: 0, blocks: BTreeMap::new(), timeouts }
     }
 
@@ -153,7 +153,7 @@ pub(super) async fn forward<E: Env>(
         }
     };
     let Some(holder) = holder else { return send(copy, peer, timeouts).await };
-    let job = Bring { owner: copy.owner, target: peer }.job(copy.cid, bytes_len, holder);
+    let job = ForwardJob { owner: copy.owner, target: peer }.job(copy.cid, bytes_len, holder);
     let started = env.now();
     let end = started.after(timeouts.lock().for_brought());
     let relayed = tokio::select! {
@@ -180,7 +180,7 @@ pub(super) async fn forward<E: Env>(
 
 #[cfg(test)]
 mod tests {
-    use protocol::transfer::SpreadRule;
+    use protocol::transfer::ForwardPolicy;
     use protocol::{Cid, Codec, Instant, PeerId};
     use tokio::sync::oneshot;
 
@@ -194,7 +194,7 @@ mod tests {
 
     /// An upload that relays every block.
     fn spread() -> RelayPlan {
-        let rule = SpreadRule { after_bytes: 0, block_bytes_min: 0, ..SpreadRule::default() };
+        let rule = ForwardPolicy { after_bytes: 0, block_bytes_min: 0, ..ForwardPolicy::default() };
         RelayPlan::new(rule)
     }
 

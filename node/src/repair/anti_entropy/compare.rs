@@ -8,7 +8,8 @@ use std::time::Duration;
 use protocol::limits::{INVENTORY_PARTITIONS_MAX, OWNERS_MAX};
 use protocol::placement::Partition;
 use protocol::repair::{
-    Answer, Comparison, Findings, Missing, Question, RowComparison, RowStep, Side, Step, check,
+    Comparison, Findings, InventoryRequest, InventoryResponse, Missing, RowComparison, RowStep,
+    Side, Step, check,
 };
 use protocol::topology::Epoch;
 use protocol::wire::{Class, Reply, Request};
@@ -65,17 +66,17 @@ impl<E: Env> PeerComparison<'_, E> {
     pub(super) async fn checked(&self, partitions: &[Partition]) -> Result<Vec<Partition>, Fault> {
         let question = check(&self.snapshot.view(), partitions);
         match self.send(question).await? {
-            Answer::Differing(differing)
+            InventoryResponse::Differing(differing)
                 if differing.iter().all(|one| partitions.binary_search(one).is_ok()) =>
             {
                 Ok(differing)
             }
-            Answer::Epoch(epoch) => Err(epoch_mismatch(self.peer, epoch)),
-            Answer::Equal
-            | Answer::Groups(_)
-            | Answer::Partitions(_)
-            | Answer::Differing(_)
-            | Answer::Rows(_) => Err(mismatched_response(self.peer)),
+            InventoryResponse::Epoch(epoch) => Err(epoch_mismatch(self.peer, epoch)),
+            InventoryResponse::Equal
+            | InventoryResponse::Groups(_)
+            | InventoryResponse::Partitions(_)
+            | InventoryResponse::Differing(_)
+            | InventoryResponse::Rows(_) => Err(mismatched_response(self.peer)),
         }
     }
 
@@ -109,12 +110,14 @@ impl<E: Env> PeerComparison<'_, E> {
                         comparison.page(Side::Here, page)
                     }
                     RowStep::Ask(question) => match self.send(question).await? {
-                        Answer::Rows(page) => comparison.page(Side::There, page),
-                        Answer::Epoch(epoch) => return Err(epoch_mismatch(self.peer, epoch)),
-                        Answer::Equal
-                        | Answer::Groups(_)
-                        | Answer::Partitions(_)
-                        | Answer::Differing(_) => false,
+                        InventoryResponse::Rows(page) => comparison.page(Side::There, page),
+                        InventoryResponse::Epoch(epoch) => {
+                            return Err(epoch_mismatch(self.peer, epoch));
+                        }
+                        InventoryResponse::Equal
+                        | InventoryResponse::Groups(_)
+                        | InventoryResponse::Partitions(_)
+                        | InventoryResponse::Differing(_) => false,
                     },
                 };
                 if !fits {
@@ -137,13 +140,13 @@ impl<E: Env> PeerComparison<'_, E> {
         Ok(missing)
     }
 
-    async fn send(&self, question: Question) -> Result<Answer, Fault> {
+    async fn send(&self, question: InventoryRequest) -> Result<InventoryResponse, Fault> {
         let request = Request::Inventory { body: question.encode() };
         let call = self.context.rpc.call(self.peer, Class::Background, request, REQUEST_TIMEOUT);
         let Reply::Inventory { body } = call.await? else {
             return Err(mismatched_response(self.peer));
         };
-        Answer::decode(&body).map_err(|error| {
+        InventoryResponse::decode(&body).map_err(|error| {
             Fault::new(
                 Kind::Internal,
                 format!("invalid inventory response from peer {}: {error}", self.peer),

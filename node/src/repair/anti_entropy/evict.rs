@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::metadata::query;
 use protocol::placement::Partition;
-use protocol::repair::{Bucket, Confirmations, Evidence, Keep, may_drop};
+use protocol::repair::{Bucket, Confirmations, DropEvidence, KeepReason, may_drop};
 use protocol::topology::Topology;
 use protocol::{Fault, Instant, PeerId};
 use tracing::debug;
@@ -137,7 +137,7 @@ impl<'a> SurplusPartitions<'a> {
         &self,
         now: Instant,
         outcome: &mut EvictionOutcome,
-    ) -> (Vec<Evictable>, Vec<Evidence>) {
+    ) -> (Vec<Evictable>, Vec<DropEvidence>) {
         let view = self.snapshot.view();
         let (mut evictable, mut reasons) = (Vec::new(), Vec::new());
         for partition in self.partitions {
@@ -146,10 +146,10 @@ impl<'a> SurplusPartitions<'a> {
                     evictable.push((*partition, view.summary.bucket(*partition)));
                     reasons.push(evidence);
                 }
-                Err(Keep::Unconfirmed(_)) => outcome.is_open = true,
+                Err(KeepReason::Unconfirmed(_)) => outcome.is_open = true,
                 // These depend on membership and liveness, and a change there triggers its own
                 // round.
-                Err(Keep::Member | Keep::StandsIn | Keep::TooFew) => {}
+                Err(KeepReason::Member | KeepReason::StandsIn | KeepReason::TooFew) => {}
             }
         }
         (evictable, reasons)
@@ -166,7 +166,7 @@ pub(super) fn incarnation(view: &View, peer: PeerId) -> Option<u64> {
 /// corruption has hidden a reference.
 fn proviso<E: Env>(
     context: &RepairContext<E>,
-    evidence: Vec<Evidence>,
+    evidence: Vec<DropEvidence>,
     CorruptBefore(corrupt_before): CorruptBefore,
     incarnations: BTreeMap<PeerId, u64>,
 ) -> Proviso {

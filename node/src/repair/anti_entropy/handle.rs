@@ -20,7 +20,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// An inventory request from another peer.
 #[derive(Debug)]
-pub(super) struct InventoryRequest {
+pub(super) struct QueuedRequest {
     pub(super) from: PeerId,
     pub(super) body: Bytes,
     pub(super) reply: oneshot::Sender<Result<Bytes, Fault>>,
@@ -29,7 +29,7 @@ pub(super) struct InventoryRequest {
 /// A shared handle to anti-entropy on this peer.
 #[derive(Clone, Debug)]
 pub struct Heal {
-    requests: mpsc::Sender<InventoryRequest>,
+    requests: mpsc::Sender<QueuedRequest>,
     status_requests: mpsc::Sender<oneshot::Sender<RepairStatus>>,
     triggers: mpsc::Sender<()>,
     metrics: HealMetrics,
@@ -38,7 +38,7 @@ pub struct Heal {
 /// The receiving ends of the handle's channels.
 #[derive(Debug)]
 pub(crate) struct HealInbox {
-    pub(super) requests: mpsc::Receiver<InventoryRequest>,
+    pub(super) requests: mpsc::Receiver<QueuedRequest>,
     pub(super) status_requests: mpsc::Receiver<oneshot::Sender<RepairStatus>>,
     pub(super) triggers: mpsc::Receiver<()>,
     pub(super) metrics: HealMetrics,
@@ -60,15 +60,15 @@ impl Heal {
         (Self { requests, status_requests, triggers, metrics }, inbox)
     }
 
-    /// Takes an encoded [`protocol::repair::Question`] and returns an encoded
-    /// [`protocol::repair::Answer`].
+    /// Takes an encoded [`protocol::repair::InventoryRequest`] and returns an encoded
+    /// [`protocol::repair::InventoryResponse`].
     ///
     /// # Errors
     /// [`Kind::Busy`] if the queue is full, [`Kind::Invalid`] if the request is malformed, or the
     /// store's error.
     pub async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let (reply, answer) = oneshot::channel();
-        self.requests.try_send(InventoryRequest { from, body, reply }).map_err(
+        self.requests.try_send(QueuedRequest { from, body, reply }).map_err(
             |error| match error {
                 mpsc::error::TrySendError::Full(_) => {
                     Fault::busy("too many inventory requests are queued on this peer", RETRY_AFTER)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use protocol::limits::INVENTORY_ROWS_MAX;
 use protocol::placement::Partition;
-use protocol::repair::{Desired, Page, RowKey, Scope, Summary, View};
+use protocol::repair::{Page, ReplicaAssignment, RowKey, Scope, Summary, View};
 use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
@@ -37,7 +37,7 @@ const WAITING_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(super) struct InventorySnapshot {
     pub(super) own: PeerId,
-    pub(super) desired: Arc<Desired>,
+    pub(super) desired: Arc<ReplicaAssignment>,
     pub(super) summary: Arc<Summary>,
     /// Duration of the last full scan, which estimates how long another peer may need for its own.
     pub(super) full_scan: Duration,
@@ -124,7 +124,7 @@ struct InventoryTask<E: Env> {
     evictions: Arc<AtomicU64>,
     age_max: Duration,
     /// Oldest first.
-    desired: VecDeque<Arc<Desired>>,
+    desired: VecDeque<Arc<ReplicaAssignment>>,
 }
 
 impl<E: Env> InventoryTask<E> {
@@ -147,7 +147,7 @@ impl<E: Env> InventoryTask<E> {
         Ok(InventorySnapshot { own, desired, summary, full_scan: self.full_scan })
     }
 
-    async fn desired(&mut self, scope: Scope) -> Result<Arc<Desired>, Fault> {
+    async fn desired(&mut self, scope: Scope) -> Result<Arc<ReplicaAssignment>, Fault> {
         if let Some(found) = self.desired.iter().find(|desired| *desired.scope() == scope) {
             return Ok(Arc::clone(found));
         }
@@ -157,7 +157,11 @@ impl<E: Env> InventoryTask<E> {
             let detail = format!("this peer is at epoch {} instead of {}", epoch.0, scope.epoch.0);
             return Err(Fault::new(Kind::Conflict, detail));
         }
-        let made = self.context.env.compute(move || Arc::new(Desired::new(placement, scope))).await;
+        let made = self
+            .context
+            .env
+            .compute(move || Arc::new(ReplicaAssignment::new(placement, scope)))
+            .await;
         // Earlier epochs are no longer requested.
         self.desired.retain(|desired| desired.epoch() == epoch);
         if self.desired.len() >= DESIRED_MAX {

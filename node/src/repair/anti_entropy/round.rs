@@ -9,7 +9,10 @@ use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _};
 use protocol::limits::{INVENTORY_PARTITIONS_MAX, REPAIR_ROWS_MAX, REPAIR_SURVEYED_MAX};
 use protocol::placement::Partition;
-use protocol::repair::{Agenda, Desired, Findings, Place, Remainder, Repair, RoundPatience, Scope};
+use protocol::repair::{
+    Findings, Repair, ReplicaAssignment, RoundTimeout, Scope, SurveyOrder, SurveyPosition,
+    SurveyRemainder,
+};
 use protocol::{Fault, PeerId};
 use tracing::debug;
 
@@ -37,9 +40,9 @@ pub(super) struct RoundParams {
     /// The epoch and the offline peers.
     pub(super) scope: Scope,
     /// Time allowed per peer for each phase: partition comparison, row comparison and handoff.
-    pub(super) timeout: RoundPatience,
+    pub(super) timeout: RoundTimeout,
     /// Where the previous survey of this scope stopped, at its row limit or after a peer failed.
-    pub(super) from: Option<Place>,
+    pub(super) from: Option<SurveyPosition>,
     /// Whether to survey. False while the plan has no room for more repairs.
     pub(super) should_survey: bool,
 }
@@ -79,7 +82,7 @@ impl<'a, E: Env> PeerTimeouts<'a, E> {
 #[derive(Debug)]
 pub(super) struct RoundReport {
     /// The placement that the round used.
-    pub(super) desired: Arc<Desired>,
+    pub(super) desired: Arc<ReplicaAssignment>,
     /// Missing replicas in the partitions that this peer coordinates.
     pub(super) repairs: Vec<Repair>,
     /// Partitions stored here but assigned elsewhere, sorted.
@@ -95,7 +98,7 @@ pub(super) struct RoundReport {
     /// Whether the findings exceeded the row limit.
     pub(super) is_cut: bool,
     /// Coordinated partitions that were not fully examined.
-    pub(super) rest: Remainder,
+    pub(super) rest: SurveyRemainder,
     /// Duration of the local scan: the round's cost, excluding time spent waiting for peers.
     pub(super) scan: Duration,
     /// What was evicted.
@@ -127,7 +130,7 @@ pub(super) async fn round<E: Env>(
         is_complete: true,
         silent: BTreeSet::new(),
         is_cut: false,
-        rest: if should_survey { Remainder::new(from) } else { Remainder::all(from) },
+        rest: if should_survey { SurveyRemainder::new(from) } else { SurveyRemainder::all(from) },
         scan,
         departed: Departed::default(),
         is_open: false,
@@ -146,7 +149,7 @@ pub(super) async fn round<E: Env>(
 async fn survey<E: Env>(
     context: &RepairContext<E>,
     snapshot: &InventorySnapshot,
-    (from, timeout): (Option<Place>, Duration),
+    (from, timeout): (Option<SurveyPosition>, Duration),
     round: &mut RoundReport,
 ) {
     let topology = snapshot.desired.placement().topology();
@@ -165,7 +168,7 @@ async fn survey<E: Env>(
     };
     let asked: Vec<_> = others.map(compare).collect();
     let mut asked = stream::iter(asked).buffer_unordered(COMPARED_MAX);
-    let (mut agenda, mut compared) = (Agenda::default(), Vec::new());
+    let (mut agenda, mut compared) = (SurveyOrder::default(), Vec::new());
     while let Some((peer, differing, took)) = asked.next().await {
         match differing {
             Ok(differing) => {

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::repair::{self, Answer, Answering, Desired, Question, Scope, Summary};
+use protocol::repair::{
+    self, InventoryRequest, InventoryResponse, ReplicaAssignment, ResponseAction, Scope, Summary,
+};
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::handle::InventoryRequest;
+use super::handle::QueuedRequest;
 use super::inventory::{Inventory, InventorySnapshot, SummaryAge, page};
 use crate::env::Env;
 use crate::repair::RepairContext;
@@ -41,9 +43,9 @@ pub(super) async fn serve<E: Env>(
     context: RepairContext<E>,
     inventory: Inventory,
     gate: ResponseGate,
-    mut asked: mpsc::Receiver<InventoryRequest>,
+    mut asked: mpsc::Receiver<QueuedRequest>,
 ) {
-    while let Some(InventoryRequest { from, body, reply }) = asked.recv().await {
+    while let Some(QueuedRequest { from, body, reply }) = asked.recv().await {
         let Ok(place) = Arc::clone(&gate.0).acquire_owned().await else { return };
         let (context, inventory) = (context.clone(), inventory.clone());
         context.env.clone().spawn("heal.answer", async move {
@@ -60,7 +62,7 @@ async fn answer<E: Env>(
     from: PeerId,
     body: &[u8],
 ) -> Result<Bytes, Fault> {
-    let question = Question::decode(body).map_err(|error| {
+    let question = InventoryRequest::decode(body).map_err(|error| {
         Fault::new(Kind::Invalid, format!("invalid inventory request: {error}"))
     })?;
     let (own, placement) = {
@@ -71,32 +73,34 @@ async fn answer<E: Env>(
     let plain = Scope { epoch, absent: BTreeMap::new() };
     let partial = |summary: Summary| InventorySnapshot {
         own,
-        desired: Arc::new(Desired::new(placement, plain)),
+        desired: Arc::new(ReplicaAssignment::new(placement, plain)),
         summary: Arc::new(summary),
         full_scan: Duration::ZERO,
     };
     let snapshot = match &question {
-        Question::All { scope, .. } | Question::Groups { scope, .. } if scope.epoch == epoch => {
+        InventoryRequest::All { scope, .. } | InventoryRequest::Groups { scope, .. }
+            if scope.epoch == epoch =>
+        {
             inventory.snapshot(scope.clone(), SummaryAge::Recent).await?
         }
         // The requester deletes its replicas on this response, so it must come from the index and
         // not from the cached summary.
-        Question::Check { epoch: asked, sums } if *asked == epoch => {
+        InventoryRequest::Check { epoch: asked, sums } if *asked == epoch => {
             let partitions = Some(sums.iter().map(|(partition, _)| *partition).collect());
             let rows_read = &context.scan_metrics.summary_rows;
             partial(context.store.summarize(partitions, context.bugs, rows_read).await?)
         }
         // Rows come directly from the store. On an epoch mismatch, the response is only the epoch.
-        Question::Rows { .. }
-        | Question::All { .. }
-        | Question::Groups { .. }
-        | Question::Check { .. } => partial(Summary::new()),
+        InventoryRequest::Rows { .. }
+        | InventoryRequest::All { .. }
+        | InventoryRequest::Groups { .. }
+        | InventoryRequest::Check { .. } => partial(Summary::new()),
     };
     let answering = move || repair::answer(&snapshot.view(), from, question);
     let answer = match context.env.compute(answering).await {
-        Answering::Now(answer) => answer,
-        Answering::Read { partitions, after } => {
-            Answer::Rows(page(&context.store, partitions, after).await?)
+        ResponseAction::Now(answer) => answer,
+        ResponseAction::Read { partitions, after } => {
+            InventoryResponse::Rows(page(&context.store, partitions, after).await?)
         }
     };
     Ok(answer.encode())

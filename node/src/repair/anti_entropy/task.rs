@@ -12,8 +12,8 @@ use futures::stream::FuturesUnordered;
 use protocol::limits::REPAIR_ROWS_MAX;
 use protocol::placement::Partition;
 use protocol::repair::{
-    Desired, Meter, Place, Plan, RepairId, RepairStatus, Restore, RoundEnd, Rounds, Scope, Updated,
-    status,
+    Meter, Plan, PlanUpdate, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd, Rounds,
+    Scope, SurveyPosition, status,
 };
 use protocol::work::JobKind;
 use protocol::{Fault, Instant, Kind};
@@ -60,7 +60,7 @@ struct AntiEntropyTask<E: Env> {
     /// Consecutive rounds that failed on a corrupt index.
     unreadable: u32,
     /// Where the next survey resumes if the scope is unchanged.
-    resume_at: Option<(Scope, Place)>,
+    resume_at: Option<(Scope, SurveyPosition)>,
     /// Whether liveness changed since the last round began. If so, the next survey restarts with
     /// the most urgent partitions.
     restart_survey: bool,
@@ -200,8 +200,9 @@ impl<E: Env> AntiEntropyTask<E> {
         let was_asked = |partition| is_complete && checked_surplus.contains(&partition);
         let handoffs = self.plan.update(now, was_asked, hand_overs);
         let is_anothers = |partition| desired.is_up_to_another(partition, own);
-        let left = Updated { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
-        for Updated { stopped, bytes_brought } in [lacking, handoffs, left] {
+        let left =
+            PlanUpdate { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
+        for PlanUpdate { stopped, bytes_brought } in [lacking, handoffs, left] {
             // After a truncated round, a repair missing from the findings may not have completed.
             self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
             for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {
@@ -226,7 +227,7 @@ impl<E: Env> AntiEntropyTask<E> {
     }
 
     /// Discards dead-letter copy jobs that another peer now coordinates.
-    fn discard_dead_letters(&self, desired: Arc<Desired>) {
+    fn discard_dead_letters(&self, desired: Arc<ReplicaAssignment>) {
         let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
         self.context.env.spawn("heal.letters", async move {
             // The peer may be shutting down.

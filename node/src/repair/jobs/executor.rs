@@ -9,9 +9,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, FuturesUnordered};
 use protocol::repair::{Budget, BudgetSettings, Restore};
-use protocol::transfer::Bring;
+use protocol::transfer::ForwardJob;
 use protocol::wire::Class;
-use protocol::work::{Collect, JobSpec, LeaseName, Outcome, Priority};
+use protocol::work::{Collect, JobSpec, LeaseId, Outcome, Priority};
 use protocol::{Fault, Instant, Kind};
 use tokio::sync::mpsc;
 use tracing::debug;
@@ -225,7 +225,7 @@ async fn report<E: Env>(context: &RepairContext<E>, task: &Task, outcome: Result
             }
         }
     };
-    context.work.finished(LeaseName { job: job.id, token: *token }, outcome).await;
+    context.work.finished(LeaseId { job: job.id, token: *token }, outcome).await;
 }
 
 /// Runs a background job and returns the bytes moved.
@@ -248,7 +248,7 @@ async fn run_background<E: Env>(
 
 /// Runs a relay job, which an upload is waiting for.
 async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
-    let (cid, Bring { owner, target }) = Bring::of(spec).ok_or_else(|| unknown(spec))?;
+    let (cid, ForwardJob { owner, target }) = ForwardJob::of(spec).ok_or_else(|| unknown(spec))?;
     let bytes = match context.store.get_recent(cid).await? {
         Some(bytes) => bytes,
         // The upload was abandoned and its blocks freed while this peer was offline.

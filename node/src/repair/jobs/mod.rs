@@ -14,7 +14,7 @@ use std::time::Duration;
 use protocol::PeerId;
 use protocol::metadata::{FeatureLevel, query};
 use protocol::repair::{BudgetSettings, Restore};
-use protocol::work::{Collect, JobKind, JobSpec, Policy, Subject, Suits};
+use protocol::work::{Affinity, Collect, JobKind, JobSpec, Policy, Subject};
 use tracing::error;
 
 use super::RepairContext;
@@ -89,17 +89,17 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
     }
 }
 
-fn suits(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Suits {
+fn suits(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
     match (spec.kind, spec.subject) {
         (JobKind::Repair | JobKind::Rebalance | JobKind::Scrub, _) => {
-            Restore::of(spec).map_or(Suits::Not, |(_, restore)| restore.suits(peer))
+            Restore::of(spec).map_or(Affinity::Not, |(_, restore)| restore.suits(peer))
         }
-        (JobKind::Collect, _) => Collect::of(spec).map_or(Suits::Not, |job| job.suits(peer)),
+        (JobKind::Collect, _) => Collect::of(spec).map_or(Affinity::Not, |job| job.suits(peer)),
         (_, Subject::Block(cid)) => {
             let holds = peers.view().holders(&cid).iter().any(|candidate| candidate.peer == peer);
-            if holds { Suits::Well } else { Suits::Enough }
+            if holds { Affinity::Well } else { Affinity::Enough }
         }
-        (_, Subject::Partition(_) | Subject::Everything) => Suits::Enough,
+        (_, Subject::Partition(_) | Subject::Everything) => Affinity::Enough,
     }
 }
 
