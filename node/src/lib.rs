@@ -26,8 +26,9 @@ pub mod sessions;
 pub mod store;
 pub mod work;
 
-pub use cluster::{Entry, Founding, is_settled, read_peer_key};
+pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
 pub use compat::flows::{self, Planted};
+pub use compat::names::root::*;
 pub use compat::paths::{access, foreground, memory, peer_key};
 pub use meta::membership_record::lock_out_released_build;
 pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, StartOptions};

@@ -9,6 +9,22 @@ use node::flows::{
     put_object, refer, repair_status, upload_part,
 };
 #[expect(unused_imports, reason = "resolving the paths is the test")]
+use node::{
+    Entry,
+    access::{hash_of, new_token, text_of},
+    env::{DiskView, GuestQuestion, Home, Verdict},
+    foreground::Served,
+    index::Found,
+    is_settled,
+    memory::MemoryBudget,
+    meta::{Seated, Told},
+    net::{GossipHabits, gossip_habits},
+    peer_key::read,
+    search::Asked as _,
+    store::{Departed, Indexed, Proviso, Rows, RowsWanted},
+    work::LetterWish,
+};
+#[expect(unused_imports, reason = "resolving the paths is the test")]
 use node::{Planted as _, meta::Planted as _, store::Planted as _};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;

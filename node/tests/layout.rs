@@ -95,7 +95,8 @@ fn only_the_crate_roots_are_outside_a_subsystem() {
 #[test]
 fn compat_is_used_only_to_export_released_paths() {
     for (file, code) in sources("node") {
-        let exports = ["node/mod.rs", "meta/mod.rs", "store/mod.rs"].contains(&file.as_str());
+        let exports = file == "node/mod.rs";
+        let code = code.replace("pub use crate::compat::", "");
         let uses =
             root_imports(&file, &code).contains(&"compat") || code.contains("node.context()");
         assert!(exports || !uses, "{file} must not use the compatibility adapters");

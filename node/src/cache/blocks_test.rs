@@ -83,7 +83,7 @@ fn rejects_bytes_that_do_not_match_the_cid() {
 }
 
 #[test]
-fn a_cache_of_no_bytes_keeps_and_counts_nothing() {
+fn zero_capacity_cache_stores_and_counts_nothing() {
     let cache = BlockCache::new(0);
     cache.put(&block(1));
     assert_eq!(cache.get(&block(1).cid()), None);
@@ -127,7 +127,7 @@ fn memory_stays_within_the_bound_after_every_block() {
 }
 
 #[test]
-fn memory_stays_within_the_bound_when_many_offer_at_once() {
+fn memory_stays_within_the_bound_under_concurrent_puts() {
     const CAPACITY: u64 = 8 << 20;
     const THREADS: u64 = 4;
     let (cache, live_bytes) = (BlockCache::new(CAPACITY), Arc::default());

@@ -21,9 +21,9 @@ impl<E: Env> ClusterContext<E> {
         let view = self.peers.view();
         let topology = view.placement().topology();
         let others = topology.peers().iter().filter(|peer| peer.id != view.own());
-        let mut holders = others.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id));
+        let mut holders = others.filter(|peer| peer.capacity_bytes > 0 && view.is_online(peer.id));
         let status = self.meta.status();
-        let online = status.members.iter().filter(|member| view.is_there(member.peer));
+        let online = status.members.iter().filter(|member| view.is_online(member.peer));
         let live = online.map(|member| member.raft_id.0).collect();
         let voters = status.voters().iter().map(|voter| voter.0).collect();
         topology.copies().get() > 1

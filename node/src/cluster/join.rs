@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use crate::env::LogLimiter;
-use crate::env::{Env, GuestProtocol, GuestQuestion, Net};
+use crate::env::{Env, GuestProtocol, GuestRequest, Net};
 use crate::meta::{Freshness, Meta};
 
 /// Timeout for committing a new member.
@@ -57,7 +57,7 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
             .ask_guest(GuestProtocol::Join, ticket.addresses.clone(), question.clone())
             .await
         {
-            Ok((_, answer)) => match decode_answer(&answer) {
+            Ok((_, response)) => match decode_answer(&response) {
                 Err(fault) if matches!(fault.kind, Kind::Unavailable | Kind::Busy) => last = fault,
                 decided => return decided,
             },
@@ -81,10 +81,10 @@ pub(crate) async fn serve_joins<E: Env>(
     env: E,
     meta: Meta<E>,
     cluster: ClusterId,
-    mut requests: mpsc::Receiver<GuestQuestion>,
+    mut requests: mpsc::Receiver<GuestRequest>,
 ) {
     let mut limiter = LogLimiter::new();
-    while let Some(GuestQuestion { from, question, answer }) = requests.recv().await {
+    while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
         let outcome = admit(&meta, cluster, from, &question).await;
         match &outcome {
             Ok(_) => info!(peer = %from, "peer joined"),
@@ -95,7 +95,7 @@ pub(crate) async fn serve_joins<E: Env>(
             Err(_) => {}
         }
         // If the requester has disconnected, its retry gets the same response.
-        drop(answer.send(encode_answer(&outcome)));
+        drop(reply.send(encode_answer(&outcome)));
     }
 }
 

@@ -178,7 +178,7 @@ async fn discover_members<E: Env>(
     let targets = others.iter().cycle().skip(round.wrapping_mul(FANOUT_MAX) % others.len().max(1));
     let targets = targets
         .take(FANOUT_MAX.min(others.len()))
-        .map(|peer| context.meta.ask_seats(*peer, DISCOVERY_TIMEOUT));
+        .map(|peer| context.meta.fetch_members(*peer, DISCOVERY_TIMEOUT));
     for raft_members in join_all(targets).await.into_iter().flatten() {
         let room = CLUSTER_PEERS_MAX.saturating_sub(reported.len());
         reported.extend(raft_members.into_iter().take(room));

@@ -15,6 +15,6 @@ pub(crate) use members::{all_members, follow_members};
 pub use peer_key::read_peer_key;
 pub(crate) use peer_key::verify_peer_key;
 pub(crate) use removal::{has_quorum_without, removal};
-pub use startup::{Entry, Founding, is_settled};
-pub(crate) use startup::{Newcomer, enter, home};
+pub use startup::{Founding, StartMode, has_cluster};
+pub(crate) use startup::{LocalMember, ensure_member, load_or_create_record};
 pub(crate) use watchdog::watchdog;

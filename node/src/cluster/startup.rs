@@ -18,7 +18,7 @@ use tracing::info;
 
 use super::join::request_join;
 use crate::env::{Disk, DiskError, Env, Map};
-use crate::meta::membership_record::{Home, Stage};
+use crate::meta::membership_record::{MembershipRecord, Stage};
 use crate::meta::{self, Freshness, Meta};
 
 /// Timeout of each command that the founder proposes after the first.
@@ -26,7 +26,7 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What to do at startup if the data directory is not yet a member of a cluster.
 #[derive(Clone, Debug)]
-pub enum Entry {
+pub enum StartMode {
     /// Found a new cluster.
     Found(Founding),
     /// Join the ticket's cluster.
@@ -50,7 +50,7 @@ pub struct Founding {
 
 /// This peer's description of itself when it founds or joins a cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Newcomer {
+pub(crate) struct LocalMember {
     pub(crate) peer: PeerId,
     pub(crate) name: DisplayName,
     pub(crate) zone: Zone,
@@ -65,8 +65,8 @@ pub(crate) struct Newcomer {
 ///
 /// # Errors
 /// The disk fails.
-pub async fn is_settled<E: Env>(env: &E) -> Result<bool, Fault> {
-    Ok(Home::load(env).await?.is_some_and(|home| home.stage != Stage::Founding))
+pub async fn has_cluster<E: Env>(env: &E) -> Result<bool, Fault> {
+    Ok(MembershipRecord::load(env).await?.is_some_and(|record| record.stage != Stage::Founding))
 }
 
 /// Loads the directory's membership record, or creates it.
@@ -74,58 +74,63 @@ pub async fn is_settled<E: Env>(env: &E) -> Result<bool, Fault> {
 /// # Errors
 /// [`Kind::Conflict`] if the directory's state contradicts `entry`, for example if the ticket is
 /// for another cluster.
-pub(crate) async fn home<E: Env>(env: &E, entry: &Entry) -> Result<Home, Fault> {
-    let found = Home::load(env).await?;
+pub(crate) async fn load_or_create_record<E: Env>(
+    env: &E,
+    entry: &StartMode,
+) -> Result<MembershipRecord, Fault> {
+    let found = MembershipRecord::load(env).await?;
     match (found, entry) {
-        (Some(home), Entry::Join(ticket))
-            if home.cluster != ticket.cluster && home.stage == Stage::Joining =>
+        (Some(record), StartMode::Join(ticket))
+            if record.cluster != ticket.cluster && record.stage == Stage::Joining =>
         {
             // The earlier join was refused or got no response. In case it did succeed, use a new
             // Raft id, so that the id admitted there stays unused.
-            let home = Home { cluster: ticket.cluster, stage: Stage::Joining };
-            home.save_with(env, meta::forget_identity()).await?;
-            Ok(home)
+            let record = MembershipRecord { cluster: ticket.cluster, stage: Stage::Joining };
+            record.save_with(env, meta::forget_identity()).await?;
+            Ok(record)
         }
-        (Some(home), Entry::Join(ticket)) if home.cluster != ticket.cluster => Err(Fault::new(
-            Kind::Conflict,
-            format!(
-                "the ticket is for cluster {}, but this data directory belongs to cluster {}; \
+        (Some(record), StartMode::Join(ticket)) if record.cluster != ticket.cluster => {
+            Err(Fault::new(
+                Kind::Conflict,
+                format!(
+                    "the ticket is for cluster {}, but this data directory belongs to cluster {}; \
              give the new peer an empty directory",
-                ticket.cluster, home.cluster
-            ),
-        )),
-        (Some(home), Entry::Found(_) | Entry::Stay) if home.stage == Stage::Joining => {
+                    ticket.cluster, record.cluster
+                ),
+            ))
+        }
+        (Some(record), StartMode::Found(_) | StartMode::Stay) if record.stage == Stage::Joining => {
             Err(Fault::new(
                 Kind::Conflict,
                 format!(
                     "this data directory has not finished joining cluster {}; restart with the ticket \
              (--join or --rejoin), or use an empty directory",
-                    home.cluster
+                    record.cluster
                 ),
             ))
         }
-        (Some(home), _) => Ok(home),
-        (None, Entry::Found(_)) if was_member(env).await? => Err(Fault::new(
+        (Some(record), _) => Ok(record),
+        (None, StartMode::Found(_)) if was_member(env).await? => Err(Fault::new(
             Kind::Conflict,
             "this data directory has blocks or peer records, but its metadata/ is lost; \
              start with --rejoin TICKET if the cluster still runs, or restore a backup with \
              `shoald recover --from FILE`",
         )),
-        (None, Entry::Found(_)) => {
+        (None, StartMode::Found(_)) => {
             let mut seed = [0; 32];
             env.fill_secret(&mut seed);
             let cluster = ClusterKey::from_seed(seed).public().cluster();
-            let home = Home { cluster, stage: Stage::Founding };
-            home.save_with(env, Home::with_seed(&seed)).await?;
-            Ok(home)
+            let record = MembershipRecord { cluster, stage: Stage::Founding };
+            record.save_with(env, MembershipRecord::with_seed(&seed)).await?;
+            Ok(record)
         }
-        (None, Entry::Stay) => {
+        (None, StartMode::Stay) => {
             Err(Fault::new(Kind::Internal, "this data directory belongs to no cluster"))
         }
-        (None, Entry::Join(ticket)) => {
-            let home = Home { cluster: ticket.cluster, stage: Stage::Joining };
-            home.save(env).await?;
-            Ok(home)
+        (None, StartMode::Join(ticket)) => {
+            let record = MembershipRecord { cluster: ticket.cluster, stage: Stage::Joining };
+            record.save(env).await?;
+            Ok(record)
         }
     }
 }
@@ -146,27 +151,27 @@ async fn was_member<E: Env>(env: &E) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// The cluster's refusal, with its reason.
-pub(crate) async fn enter<E: Env>(
+pub(crate) async fn ensure_member<E: Env>(
     env: &E,
     meta: &Meta<E>,
-    home: Home,
-    entry: &Entry,
-    newcomer: Newcomer,
-) -> Result<Home, Fault> {
-    let Newcomer { peer, name, zone, capacity_bytes, rejoin, timeouts } = newcomer;
+    record: MembershipRecord,
+    entry: &StartMode,
+    local: LocalMember,
+) -> Result<MembershipRecord, Fault> {
+    let LocalMember { peer, name, zone, capacity_bytes, rejoin, timeouts } = local;
     // The peer publishes its addresses later, once it knows them.
     let addresses = Vec::new();
     let raft_id = meta.raft_id().0;
-    match (&home.stage, entry) {
-        (Stage::Member(_), _) => Ok(home),
-        (Stage::Founding, Entry::Found(founding)) => {
+    match (&record.stage, entry) {
+        (Stage::Member(_), _) => Ok(record),
+        (Stage::Founding, StartMode::Found(founding)) => {
             if meta.read(Freshness::Local, query::settings).await?.is_none() {
                 let joined = env.wall();
                 let state = MemberState::Active;
                 let first =
                     Member { raft_id, peer, name, zone, capacity_bytes, addresses, state, joined };
                 let op = Op::Found {
-                    cluster: home.cluster,
+                    cluster: record.cluster,
                     name: founding.cluster_name.clone(),
                     first,
                     admin_token_hash: founding.admin_token_hash,
@@ -180,7 +185,7 @@ pub(crate) async fn enter<E: Env>(
                 info!(cluster = %founding.cluster_name, "cluster founded");
             }
             // Commit the key before founding completes, because that deletes the only local copy.
-            if let Some(seed) = Home::seed(env).await? {
+            if let Some(seed) = MembershipRecord::seed(env).await? {
                 let op = Op::SetCatalogKey { seed: ClusterSeed(seed) };
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
@@ -191,11 +196,12 @@ pub(crate) async fn enter<E: Env>(
                 let op = Op::Control(ControlOp::SetTimeouts { preset: timeouts });
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
-            let home = Home { cluster: home.cluster, stage: Stage::Member(Vec::new()) };
-            home.save_with(env, Home::without_seed()).await?;
-            Ok(home)
+            let record =
+                MembershipRecord { cluster: record.cluster, stage: Stage::Member(Vec::new()) };
+            record.save_with(env, MembershipRecord::without_seed()).await?;
+            Ok(record)
         }
-        (Stage::Joining, Entry::Join(ticket)) => {
+        (Stage::Joining, StartMode::Join(ticket)) => {
             let request = JoinRequest {
                 cluster: ticket.cluster,
                 secret: ticket.secret,
@@ -207,13 +213,13 @@ pub(crate) async fn enter<E: Env>(
             };
             let options = JoinOptions { level: meta.supported_level(), rejoin };
             let welcome = request_join(env, ticket, &request, options).await?;
-            let home = Home::joined(home.cluster, &welcome);
-            home.save(env).await?;
+            let record = MembershipRecord::joined(record.cluster, &welcome);
+            record.save(env).await?;
             info!(cluster = %welcome.cluster_name, "joined");
-            Ok(home)
+            Ok(record)
         }
-        (Stage::Founding, Entry::Join(_) | Entry::Stay)
-        | (Stage::Joining, Entry::Found(_) | Entry::Stay) => Err(Fault::new(
+        (Stage::Founding, StartMode::Join(_) | StartMode::Stay)
+        | (Stage::Joining, StartMode::Found(_) | StartMode::Stay) => Err(Fault::new(
             Kind::Conflict,
             "this data directory began creating or joining a cluster with different options; \
              restart with the original options, or use an empty directory",

@@ -20,12 +20,12 @@ pub(crate) async fn watchdog<E: Env>(context: ClusterContext<E>, store: Store<E>
     let (mut seen, mut stalled) = (None, Duration::ZERO);
     while stalled < STORE_STALL_MAX || !context.can_stop_safely() {
         context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
-        let step = store.step_under_way();
+        let step = store.writer_progress();
         // Count polls instead of elapsed time, so that a suspended process is not mistaken for a
         // hung disk.
         stalled =
             if step.is_some() && step == seen { stalled + POLL_INTERVAL } else { Duration::ZERO };
         seen = step;
     }
-    store.give_up(format!("a disk write has been stalled for {} s", stalled.as_secs()));
+    store.fail(format!("a disk write has been stalled for {} s", stalled.as_secs()));
 }

@@ -25,7 +25,7 @@ pub use crate::objects::{
 pub use crate::repair::{
     Heal, HealMetrics, HealSettings, Scrub, ScrubMetrics, WorkSettings, repair_status,
 };
-pub use crate::search::{Asked, FoundHit, Part, Scope, Search, Searched};
+pub use crate::search::{FoundHit, Part, QueryOutcome as Asked, Scope, Search, Searched};
 
 /// See [`objects::download()`].
 pub async fn download<E: Env>(

@@ -6,7 +6,7 @@ use prometheus_client::registry::Registry;
 use crate::federation::FederationMetrics;
 use crate::objects::ObjectMetrics;
 use crate::repair::GcMetrics;
-use crate::rpc::Served;
+use crate::rpc::RequestLatency;
 use crate::search::SearchMetrics;
 
 /// Defines the struct and its conversions from rows of `flat field: type = subsystem field`.
@@ -46,7 +46,7 @@ flow_metrics! {
         downloads_failed: Counter = downloads_failed,
         block_requests: Counter = block_requests,
         hedges: Counter = hedges,
-        block_answers: Served = block_responses,
+        block_answers: RequestLatency = block_responses,
         corrupt_blocks: Counter = corrupt_blocks,
         repaired_blocks: Counter = repaired_blocks,
     }

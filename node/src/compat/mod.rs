@@ -2,7 +2,9 @@
 
 mod context;
 pub mod flows;
+mod methods;
 mod metrics;
+pub(crate) mod names;
 pub(crate) mod paths;
 pub(crate) mod planted;
 #[cfg(test)]

@@ -5,9 +5,9 @@ pub mod access {
     pub use crate::api::token::{hash_of, new_token, text_of};
 }
 
-/// Compatibility path of [`crate::rpc::Served`].
+/// Compatibility path of [`crate::rpc::RequestLatency`].
 pub mod foreground {
-    pub use crate::rpc::Served;
+    pub use crate::rpc::RequestLatency as Served;
 }
 
 /// Compatibility path of [`crate::env::MemoryBudget`].

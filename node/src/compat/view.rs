@@ -11,7 +11,7 @@ impl View {
     #[must_use]
     pub fn is_left_alone_with(&self, cid: &Cid) -> bool {
         let stays = |peer: &PeerId| self.peers().get(peer).is_some_and(|info| !info.draining);
-        let counts = |peer: &PeerId| *peer == self.own() || (self.is_there(*peer) && stays(peer));
+        let counts = |peer: &PeerId| *peer == self.own() || (self.is_online(*peer) && stays(peer));
         std::iter::once(self.placement()).chain(self.earlier()).any(|placement| {
             let set = || placement.replica_set(Partition::of(cid));
             set().count() > 1 && set().filter(counts).eq([self.own()])

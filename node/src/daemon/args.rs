@@ -11,7 +11,7 @@ use node::config::{self, Config, Layer, SETTINGS, Source};
 use protocol::invite::Ticket;
 use toml::Value;
 
-use super::{move_blocks, recover, say};
+use super::{move_blocks, print_line, recover};
 
 const ABOUT: &str = "Run a Shoal storage peer.
 
@@ -181,7 +181,7 @@ impl Args {
             // Buffered because the generator panics on a closed pipe.
             let (shell, mut script) = (*matches.get_one::<Shell>("shell")?, Vec::new());
             clap_complete::generate(shell, &mut command(), "shoald", &mut script);
-            return Some(say(String::from_utf8_lossy(&script).trim_end()));
+            return Some(print_line(String::from_utf8_lossy(&script).trim_end()));
         }
         let directory = self.0.subcommand_matches("man")?.get_one::<PathBuf>("directory")?;
         // A man page's NAME section takes one line.

@@ -12,7 +12,7 @@ use anyhow::{Context, bail, ensure};
 use node::config::Config;
 use node::disk::DiskOptions;
 
-use super::data_dir::{DataDir, lock_patiently, sync_parents, write_atomically};
+use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};
 
 /// In a data directory or a blocks directory: the directory of the segment files.
 pub(super) const SEGMENTS: &str = "segments";
@@ -201,7 +201,7 @@ pub(super) fn claim(path: &Path) -> anyhow::Result<Record> {
 pub(super) fn lock(path: &Path) -> anyhow::Result<File> {
     let marker = OpenOptions::new().write(true).open(path.join(MARKER));
     let marker = marker.with_context(|| unwritable(path))?;
-    match lock_patiently(&marker) {
+    match lock_with_retries(&marker) {
         Ok(()) => Ok(marker),
         Err(TryLockError::WouldBlock) => {
             bail!("another daemon uses the blocks directory {}", path.display())

@@ -51,7 +51,7 @@ impl DataDir {
             .mode(0o600)
             .open(path.join("lock"))
             .with_context(|| format!("cannot open the lock file in {}", path.display()))?;
-        match lock_patiently(&lock) {
+        match lock_with_retries(&lock) {
             Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
             Err(TryLockError::WouldBlock) => bail!(
                 "another daemon uses the data directory {}; stop it, or choose another directory with --data-dir",
@@ -114,7 +114,7 @@ impl DataDir {
     ///
     /// # Errors
     /// It is a copy of another directory, or its files cannot be read or written.
-    pub(crate) fn check_place(&self, is_moved: bool) -> anyhow::Result<()> {
+    pub(crate) fn check_not_copied(&self, is_moved: bool) -> anyhow::Result<()> {
         let key = self.path.join("key");
         let seen = fs::metadata(&key).with_context(|| format!("cannot read {}", key.display()))?;
         let born = seen.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
@@ -190,7 +190,7 @@ pub(crate) fn sync_parents(path: &Path) -> std::io::Result<()> {
 }
 
 /// Locks a file, retrying briefly because a daemon that was just killed may still be exiting.
-pub(crate) fn lock_patiently(lock: &File) -> Result<(), TryLockError> {
+pub(crate) fn lock_with_retries(lock: &File) -> Result<(), TryLockError> {
     for _ in 0..LOCK_TRIES {
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_PAUSE),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn key_and_token_are_kept() {
+    fn key_and_token_persist() {
         let dir = tempfile::tempdir().unwrap();
         let data = DataDir::take(dir.path()).unwrap();
         assert_eq!(data.key().unwrap().as_bytes(), data.key().unwrap().as_bytes());
@@ -241,21 +241,21 @@ mod tests {
         let (old, new) = (dir.path().join("old"), dir.path().join("new"));
         let data = DataDir::take(&old).unwrap();
         data.key().unwrap();
-        data.check_place(false).unwrap();
-        data.check_place(false).unwrap();
+        data.check_not_copied(false).unwrap();
+        data.check_not_copied(false).unwrap();
         drop(data);
         std::fs::create_dir(&new).unwrap();
         for file in ["key", "place"] {
             std::fs::copy(old.join(file), new.join(file)).unwrap();
         }
         let copy = DataDir::take(&new).unwrap();
-        let error = copy.check_place(false).unwrap_err().to_string();
+        let error = copy.check_not_copied(false).unwrap_err().to_string();
         assert!(error.contains("is a copy of another one"), "{error}");
-        copy.check_place(true).unwrap();
-        copy.check_place(false).unwrap();
+        copy.check_not_copied(true).unwrap();
+        copy.check_not_copied(false).unwrap();
         drop(copy);
         // A rename does not make it a copy.
         std::fs::rename(&old, dir.path().join("renamed")).unwrap();
-        DataDir::take(&dir.path().join("renamed")).unwrap().check_place(false).unwrap();
+        DataDir::take(&dir.path().join("renamed")).unwrap().check_not_copied(false).unwrap();
     }
 }

@@ -22,7 +22,7 @@ use protocol::WallTime;
 use time::OffsetDateTime;
 
 /// Prints a line of an offline command's output.
-pub(crate) fn say(text: &str) -> anyhow::Result<()> {
+pub(crate) fn print_line(text: &str) -> anyhow::Result<()> {
     match writeln!(io::stdout(), "{text}") {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(error).context("cannot write to standard output")

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::blocks_dir::{self, MARKER, RECORD, Record, SEGMENTS};
 use super::data_dir::DataDir;
-use super::{format, say};
+use super::{format, print_line};
 
 /// The arguments of the command.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
             "The peer has no segments now. It will copy their blocks from other replicas.".into()
         }
     };
-    say(&format!("{done}\n{next}, then start the peer."))
+    print_line(&format!("{done}\n{next}, then start the peer."))
 }
 
 /// Returns the directory that contains `segments/`, or `None` if the operator has given it up.

@@ -17,7 +17,7 @@ use protocol::{ClusterId, PeerId};
 use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::DataDir;
 use super::run::capacity_of;
-use super::{format, now, rejoin, say, snapshots, time_text};
+use super::{format, now, print_line, rejoin, snapshots, time_text};
 
 /// Bytes of a backup read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -53,10 +53,10 @@ pub(crate) async fn run(config: &Config, request: &Request) -> anyhow::Result<()
         None => from_survivor(config, request.is_confirmed).await?,
     };
     if !request.is_confirmed {
-        return say("Nothing was changed. To proceed, run the command again with --yes.");
+        return print_line("Nothing was changed. To proceed, run the command again with --yes.");
     }
     format::record(dir, cluster, FeatureLevel::LATEST)?;
-    say(NEXT_STEPS)
+    print_line(NEXT_STEPS)
 }
 
 async fn from_survivor(config: &Config, is_confirmed: bool) -> anyhow::Result<ClusterId> {
@@ -80,11 +80,11 @@ async fn from_survivor(config: &Config, is_confirmed: bool) -> anyhow::Result<Cl
         .map_err(|error| unusable(&error))?;
     let outcome = async {
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
-        say(&describe_survivor(&found, peer))?;
+        print_line(&describe_survivor(&found, peer))?;
         if is_confirmed {
             recovery::recover(&disk, survivor(settings, &disk, peer).await?).await?;
             // The old identity is retired, so it no longer matters whether the directory is a copy.
-            data_dir.check_place(true)?;
+            data_dir.check_not_copied(true)?;
         }
         Ok(found.settings.cluster)
     };
@@ -103,7 +103,7 @@ async fn from_backup(
     let mut file = File::open(path).with_context(unusable)?;
     let header = read_backup(&mut file, async |_| Ok(())).await.with_context(unusable)?;
     format::check_cluster(dir, "backup", header.cluster)?;
-    say(&describe_backup(&header, dir))?;
+    print_line(&describe_backup(&header, dir))?;
     if !is_confirmed {
         return Ok(header.cluster);
     }
@@ -112,7 +112,7 @@ async fn from_backup(
     let blocks_dir = BlocksDir::take(&data_dir, config.blocks_dir.as_deref())?;
     let peer = peer_id_of(&data_dir.key()?);
     if let Some(old) = rejoin::move_metadata_aside(dir)? {
-        say(&format!("The previous metadata is now in {}.", old.display()))?;
+        print_line(&format!("The previous metadata is now in {}.", old.display()))?;
     }
     let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config))?;
     let outcome = async {
@@ -120,7 +120,7 @@ async fn from_backup(
         let restored = read_backup(&mut file, store).await.with_context(unusable)?;
         ensure!(restored == header, "{} changed while it was being read", path.display());
         recovery::finish_restore(&disk, &header, survivor(settings, &disk, peer).await?).await?;
-        data_dir.check_place(true)
+        data_dir.check_not_copied(true)
     };
     let outcome = outcome.await;
     disk.close().await;

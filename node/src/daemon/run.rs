@@ -19,8 +19,8 @@ use node::net::{NetOptions, NetSettings, RealNet};
 use node::peers::Placements;
 use node::store::StoreSettings;
 use node::{
-    CatalogQuota, Entry, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings,
-    Planted, StartOptions, WorkSettings, is_settled,
+    CatalogQuota, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted,
+    StartMode, StartOptions, WorkSettings, has_cluster,
 };
 use prometheus_client::registry::Registry;
 use protocol::metadata::DisplayName;
@@ -70,7 +70,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     let data_dir = DataDir::take(&settings.data_dir)?;
     let key = data_dir.key()?;
-    data_dir.check_place(settings.moved)?;
+    data_dir.check_not_copied(settings.moved)?;
     let blocks_dir = BlocksDir::take(&data_dir, config.blocks_dir.as_deref())?;
     let listener = TcpListener::bind(settings.http)
         .await
@@ -116,17 +116,17 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Handle::current();
     let env = RealEnv::new(runtime, net.clone(), disk.clone(), failed.clone());
     let entry = match &settings.join {
-        Some(ticket) => Entry::Join(ticket.clone()),
-        None if is_settled(&env).await? => Entry::Stay,
-        None => Entry::Found(Founding {
+        Some(ticket) => StartMode::Join(ticket.clone()),
+        None if has_cluster(&env).await? => StartMode::Stay,
+        None => StartMode::Found(Founding {
             cluster_name: display_name(&settings.cluster.clone().unwrap_or_else(new_cluster_name))?,
             admin_token_hash: token::hash_of(&data_dir.admin_token()?),
             replicas: settings.replicas,
             grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
         }),
     };
-    let is_member = matches!(entry, Entry::Stay);
-    let founds = matches!(entry, Entry::Found(_));
+    let is_member = matches!(entry, StartMode::Stay);
+    let founds = matches!(entry, StartMode::Found(_));
     let index = Index::open_within(&data_dir.path().join("names"), &config.memory)
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
     let federation = match settings.federate {
@@ -155,7 +155,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             zone: settings.zone.clone(),
             store: StoreSettings::with_capacity(capacity_bytes),
             cache_bytes: settings.cache_bytes,
-            heal: HealSettings::with_away(settings.away),
+            heal: HealSettings::with_offline_timeout(settings.away),
             spread: ForwardPolicy::default(),
             work: WorkSettings {
                 budget: BudgetSettings::at_most(settings.repair_rate),

@@ -23,7 +23,7 @@ use super::options::{DiskOptions, Resources};
 use super::thread_pool::{Health, ThreadPool};
 use super::view::RealView;
 use super::writer::{self, Queued, Write, Writer};
-use crate::env::{Batch, Disk, DiskError, Durability, Home, Map, MapReader, Space};
+use crate::env::{Batch, Database, Disk, DiskError, Durability, Map, MapReader, Space};
 
 /// A peer's two databases and its segment files. Clones share the same disk.
 #[derive(Clone)]
@@ -70,15 +70,15 @@ struct Running {
 
 #[derive(Clone)]
 struct Senders {
-    blocks: Database,
-    metadata: Database,
+    blocks: DatabaseHandle,
+    metadata: DatabaseHandle,
     changes: ThreadPool,
     views: Arc<Semaphore>,
 }
 
 /// One database with its reader and writer threads.
 #[derive(Clone)]
-struct Database {
+struct DatabaseHandle {
     index: Arc<Index>,
     dir: PathBuf,
     writes: mpsc::Sender<Write>,
@@ -87,32 +87,32 @@ struct Database {
 }
 
 impl Senders {
-    fn database(self, home: Home) -> Database {
-        match home {
-            Home::Blocks => self.blocks,
-            Home::Metadata => self.metadata,
+    fn database(self, database: Database) -> DatabaseHandle {
+        match database {
+            Database::Blocks => self.blocks,
+            Database::Metadata => self.metadata,
         }
     }
 }
 
-impl Database {
+impl DatabaseHandle {
     /// Starts the reader and writer threads of the database in `dir`.
     fn start(
-        home: Home,
+        database: Database,
         index: Index,
         dir: PathBuf,
         health: &Health,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Self, DiskError> {
         let index = Arc::new(index);
-        let (reader, writer, readers) = match home {
-            Home::Blocks => ("disk-read", "disk-index", DISK_READ_THREADS),
-            Home::Metadata => ("meta-read", "meta-index", DISK_METADATA_READ_THREADS),
+        let (reader, writer, readers) = match database {
+            Database::Blocks => ("disk-read", "disk-index", DISK_READ_THREADS),
+            Database::Metadata => ("meta-read", "meta-index", DISK_METADATA_READ_THREADS),
         };
         let reads = ThreadPool::start(reader, readers, threads)?;
         let (writes, queue) = mpsc::channel(DISK_LANE_CALLS_MAX);
         let shared = Arc::new(Writer {
-            home,
+            database,
             index: Arc::clone(&index),
             health: health.clone(),
             dir: dir.clone(),
@@ -164,12 +164,18 @@ impl RealDisk {
             )?;
         }
         let resources = Resources::new(options);
-        let metadata = Index::open(Home::Metadata, &metadata_dir, &resources, health.clone())?;
-        let blocks = Index::open(Home::Blocks, &index_dir, &resources, health.clone())?;
+        let metadata = Index::open(Database::Metadata, &metadata_dir, &resources, health.clone())?;
+        let blocks = Index::open(Database::Blocks, &index_dir, &resources, health.clone())?;
         let mut threads = Vec::new();
-        let blocks = Database::start(Home::Blocks, blocks, index_dir, &health, &mut threads)?;
-        let metadata =
-            Database::start(Home::Metadata, metadata, metadata_dir, &health, &mut threads)?;
+        let blocks =
+            DatabaseHandle::start(Database::Blocks, blocks, index_dir, &health, &mut threads)?;
+        let metadata = DatabaseHandle::start(
+            Database::Metadata,
+            metadata,
+            metadata_dir,
+            &health,
+            &mut threads,
+        )?;
         let changes = ThreadPool::start("disk-write", 1, &mut threads)?;
         let views = Arc::new(Semaphore::new(DISK_VIEWS_MAX));
         let cut_records = Counter::default();
@@ -235,17 +241,17 @@ impl DiskThreads {
     /// Runs a call on a reader thread of one database.
     async fn with_index<T: Send + 'static>(
         &self,
-        home: Home,
+        database: Database,
         call: impl FnOnce(&Index) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let health = self.inner.health.clone();
-        let Database { index, reads, .. } = self.senders()?.database(home);
+        let DatabaseHandle { index, reads, .. } = self.senders()?.database(database);
         reads.run(move || health.check().and_then(|()| call(&index))).await
     }
 
     /// Reads a few keys on the caller's thread if they are in memory, which saves a thread handoff.
     fn cached(&self, map: Map, keys: &[Bytes]) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
-        self.senders()?.database(map.home()).index.get_cached(map, keys)
+        self.senders()?.database(map.database()).index.get_cached(map, keys)
     }
 
     fn senders(&self) -> Result<Senders, DiskError> {
@@ -304,14 +310,14 @@ impl Disk for RealDisk {
         if let Some(mut values) = self.opened.cached(map, std::slice::from_ref(&key))? {
             return Ok(values.pop().flatten());
         }
-        self.opened.with_index(map.home(), move |index| index.get(map, &key)).await
+        self.opened.with_index(map.database(), move |index| index.get(map, &key)).await
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
         if let Some(values) = self.opened.cached(map, &keys)? {
             return Ok(values);
         }
-        self.opened.with_index(map.home(), move |index| index.get_many(map, &keys)).await
+        self.opened.with_index(map.database(), move |index| index.get_many(map, &keys)).await
     }
 
     async fn scan(
@@ -322,15 +328,15 @@ impl Disk for RealDisk {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         let scan = move |index: &Index| index.scan(map, &from, until.as_deref(), limit);
-        self.opened.with_index(map.home(), scan).await
+        self.opened.with_index(map.database(), scan).await
     }
 
     async fn query<T: Send + 'static>(
         &self,
-        home: Home,
+        database: Database,
         query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let Database { index, reads, .. } = self.opened.senders()?.database(home);
+        let DatabaseHandle { index, reads, .. } = self.opened.senders()?.database(database);
         // Most queries hit memory, where reading is faster than waking a thread.
         if let Some(result) = index.try_in_memory(&query) {
             return result;
@@ -341,17 +347,18 @@ impl Disk for RealDisk {
 
     async fn transact<T: Send + 'static>(
         &self,
-        home: Home,
+        database: Database,
         change: impl Fn(&dyn MapReader) -> Result<(Batch, T), DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let Database { index, dir, queued, reads, .. } = self.opened.senders()?.database(home);
+        let DatabaseHandle { index, dir, queued, reads, .. } =
+            self.opened.senders()?.database(database);
         let health = self.opened.inner.health.clone();
         let changed = reads.run(move || {
             health.check()?;
             let (batch, value) = change(&index.freeze())?;
             // With no earlier write queued, writing here saves two thread wake-ups.
             if queued.is_empty() {
-                writer::write_now(home, &index, &health, &dir, &batch)?;
+                writer::write_now(database, &index, &health, &dir, &batch)?;
                 return Ok((None, value));
             }
             Ok((Some(batch), value))
@@ -363,16 +370,17 @@ impl Disk for RealDisk {
         Ok(value)
     }
 
-    async fn freeze(&self, home: Home) -> Result<RealView, DiskError> {
+    async fn freeze(&self, database: Database) -> Result<RealView, DiskError> {
         let senders = self.opened.senders()?;
         let permit = Arc::clone(&senders.views).acquire_owned().await;
         let permit = permit.map_err(|_| DiskError::Closed)?;
-        RealView::open(senders.database(home).index, permit).await
+        RealView::open(senders.database(database).index, permit).await
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         let (reply, written) = oneshot::channel();
-        let Database { writes, queued, .. } = self.opened.senders()?.database(batch.home()?);
+        let DatabaseHandle { writes, queued, .. } =
+            self.opened.senders()?.database(batch.database()?);
         let sent = writes.send(Write { batch, durability, reply, queued: queued.enter() }).await;
         sent.map_err(|_| DiskError::Closed)?;
         written.await.map_err(|_| DiskError::Closed)?
@@ -411,8 +419,8 @@ impl Disk for RealDisk {
         self.opened.write_files(remove).await
     }
 
-    async fn settle(&self, home: Home) -> Result<(), DiskError> {
-        self.opened.with_index(home, Index::settle).await
+    async fn settle(&self, database: Database) -> Result<(), DiskError> {
+        self.opened.with_index(database, Index::settle).await
     }
 
     async fn space(&self) -> Result<Space, DiskError> {

@@ -17,7 +17,7 @@ use super::rebuild;
 use super::recovery::{self, InvalidTail, OpenError, Recovered, TRUNCATED_MARKER};
 use super::sync_mark::SyncMark;
 use super::thread_pool::Health;
-use crate::env::{Batch, Change, DiskError, Home, Map, MapReader};
+use crate::env::{Batch, Change, Database, DiskError, Map, MapReader};
 
 /// A table of small blocks is compacted when half of this many consecutive entries are deletions.
 const DELETIONS_WINDOW: usize = 128;
@@ -35,7 +35,7 @@ const REPLACE_PEER: &str = "get a ticket with `shoal cluster invite` and start t
 
 /// One open RocksDB database.
 pub(super) struct Index {
-    home: Home,
+    database: Database,
     db: DB,
     sync_mark: Mutex<SyncMark>,
     cut_records: u64,
@@ -66,20 +66,20 @@ pub(super) fn memory(indexes: &[&Index], cache: &Cache) -> Option<(u64, u64)> {
 }
 
 impl Index {
-    /// Opens or creates the database of `home` in `dir`.
+    /// Opens or creates the database of `database` in `dir`.
     pub(super) fn open(
-        home: Home,
+        database: Database,
         dir: &Path,
         resources: &Resources,
         health: Health,
     ) -> Result<Self, DiskError> {
-        let opened = match home {
-            Home::Blocks => rebuild::open(dir, resources),
-            Home::Metadata => recovery::open(home, dir, resources),
+        let opened = match database {
+            Database::Blocks => rebuild::open(dir, resources),
+            Database::Metadata => recovery::open(database, dir, resources),
         };
         match opened {
             Ok(Recovered { db, sync_mark, cut_records }) => Ok(Self {
-                home,
+                database,
                 db,
                 sync_mark: Mutex::new(sync_mark),
                 cut_records,
@@ -88,7 +88,7 @@ impl Index {
             }),
             Err(OpenError::RocksDb(error)) if is_full(&error) => Err(DiskError::Full),
             Err(OpenError::RocksDb(error)) => {
-                Err(health.fail(describe_error(home, "cannot be opened", error)))
+                Err(health.fail(describe_error(database, "cannot be opened", error)))
             }
             Err(OpenError::Io(error)) => {
                 Err(health.write_error(&format!("recover the WAL in {}", dir.display()), &error))
@@ -109,7 +109,7 @@ impl Index {
 
     /// Requests a rebuild at the next start if an error proves that the block index is corrupt.
     fn note_corruption(&self, error: &rocksdb::Error) {
-        if self.home != Home::Blocks
+        if self.database != Database::Blocks
             || self.corruption().is_some()
             || !rebuild::is_corruption(error)
         {
@@ -119,7 +119,7 @@ impl Index {
             Ok(()) => {
                 let reason = self
                     .corruption
-                    .get_or_init(|| describe_error(self.home, "cannot be used", error.clone()));
+                    .get_or_init(|| describe_error(self.database, "cannot be used", error.clone()));
                 tracing::warn!(reason, "the block index needs a rebuild");
             }
             Err(err) => tracing::debug!(%err, "cannot mark the block index as corrupt"),
@@ -239,14 +239,15 @@ impl Index {
         let synced = mark
             .advance(|| self.db.flush_wal(true))
             .inspect_err(|error| self.note_corruption(error));
-        synced
-            .map_err(|error| self.health.fail(describe_error(self.home, "cannot be synced", error)))
+        synced.map_err(|error| {
+            self.health.fail(describe_error(self.database, "cannot be synced", error))
+        })
     }
 
     /// Flushes the write buffers to tables, which frees their WAL. Tables that hold mostly
     /// deletions are then compacted in the background.
     pub(super) fn settle(&self) -> Result<(), DiskError> {
-        let maps = Map::ALL.into_iter().filter(|map| map.home() == self.home);
+        let maps = Map::ALL.into_iter().filter(|map| map.database() == self.database);
         let families = maps.map(|map| self.family(map)).collect::<Result<Vec<_>, _>>()?;
         let families: Vec<_> = families.iter().collect();
         let flushed = self.db.flush_cfs_opt(&families, &FlushOptions::default());
@@ -260,7 +261,8 @@ impl Index {
 
     fn family(&self, map: Map) -> Result<&ColumnFamily, DiskError> {
         let family = self.db.cf_handle(map.name());
-        let detail = || format!("no column family {} in the {:?} database", map.name(), self.home);
+        let detail =
+            || format!("no column family {} in the {:?} database", map.name(), self.database);
         family.ok_or_else(|| DiskError::Failed { detail: detail() })
     }
 
@@ -270,7 +272,7 @@ impl Index {
         if is_full(&error) {
             DiskError::Full
         } else {
-            self.health.fail(describe_error(self.home, what, error))
+            self.health.fail(describe_error(self.database, what, error))
         }
     }
 
@@ -282,16 +284,16 @@ impl Index {
         self.note_corruption(&error);
         let is_damaged = error.kind() == ErrorKind::Corruption
             || error.to_string().contains("Input/output error");
-        let detail = describe_error(self.home, "cannot be read", error);
+        let detail = describe_error(self.database, "cannot be read", error);
         if is_damaged { DiskError::Corrupt { detail } } else { self.health.fail(detail) }
     }
 }
 
 /// Describes a database error, with the remedy if it is corruption.
-fn describe_error(home: Home, what: &str, error: rocksdb::Error) -> String {
-    let (folder, remedy) = match home {
-        Home::Blocks => ("index", "the next start rebuilds it"),
-        Home::Metadata => ("metadata", REPLACE_PEER),
+fn describe_error(database: Database, what: &str, error: rocksdb::Error) -> String {
+    let (folder, remedy) = match database {
+        Database::Blocks => ("index", "the next start rebuilds it"),
+        Database::Metadata => ("metadata", REPLACE_PEER),
     };
     let is_damaged = error.kind() == ErrorKind::Corruption;
     let text = format!("{folder}/ {what}: {}", error.into_string());
@@ -425,7 +427,7 @@ fn is_full(error: &rocksdb::Error) -> bool {
 }
 
 /// Returns the database options, except for the WAL recovery mode.
-pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
+pub(super) fn index_options(database: Database, resources: &Resources) -> Options {
     let table_files = resources.table_files;
     let mut options = Options::default();
     options.create_if_missing(true);
@@ -434,7 +436,7 @@ pub(super) fn index_options(home: Home, resources: &Resources) -> Options {
     // Flush all column families together, so that the tables hold a prefix of the writes and the
     // remaining WAL is short.
     options.set_atomic_flush(true);
-    options.set_db_write_buffer_size(resources.write_buffer_bytes(home));
+    options.set_db_write_buffer_size(resources.write_buffer_bytes(database));
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
     if table_files < TABLE_FILES_MAX {
@@ -473,7 +475,7 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     options.set_target_file_size_base(16 << 20);
     match map {
         Map::Small => {
-            options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 2);
+            options.set_write_buffer_size(resources.write_buffer_bytes(Database::Blocks) / 2);
             // Blocks are either already compressed or not worth compressing.
             options.set_compression_type(DBCompressionType::None);
             // Deleted blocks take space until their table is compacted, which otherwise only new
@@ -497,7 +499,7 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
             // misses.
             options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.05);
-            options.set_write_buffer_size(resources.write_buffer_bytes(Home::Blocks) / 4);
+            options.set_write_buffer_size(resources.write_buffer_bytes(Database::Blocks) / 4);
             options.set_compression_type(DBCompressionType::Lz4);
         }
     }

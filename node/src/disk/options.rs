@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use rocksdb::Cache;
 
 use super::index::TABLE_FILES_MAX;
-use crate::env::Home;
+use crate::env::Database;
 use crate::env::MemoryBudget;
 
 /// Options of [`RealDisk::open_with`](super::RealDisk::open_with).
@@ -45,10 +45,10 @@ impl Resources {
 
     /// Returns the total size of one database's write buffers. The block index gets more, because
     /// it holds small blocks.
-    pub(super) fn write_buffer_bytes(&self, home: Home) -> usize {
-        match home {
-            Home::Blocks => self.write_buffer_bytes / 3 * 2,
-            Home::Metadata => self.write_buffer_bytes / 3,
+    pub(super) fn write_buffer_bytes(&self, database: Database) -> usize {
+        match database {
+            Database::Blocks => self.write_buffer_bytes / 3 * 2,
+            Database::Metadata => self.write_buffer_bytes / 3,
         }
     }
 }

@@ -14,7 +14,7 @@ use rocksdb::{Error, ErrorKind};
 use super::options::Resources;
 use super::recovery::{self, OpenError, Recovered};
 use super::salvage;
-use crate::env::Home;
+use crate::env::Database;
 
 /// A file in the index directory that requests a rebuild. It contains RocksDB's error.
 const MARKER: &str = "corrupt";
@@ -62,7 +62,7 @@ pub(super) fn is_corruption(error: &Error) -> bool {
 
 /// Opens the block index in `dir`, and rebuilds it if it is corrupt.
 pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
-    let open = || recovery::open(Home::Blocks, dir, resources);
+    let open = || recovery::open(Database::Blocks, dir, resources);
     let old = dir.with_file_name(SALVAGING);
     let opened = match known_corruption(dir)? {
         Some(reason) => Err(reason),

@@ -17,7 +17,7 @@ use super::index::{index_options, map_options};
 use super::options::Resources;
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
-use crate::env::{Home, Map};
+use crate::env::{Database, Map};
 
 /// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's
 /// manifest are out of date. It is a file so that it survives a crash during recovery.
@@ -61,18 +61,22 @@ pub(super) struct InvalidTail {
     end: LogEnd,
 }
 
-/// Opens or creates the database of `home` in `dir`.
+/// Opens or creates the database of `database` in `dir`.
 ///
 /// RocksDB writes the replayed WAL to synced tables before it returns, so records that a killed
 /// process left in the page cache are durable before they can be read.
-pub(super) fn open(home: Home, dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
+pub(super) fn open(
+    database: Database,
+    dir: &Path,
+    resources: &Resources,
+) -> Result<Recovered, OpenError> {
     let marker = dir.join(TRUNCATED_MARKER);
     let mut cut_records = 0;
     if let Some(tail) = invalid_tail(dir)? {
         let (log, offset) = (tail.path.display(), tail.offset);
         match tail.end {
             LogEnd::Torn => tracing::info!(%log, offset, "dropping an incomplete WAL tail"),
-            LogEnd::Damaged { .. } if home == Home::Metadata => {
+            LogEnd::Damaged { .. } if database == Database::Metadata => {
                 return Err(OpenError::CorruptRaftLog(tail));
             }
             LogEnd::Damaged { records, .. } => {
@@ -91,16 +95,16 @@ pub(super) fn open(home: Home, dir: &Path, resources: &Resources) -> Result<Reco
         truncate(dir, &tail)?;
     }
     let open = |verifies_wals| {
-        let mut options = index_options(home, resources);
+        let mut options = index_options(database, resources);
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_track_and_verify_wals_in_manifest(verifies_wals);
-        DB::open_cf_descriptors(&options, dir, families(home, resources))
+        DB::open_cf_descriptors(&options, dir, families(database, resources))
             .map_err(OpenError::RocksDb)
     };
     if marker.try_exists()? {
         // Opening without verification clears the WAL sizes from the manifest.
         let db = open(false)?;
-        if home == Home::Blocks {
+        if database == Database::Blocks {
             // The discarded records may have added references to older blocks.
             salvage::protect_all_blocks(&db)?;
         }
@@ -149,8 +153,8 @@ fn invalid_tail(dir: &Path) -> io::Result<Option<InvalidTail>> {
     Ok(None)
 }
 
-fn families(home: Home, resources: &Resources) -> Vec<ColumnFamilyDescriptor> {
-    let maps = Map::ALL.into_iter().filter(|map| map.home() == home);
+fn families(database: Database, resources: &Resources) -> Vec<ColumnFamilyDescriptor> {
+    let maps = Map::ALL.into_iter().filter(|map| map.database() == database);
     maps.map(|map| ColumnFamilyDescriptor::new(map.name(), map_options(map, resources))).collect()
 }
 

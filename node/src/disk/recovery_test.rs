@@ -48,8 +48,8 @@ impl Case {
             let mut batch = Batch::default();
             batch.put(self.map, vec![value], vec![value; VALUE_BYTES]);
             if self.map == Map::Small {
-                let place = BlockLocation::Small { bytes: 0, checksum: 0 };
-                batch.put(Map::Blocks, vec![value], place.encode());
+                let location = BlockLocation::Small { bytes: 0, checksum: 0 };
+                batch.put(Map::Blocks, vec![value], location.encode());
             }
             let is_synced = synced.contains(&value);
             let durability = if is_synced { Durability::Synced } else { Durability::Buffered };

@@ -19,7 +19,7 @@ use super::options::Resources;
 use super::rebuild::{is_transient, remove_if_present};
 use super::recovery::{self, OpenError};
 use super::sync_mark::{wal_numbers, wal_path};
-use crate::env::{Home, Map};
+use crate::env::{Database, Map};
 
 /// Added to the number of a borrowed WAL, so that a new database considers it recent.
 const WAL_NUMBER_OFFSET: u64 = 1 << 20;
@@ -39,7 +39,7 @@ pub(super) fn copy_small_blocks(
     let scratch = old.join("wal-replay");
     remove_if_present(&scratch)?;
     fs::create_dir(&scratch)?;
-    drop(recovery::open(Home::Blocks, &scratch, resources)?);
+    drop(recovery::open(Database::Blocks, &scratch, resources)?);
     for number in wal_numbers(old)? {
         fs::copy(wal_path(old, number), wal_path(&scratch, number + WAL_NUMBER_OFFSET))?;
     }
@@ -49,7 +49,7 @@ pub(super) fn copy_small_blocks(
 
     if !is_complete {
         // This writes a new manifest for the tables that are still readable.
-        unless_transient(DB::repair(&index_options(Home::Blocks, resources), old))?;
+        unless_transient(DB::repair(&index_options(Database::Blocks, resources), old))?;
         salvage.copy_from(old)?;
         new.flush_wal(true)?;
     }
@@ -76,7 +76,7 @@ struct Salvage<'a> {
 impl Salvage<'_> {
     /// Copies what can be read from a database, and returns whether that was everything.
     fn copy_from(&mut self, dir: &Path) -> Result<bool, Error> {
-        let mut options = index_options(Home::Blocks, self.resources);
+        let mut options = index_options(Database::Blocks, self.resources);
         options.create_if_missing(false);
         options.create_missing_column_families(false);
         options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
@@ -114,10 +114,10 @@ impl Salvage<'_> {
         let mut totals = totals.and_then(|value| Totals::decode(&value)).unwrap_or_default();
         totals.blocks += 1;
         totals.small_bytes += footprint(length.into());
-        let place = BlockLocation::Small { bytes: length, checksum: checksum(bytes) };
+        let location = BlockLocation::Small { bytes: length, checksum: checksum(bytes) };
         let mut batch = placeholder(db, cid);
         batch.put_cf(family(db, Map::Small), &key, bytes);
-        batch.put_cf(family(db, Map::Blocks), &key, place.encode());
+        batch.put_cf(family(db, Map::Blocks), &key, location.encode());
         batch.put_cf(family(db, Map::Segments), TOTALS_KEY, totals.encode());
         self.blocks += 1;
         db.write(batch)

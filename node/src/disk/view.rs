@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::index::Index;
-use crate::env::{DiskError, DiskView, Map};
+use crate::env::{DiskError, DiskSnapshot, Map};
 
 /// Scans queued for one snapshot. A caller that pages through it sends one at a time.
 const REQUESTS_MAX: usize = 4;
@@ -59,7 +59,7 @@ impl RealView {
     }
 }
 
-impl DiskView for RealView {
+impl DiskSnapshot for RealView {
     async fn scan(
         &self,
         map: Map,

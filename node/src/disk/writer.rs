@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::file::space_at;
 use super::index::Index;
 use super::thread_pool::Health;
-use crate::env::{Batch, Change, DiskError, Durability, Home, Space};
+use crate::env::{Batch, Change, Database, DiskError, Durability, Space};
 
 /// Batches up to this size may use half of the reserve, because freeing space needs them.
 const SMALL_BATCH_BYTES_MAX: usize = 64 << 10;
@@ -56,7 +56,7 @@ impl Drop for QueuedGuard {
 
 /// The state that the two writer threads of a database share.
 pub(super) struct Writer {
-    pub(super) home: Home,
+    pub(super) database: Database,
     pub(super) index: Arc<Index>,
     pub(super) health: Health,
     /// The database directory.
@@ -98,9 +98,9 @@ impl Writer {
     /// Writes a group atomically, and returns the batches that need a sync.
     fn write_group(&self, group: Vec<Write>) -> Vec<Write> {
         let (accepted, refused): (Vec<_>, Vec<_>) = match space_at(&self.dir, &self.health) {
-            Ok(space) => {
-                group.into_iter().partition(|write| has_room_for(&write.batch, self.home, space))
-            }
+            Ok(space) => group
+                .into_iter()
+                .partition(|write| has_room_for(&write.batch, self.database, space)),
             Err(_) => (group, Vec::new()),
         };
         reply_to_all(refused, &Err(DiskError::Full), &self.health);
@@ -145,27 +145,27 @@ fn reply_to_all(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &He
 
 /// Writes a buffered batch on the current thread. Use it only when no earlier batch is queued.
 pub(super) fn write_now(
-    home: Home,
+    database: Database,
     index: &Index,
     health: &Health,
     dir: &Path,
     batch: &Batch,
 ) -> Result<(), DiskError> {
-    if space_at(dir, health).is_ok_and(|space| !has_room_for(batch, home, space)) {
+    if space_at(dir, health).is_ok_and(|space| !has_room_for(batch, database, space)) {
         return Err(DiskError::Full);
     }
     index.write(std::iter::once(batch))
 }
 
-fn has_room_for(batch: &Batch, home: Home, space: Space) -> bool {
+fn has_room_for(batch: &Batch, database: Database, space: Space) -> bool {
     let reserve = reserve_bytes(space.total_bytes);
     let is_small = put_bytes(batch) <= SMALL_BATCH_BYTES_MAX;
     space.free_bytes
-        >= match home {
-            Home::Blocks if !is_small => reserve,
-            Home::Blocks => reserve / 2,
+        >= match database {
+            Database::Blocks if !is_small => reserve,
+            Database::Blocks => reserve / 2,
             // Metadata is refused last, because deleting anything needs Raft.
-            Home::Metadata => reserve / 4,
+            Database::Metadata => reserve / 4,
         }
 }
 

@@ -1,7 +1,7 @@
 //! The disk interface: ordered maps with atomic batches, and files with positional I/O.
 //!
-//! Each map belongs to one of two databases ([`Home`]). They write and sync independently, so block
-//! traffic never delays Raft.
+//! Each map belongs to one of two databases ([`Database`]). They write and sync independently, so
+//! block traffic never delays Raft.
 //!
 //! After a crash, all synced data is present. Of a database's unsynced batches, some prefix in
 //! queue order survives, and each batch survives whole or not at all. The unsynced tail of a file
@@ -13,14 +13,14 @@ use bytes::Bytes;
 
 /// One of the two databases. Each has its own write-ahead log and syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Home {
+pub enum Database {
     /// The block index, and other data that can tolerate waiting behind block writes.
     Blocks,
     /// The Raft log and state machine, whose syncs never wait for block writes.
     Metadata,
 }
 
-impl Home {
+impl Database {
     pub const ALL: [Self; 2] = [Self::Blocks, Self::Metadata];
 }
 
@@ -83,7 +83,7 @@ impl Map {
 
     /// Returns the database that holds this map.
     #[must_use]
-    pub const fn home(self) -> Home {
+    pub const fn database(self) -> Database {
         match self {
             Self::Blocks
             | Self::References
@@ -91,8 +91,8 @@ impl Map {
             | Self::Segments
             | Self::Peers
             | Self::Catalogs
-            | Self::Jobs => Home::Blocks,
-            Self::RaftLog | Self::RaftState | Self::Metadata => Home::Metadata,
+            | Self::Jobs => Database::Blocks,
+            Self::RaftLog | Self::RaftState | Self::Metadata => Database::Metadata,
         }
     }
 }
@@ -161,14 +161,15 @@ impl Batch {
         self.changes.push(Change::DeleteRange { map, from: from.into(), until: until.into() });
     }
 
-    /// Returns the database that this batch changes, or [`Home::Blocks`] if it is empty.
+    /// Returns the database that this batch changes, or [`Database::Blocks`] if it is empty.
     ///
     /// # Errors
     /// [`DiskError::Failed`] if it spans both databases, because it could not be atomic.
-    pub fn home(&self) -> Result<Home, DiskError> {
-        let home = self.changes.first().map_or(Home::Blocks, |change| change.map().home());
-        match self.changes.iter().find(|change| change.map().home() != home) {
-            None => Ok(home),
+    pub fn database(&self) -> Result<Database, DiskError> {
+        let database =
+            self.changes.first().map_or(Database::Blocks, |change| change.map().database());
+        match self.changes.iter().find(|change| change.map().database() != database) {
+            None => Ok(database),
             Some(other) => Err(DiskError::Failed {
                 detail: format!(
                     "a batch spans two databases at column family {}",
@@ -220,7 +221,7 @@ pub trait MapReader {
 
 /// A snapshot of one database that can be held across calls while writes continue. It pins disk
 /// space until the last clone is dropped, so hold it briefly.
-pub trait DiskView: Clone + Send + Sync + 'static {
+pub trait DiskSnapshot: Clone + Send + Sync + 'static {
     /// Returns at most `limit` entries with `from <= key < until`, in order. Stops early once their
     /// keys and values total `bytes` or more.
     ///
@@ -241,7 +242,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
     /// A database snapshot.
-    type View: DiskView;
+    type View: DiskSnapshot;
 
     /// Returns the value of a key.
     ///
@@ -285,7 +286,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// [`DiskError`], including any that `query` returns.
     fn query<T: Send + 'static>(
         &self,
-        home: Home,
+        database: Database,
         query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> impl Future<Output = Result<T, DiskError>> + Send;
 
@@ -300,11 +301,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// unknown and the peer must stop.
     fn transact<T: Send + 'static>(
         &self,
-        home: Home,
+        database: Database,
         change: impl Fn(&dyn MapReader) -> Result<(Batch, T), DiskError> + Send + 'static,
     ) -> impl Future<Output = Result<T, DiskError>> + Send {
         async move {
-            let (batch, value) = self.query(home, change).await?;
+            let (batch, value) = self.query(database, change).await?;
             self.write(batch, Durability::Buffered).await?;
             Ok(value)
         }
@@ -315,7 +316,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`DiskError`]
-    fn freeze(&self, home: Home) -> impl Future<Output = Result<Self::View, DiskError>> + Send;
+    fn freeze(
+        &self,
+        database: Database,
+    ) -> impl Future<Output = Result<Self::View, DiskError>> + Send;
 
     /// Applies a batch to one database. Concurrent writers share a sync.
     ///
@@ -358,7 +362,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`DiskError`]. After any error but `Full`, the state is unknown and the peer must stop.
-    fn settle(&self, home: Home) -> impl Future<Output = Result<(), DiskError>> + Send;
+    fn settle(&self, database: Database) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Returns the space on the device that holds the files.
     ///

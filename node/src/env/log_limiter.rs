@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_however_many_peers_offend() {
+    fn memory_is_bounded_for_any_number_of_peers() {
         let mut limiter = LogLimiter::new();
         let start = Instant::ZERO;
         for n in 0..5000_u32 {

@@ -17,13 +17,16 @@ use std::time::Duration;
 
 use protocol::{Fault, Instant, Kind, Prng, WallTime};
 
+pub use crate::compat::names::env::*;
 pub use disk::{
-    Batch, Change, Disk, DiskError, DiskFile, DiskView, Durability, Home, Map, MapReader, Space,
+    Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
+    Space,
 };
 pub(crate) use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
-    Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent, Verdict,
+    Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
+    NetEvent,
 };
 
 /// The most bytes that are hashed on an async thread.

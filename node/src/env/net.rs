@@ -87,12 +87,12 @@ pub struct Gossip {
     /// The payload, of at most [`protocol::limits::CATALOG_HEAD_BYTES_MAX`] bytes.
     pub bytes: Bytes,
     /// Receives the validation result. Dropping it ignores the message.
-    pub verdict: oneshot::Sender<Verdict>,
+    pub verdict: oneshot::Sender<GossipVerdict>,
 }
 
 /// The result of validating a gossip message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum GossipVerdict {
     /// Accept the message and forward it.
     Pass,
     /// Do not forward it, and do not penalise the sender.
@@ -101,10 +101,10 @@ pub enum Verdict {
     Blame,
 }
 
-/// A request from a guest, which waits at most [`protocol::limits::NON_MEMBER_REQUEST_TIMEOUT`] for the
-/// response.
+/// A request from a guest, which waits at most [`protocol::limits::NON_MEMBER_REQUEST_TIMEOUT`] for
+/// the response.
 #[derive(Debug)]
-pub struct GuestQuestion {
+pub struct GuestRequest {
     /// The authenticated sender. Any peer can create new identities at no cost.
     pub from: PeerId,
     /// The request payload, within the protocol's size limit.
@@ -168,7 +168,7 @@ pub trait Net: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(PeerId, Bytes), NetError>> + Send;
 
     /// Takes the receiver of guest requests in `protocol`. Later calls for it return `None`.
-    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestQuestion>>;
+    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>>;
 
     /// Broadcasts a message to the overlay, with no delivery guarantee or acknowledgement.
     fn gossip(&self, bytes: Bytes);

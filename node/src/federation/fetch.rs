@@ -72,7 +72,7 @@ pub(super) async fn open<E: Env>(
         root,
         sources,
         reader: Reader::new(root, range),
-        ways: BlockPaths::new(root),
+        paths: BlockPaths::new(root),
         in_flight: FuturesUnordered::new(),
         target,
         ready: None,
@@ -128,7 +128,7 @@ struct FetchTask<E: Env> {
     root: Cid,
     sources: SharedSources,
     reader: Reader,
-    ways: BlockPaths,
+    paths: BlockPaths,
     in_flight: FuturesUnordered<BoxFuture<'static, FetchedBlock>>,
     target: Option<ImportTarget>,
     /// The next piece to deliver.
@@ -206,7 +206,7 @@ impl<E: Env> FetchTask<E> {
                 break;
             }
             let Some(wanted) = self.reader.next_wanted() else { break };
-            let path = self.ways.to(wanted.cid).map_err(|error| fault_of(self.root, &error))?;
+            let path = self.paths.to(wanted.cid).map_err(|error| fault_of(self.root, &error))?;
             let handles = (self.context.clone(), self.catalogs.clone());
             let get = get(handles, self.sources.clone(), self.root, path);
             let (context, target) = (self.context.clone(), self.target.clone());
@@ -223,7 +223,7 @@ impl<E: Env> FetchTask<E> {
     }
 
     fn supply(&mut self, cid: Cid, bytes: Bytes) -> Result<(), Fault> {
-        self.ways.learn(cid, &bytes).map_err(|error| fault_of(self.root, &error))?;
+        self.paths.learn(cid, &bytes).map_err(|error| fault_of(self.root, &error))?;
         self.reader.supply(cid, bytes).map_err(|error| fault_of(self.root, &error))
     }
 }

@@ -23,7 +23,7 @@ use tracing::debug;
 use super::local_summary::LocalSummary;
 use super::{Catalogs, FederationContext};
 use crate::env::{Env, Net};
-use crate::meta::{Freshness, Told};
+use crate::meta::{EffectEvent, Freshness};
 
 /// How long changes are batched into one announcement.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
@@ -113,7 +113,7 @@ pub(super) struct LocalCatalog {
     issued: Arc<Mutex<WallTime>>,
     /// Serialises rebuilds of the entry list.
     build_lock: Arc<AsyncMutex<()>>,
-    pub(super) outline: LocalSummary,
+    pub(super) summary: LocalSummary,
 }
 
 impl LocalCatalog {
@@ -323,7 +323,7 @@ async fn sign<E: Env>(
     // List this peer first, then the other online peers in random order to spread the load.
     let mut prng = context.env.prng();
     prng.shuffle(&mut infos);
-    infos.sort_by_key(|info| (info.id != own, !view.is_there(info.id)));
+    infos.sort_by_key(|info| (info.id != own, !view.is_online(info.id)));
     let peers = u32::try_from(infos.len().min(CLUSTER_PEERS_MAX)).unwrap_or(u32::MAX);
     let infos: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
     let head = Head {
@@ -363,7 +363,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
             tokio::select! {
                 biased; // prefer events to the timer
                 change = effects.next() => match change {
-                    Some(Told::Effect(_) | Told::Missed) => {
+                    Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
                         debounce(&context, &mut effects).await;
                         let now = context.meta.read(Freshness::Local, query::catalog).await.ok();
                         if now != standing || context.env.now() >= refresh {

@@ -108,7 +108,7 @@ async fn build<E: Env>(
     catalog: Catalog,
 ) -> Result<CachedSummary, Fault> {
     let began = context.env.now();
-    let (mut outline, mut after) = (SummaryBuilder::default(), None);
+    let (mut builder, mut after) = (SummaryBuilder::default(), None);
     loop {
         let epoch = catalog.epoch;
         let page = context.meta.read(Freshness::Local, move |state| {
@@ -125,13 +125,13 @@ async fn build<E: Env>(
             let mut words = Words::default();
             for entry in entries.into_iter().flatten() {
                 let (name, rest) = words.summary_terms(&entry);
-                outline.add(name, rest);
+                builder.add(name, rest);
             }
-            outline
+            builder
         };
-        outline = context.env.compute(add).await;
+        builder = context.env.compute(add).await;
     }
-    let bytes = context.env.compute(move || outline.encode()).await.unwrap_or_else(|err| {
+    let bytes = context.env.compute(move || builder.encode()).await.unwrap_or_else(|err| {
         warn!(%err, "cannot encode the catalog summary; remote clusters that rely on it cannot search this cluster");
         Bytes::new()
     });

@@ -183,8 +183,14 @@ impl Catalogs {
     }
 
     /// Records a cluster's hit count and whether it met its summary's prediction.
-    pub(crate) fn judge(&self, cluster: ClusterId, had: usize, has_kept: bool, now: Instant) {
-        self.summaries().judge(cluster, had, has_kept, now);
+    pub(crate) fn record_hits(
+        &self,
+        cluster: ClusterId,
+        had: usize,
+        met_prediction: bool,
+        now: Instant,
+    ) {
+        self.summaries().judge(cluster, had, met_prediction, now);
     }
 
     /// Caches the hits of a remote search.

@@ -18,7 +18,7 @@ use tracing::debug;
 
 use super::FederationContext;
 use crate::env::{Env, Net};
-use crate::meta::{Freshness, Told};
+use crate::meta::{EffectEvent, Freshness};
 
 /// Poll interval while no remote peer is known.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -116,12 +116,12 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
                 }
             }
             change = effects.next() => match change {
-                Some(Told::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
+                Some(EffectEvent::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
                     // Include new roots when pacing the next round.
                     round.count += 1;
                     fresh.push_back((root, ATTEMPTS_MAX));
                 }
-                Some(Told::Effect(_) | Told::Missed) => {
+                Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
                     round = ProvideRound::first(context.env.now());
                     round_at = free_at;
                 }
@@ -175,6 +175,6 @@ async fn should_announce<E: Env>(context: &FederationContext<E>, root: Cid) -> b
 /// Returns this peer's ID and the online members.
 fn online<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
     let view = context.peers.view();
-    let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();
+    let online = view.peers().keys().copied().filter(|peer| view.is_online(*peer)).collect();
     (view.own(), online)
 }

@@ -210,9 +210,9 @@ impl<E: Env> CatalogPull<E> {
     /// contact could resurrect the entries that this pull removes.
     async fn persist_head(&self) -> Result<(), PullError> {
         let Some(head) = self.last_head.clone() else { return Ok(()) };
-        let (kept, is_kept) = oneshot::channel();
-        let received = self.registry.send(RegistryEvent::HeadSeen { head, kept }).await;
-        if received.is_err() || is_kept.await.is_err() {
+        let (synced, is_synced) = oneshot::channel();
+        let received = self.registry.send(RegistryEvent::HeadSeen { head, synced }).await;
+        if received.is_err() || is_synced.await.is_err() {
             return Err(PullError::Unreached);
         }
         Ok(())

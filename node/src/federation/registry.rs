@@ -25,7 +25,7 @@ use super::head_sync::sync_heads;
 use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
 use super::{Catalogs, FederationContext};
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Gossip, Map, Net, Verdict};
+use crate::env::{Batch, Disk, DiskError, Durability, Env, Gossip, GossipVerdict, Map, Net};
 use crate::index::{Index, IndexChange};
 
 /// Concurrent catalog pulls.
@@ -53,7 +53,7 @@ pub(super) enum RegistryEvent {
     HeadSeen {
         head: Bytes,
         /// Signalled once the head is durable, or dropped on failure.
-        kept: oneshot::Sender<()>,
+        synced: oneshot::Sender<()>,
     },
     /// The entries of evicted clusters have been removed.
     Evicted,
@@ -74,7 +74,7 @@ pub(crate) async fn run_registry<E: Env>(
     // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
     let (events, mut inbox) = mpsc::channel(PULLS_MAX + HEAD_SYNCS_MAX + 1);
     let mut registry = RegistryTask {
-        book: CatalogRegistry::new(limits.clone()),
+        catalog_registry: CatalogRegistry::new(limits.clone()),
         limits,
         write_lock: Arc::new(Mutex::new(())),
         events,
@@ -101,7 +101,7 @@ struct RegistryTask<E: Env> {
     context: FederationContext<E>,
     catalogs: Catalogs,
     index: Index,
-    book: CatalogRegistry,
+    catalog_registry: CatalogRegistry,
     limits: RegistryLimits,
     write_lock: Arc<Mutex<()>>,
     events: mpsc::Sender<RegistryEvent>,
@@ -135,12 +135,12 @@ impl<E: Env> RegistryTask<E> {
             from = [&last[..], &[0]].concat().into();
             for (key, row) in page {
                 let cluster = key[..].try_into().ok().map(ClusterId::from_bytes);
-                let kept = ClusterRecord::decode(&row).ok();
+                let record = ClusterRecord::decode(&row).ok();
                 // The catalog was evicted, but the peer stopped before removing its entries.
-                let was_evicted = kept.as_ref().is_some_and(|kept| kept.held == 0);
+                let was_evicted = record.as_ref().is_some_and(|record| record.held == 0);
                 let is_indexed = cluster.is_some_and(|cluster| found.contains(&cluster));
-                if let Some((cluster, kept)) = cluster.zip(kept)
-                    && self.book.take_in(now, kept, is_indexed)
+                if let Some((cluster, record)) = cluster.zip(record)
+                    && self.catalog_registry.take_in(now, record, is_indexed)
                 {
                     known.extend(Some(cluster).filter(|_| !was_evicted));
                 } else {
@@ -152,7 +152,7 @@ impl<E: Env> RegistryTask<E> {
         self.to_evict = found.difference(&known).copied().collect();
         // Sync first. After a power cut, a partial new pull must not pass for the complete old
         // catalog.
-        let changed = self.book.take_changed();
+        let changed = self.catalog_registry.take_changed();
         self.persist(changed, Durability::Synced).await?;
         self.publish();
         Ok(())
@@ -162,7 +162,7 @@ impl<E: Env> RegistryTask<E> {
     async fn repair_index(&mut self) {
         self.index.repair(&self.context.env).await;
         self.cursors.clear();
-        self.book = CatalogRegistry::new(self.limits.clone());
+        self.catalog_registry = CatalogRegistry::new(self.limits.clone());
         if let Err(err) = self.open().await {
             warn!(%err, "cannot reload the catalog registry; clusters will be rediscovered");
         }
@@ -177,7 +177,7 @@ impl<E: Env> RegistryTask<E> {
             self.start_pulls();
             let can_pull = self.pulls < PULLS_MAX && !self.is_evicting && !self.index.is_corrupt();
             let is_idle = self.pulls == 0 && !self.is_evicting;
-            let pull_at = self.book.next_deadline().filter(|_| can_pull);
+            let pull_at = self.catalog_registry.next_deadline().filter(|_| can_pull);
             let flush_at = self.flush_at;
             let deadlines = [Some(self.sync_at), pull_at, flush_at].into_iter().flatten();
             let deadline = deadlines.min().unwrap_or(self.sync_at);
@@ -194,8 +194,8 @@ impl<E: Env> RegistryTask<E> {
                     }
                 }
                 () = self.index.corrupted(), if is_idle => self.repair_index().await,
-                heard = gossip.recv() => {
-                    let Some(gossip) = heard else { return };
+                gossiped = gossip.recv() => {
+                    let Some(gossip) = gossiped else { return };
                     self.on_gossip(gossip);
                 }
             }
@@ -211,14 +211,14 @@ impl<E: Env> RegistryTask<E> {
             if self.pulls >= PULLS_MAX || self.is_evicting || self.index.is_corrupt() {
                 return;
             }
-            let gone = self.book.give_way(now, self.context.env.wall());
+            let gone = self.catalog_registry.give_way(now, self.context.env.wall());
             if !gone.is_empty() {
                 info!(clusters = gone.len(), "evicting catalogs to stay within the quota");
                 self.to_evict.extend(gone);
                 self.schedule_flush();
                 continue;
             }
-            let Some(mut next) = self.book.next_pull(now) else { return };
+            let Some(mut next) = self.catalog_registry.next_pull(now) else { return };
             self.pulls += 1;
             let (context, index) = (self.context.clone(), self.index.clone());
             let cursor = self.cursors.remove(&next.cluster);
@@ -262,9 +262,9 @@ impl<E: Env> RegistryTask<E> {
                 self.pulls = self.pulls.saturating_sub(1);
                 self.on_pull_finished(end);
             }
-            RegistryEvent::HeadSeen { head, kept } => {
+            RegistryEvent::HeadSeen { head, synced } => {
                 self.learn(&head);
-                self.flush_waiters.push(kept);
+                self.flush_waiters.push(synced);
                 self.flush_at = Some(self.context.env.now());
             }
             RegistryEvent::Evicted => self.is_evicting = false,
@@ -279,20 +279,24 @@ impl<E: Env> RegistryTask<E> {
         let decision = if self.is_rate_limited(from) {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
             // version.
-            if bytes.first() == Some(&FORMAT_VERSION) { Verdict::Keep } else { Verdict::Blame }
+            if bytes.first() == Some(&FORMAT_VERSION) {
+                GossipVerdict::Keep
+            } else {
+                GossipVerdict::Blame
+            }
         } else {
             match self.hear(&bytes) {
-                HeadOutcome::New(_) => Verdict::Pass,
+                HeadOutcome::New(_) => GossipVerdict::Pass,
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
                 HeadOutcome::Soon
                 | HeadOutcome::Old
                 | HeadOutcome::Refused(CatalogError::Format(FormatError::Version { .. })) => {
-                    Verdict::Keep
+                    GossipVerdict::Keep
                 }
                 HeadOutcome::Refused(err) => {
                     debug!(peer = %from, %err, "invalid catalog head in gossip");
                     self.context.metrics.heads_refused.inc();
-                    Verdict::Blame
+                    GossipVerdict::Blame
                 }
             }
         };
@@ -333,22 +337,26 @@ impl<E: Env> RegistryTask<E> {
     }
 
     fn hear(&mut self, head: &Bytes) -> HeadOutcome {
-        let heard = self.book.hear(self.context.env.now(), self.context.env.wall(), head);
-        if let HeadOutcome::New(cluster) = &heard {
+        let gossiped =
+            self.catalog_registry.hear(self.context.env.now(), self.context.env.wall(), head);
+        if let HeadOutcome::New(cluster) = &gossiped {
             debug!(%cluster, "new catalog head received");
         }
         self.on_head();
-        heard
+        gossiped
     }
 
     /// Records a head that this peer requested.
     fn learn(&mut self, head: &Bytes) {
-        self.book.learn(self.context.env.now(), self.context.env.wall(), head);
+        self.catalog_registry.learn(self.context.env.now(), self.context.env.wall(), head);
         self.on_head();
     }
 
     fn on_head(&mut self) {
-        self.book.own_issued().into_iter().for_each(|at| self.catalogs.own().note_issued(at));
+        self.catalog_registry
+            .own_issued()
+            .into_iter()
+            .for_each(|at| self.catalogs.own().note_issued(at));
         self.schedule_flush();
     }
 
@@ -366,7 +374,7 @@ impl<E: Env> RegistryTask<E> {
         }
         debug!(%cluster, ?pulled, "catalog pull finished");
         let now = (self.context.env.now(), self.context.env.wall());
-        self.book.pulled(now, cluster, pulled, (held, taken));
+        self.catalog_registry.pulled(now, cluster, pulled, (held, taken));
         // Persist now, because the index already holds this version.
         self.flush_at = Some(self.context.env.now());
     }
@@ -377,13 +385,16 @@ impl<E: Env> RegistryTask<E> {
         if now < self.sync_at {
             return;
         }
-        let known = self.book.known(now);
+        let known = self.catalog_registry.known(now);
         let pause = if known.is_empty() { INITIAL_SYNC_INTERVAL } else { CATALOG_ASK_PAUSE };
-        let heads = (!known.is_empty()).then(|| self.book.all_heads());
+        let heads = (!known.is_empty()).then(|| self.catalog_registry.all_heads());
         self.sync_at = now.after(pause);
         let wall = self.context.env.wall();
-        self.catalogs.take_used().into_iter().for_each(|cluster| self.book.used(wall, cluster));
-        self.book.expire(wall);
+        self.catalogs
+            .take_used()
+            .into_iter()
+            .for_each(|cluster| self.catalog_registry.used(wall, cluster));
+        self.catalog_registry.expire(wall);
         self.schedule_flush();
         // Republish periodically, because no event signals that a cluster has gone silent.
         self.publish();
@@ -408,7 +419,7 @@ impl<E: Env> RegistryTask<E> {
     /// Persists pending changes and publishes them to readers.
     async fn flush(&mut self) -> Result<(), Fault> {
         let waiting = std::mem::take(&mut self.flush_waiters);
-        let changed = self.book.take_changed();
+        let changed = self.catalog_registry.take_changed();
         if !changed.is_empty() {
             self.publish();
         }
@@ -419,8 +430,8 @@ impl<E: Env> RegistryTask<E> {
             self.persist(changed, durability).await?;
         }
         // The pull may have timed out.
-        for kept in waiting {
-            let _closed = kept.send(()).is_err();
+        for synced in waiting {
+            let _closed = synced.send(()).is_err();
         }
         Ok(())
     }
@@ -432,12 +443,13 @@ impl<E: Env> RegistryTask<E> {
         durability: Durability,
     ) -> Result<(), Fault> {
         let mut batch = Batch::default();
-        for (cluster, kept) in changed {
+        for (cluster, record) in changed {
             let key = Bytes::copy_from_slice(cluster.as_bytes());
-            match kept {
-                Some(kept) => {
-                    let row =
-                        kept.encode().map_err(|err| Fault::new(Kind::Internal, err.to_string()))?;
+            match record {
+                Some(record) => {
+                    let row = record
+                        .encode()
+                        .map_err(|err| Fault::new(Kind::Internal, err.to_string()))?;
                     batch.put(Map::Catalogs, key, row);
                 }
                 None => {
@@ -452,12 +464,18 @@ impl<E: Env> RegistryTask<E> {
 
     fn publish(&mut self) {
         let mut summaries = self.catalogs.summaries();
-        summaries.retain(|cluster| self.book.is_too_large(cluster));
-        self.book.summaries_kept(self.context.env.now(), |cluster| summaries.has(cluster));
+        summaries.retain(|cluster| self.catalog_registry.is_too_large(cluster));
+        self.catalog_registry
+            .summaries_kept(self.context.env.now(), |cluster| summaries.has(cluster));
         drop(summaries);
-        let known = self.book.known(self.context.env.now());
-        let latest = self.book.heads(HEADS_PER_RESPONSE_MAX - 1);
-        self.catalogs.publish(known, self.book.clusters(), latest, self.book.all_heads());
+        let known = self.catalog_registry.known(self.context.env.now());
+        let latest = self.catalog_registry.heads(HEADS_PER_RESPONSE_MAX - 1);
+        self.catalogs.publish(
+            known,
+            self.catalog_registry.clusters(),
+            latest,
+            self.catalog_registry.all_heads(),
+        );
     }
 }
 

@@ -99,9 +99,9 @@ async fn fetch<E: Env>(
             return match context.env.compute(move || Summary::decode(all)).await {
                 Ok(summary) => {
                     debug!(%cluster, bytes, names = summary.names(), "catalog summary fetched");
-                    let is_kept = catalogs.summaries().keep(cluster, summary, context.env.now());
+                    let is_stored = catalogs.summaries().keep(cluster, summary, context.env.now());
                     let summed = PullOutcome::Summed { standing, bytes: length };
-                    Some(if is_kept { summed } else { PullOutcome::Crowded })
+                    Some(if is_stored { summed } else { PullOutcome::Crowded })
                 }
                 // A newer format is not misbehaviour.
                 Err(FormatError::Version { .. }) => Some(PullOutcome::Crowded),

@@ -22,7 +22,7 @@ use tracing::debug;
 
 use super::local_catalog::{EntryList, LocalCatalog, signed};
 use super::{Catalogs, FederationContext};
-use crate::env::{Env, GuestQuestion};
+use crate::env::{Env, GuestRequest};
 use crate::meta::Freshness;
 use crate::objects::block_at_path;
 
@@ -56,15 +56,15 @@ pub(crate) async fn serve<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
     search: impl PublicSearch,
-    mut requests: mpsc::Receiver<GuestQuestion>,
+    mut requests: mpsc::Receiver<GuestRequest>,
 ) {
     let slots = Arc::new(Semaphore::new(REQUESTS_MAX));
     let comparing = Arc::new(Semaphore::new(COMPARING_MAX));
-    while let Some(GuestQuestion { from, question, answer }) = requests.recv().await {
+    while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
         let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else {
             let busy = OverlayResponse::Busy { retry_after_ms: BUSY_MS };
             // The requester may have disconnected.
-            drop(busy.encode().map(|busy| answer.send(busy)));
+            drop(busy.encode().map(|busy| reply.send(busy)));
             continue;
         };
         let (context, catalogs, search) = (context.clone(), catalogs.clone(), search.clone());
@@ -87,7 +87,7 @@ pub(crate) async fn serve<E: Env>(
             });
             if let Ok(bytes) = result.encode() {
                 context.metrics.response_bytes.inc_by(bytes.len() as u64);
-                drop(answer.send(bytes));
+                drop(reply.send(bytes));
             }
             drop(permit);
         });
@@ -104,7 +104,8 @@ async fn respond<E: Env>(
     // A stale peer could serve objects that have been withdrawn.
     let status = context.meta.status();
     let is_behind = status.last.unwrap_or(0) > status.applied.unwrap_or(0) + APPLY_LAG_MAX;
-    let is_disconnected = !context.meta.is_in_touch() || context.meta.silent_for() > SILENCE_MAX;
+    let is_disconnected =
+        !context.meta.has_leader_contact() || context.meta.silent_for() > SILENCE_MAX;
     if is_behind || is_disconnected {
         return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
     }
@@ -144,7 +145,7 @@ async fn respond<E: Env>(
             let _permit = comparing.acquire().await;
             changes(context, own, after, has).await
         }
-        OverlayRequest::Summary { from, .. } => own.outline.part(context, from).await,
+        OverlayRequest::Summary { from, .. } => own.summary.part(context, from).await,
         OverlayRequest::Search { query, limit, .. } => {
             let _permit = comparing.acquire().await;
             Ok(OverlayResponse::Found(find(context, search, &query, limit).await?))
@@ -177,7 +178,7 @@ async fn changes<E: Env>(
 ) -> Result<OverlayResponse, Fault> {
     let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
-        Err(answer) => return Ok(answer),
+        Err(response) => return Ok(response),
     };
     let left = match has {
         Some(has) => {
@@ -220,7 +221,7 @@ async fn reconcile<E: Env>(
 ) -> Result<OverlayResponse, Fault> {
     let (head, listed) = match head_and_entries(context, own).await? {
         Ok(found) => found,
-        Err(answer) => return Ok(answer),
+        Err(response) => return Ok(response),
     };
     let compare = move || listed.items.answer(&message);
     let result = context.env.compute(compare).await;

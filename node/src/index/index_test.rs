@@ -270,8 +270,8 @@ fn remote_hits_are_checked_and_ranked_without_being_indexed() {
     let found = index.search_beside(remote_hits, &query, now).expect("read succeeds");
     let keys: Vec<&str> = found.hits.iter().map(|hit| &hit.document.key[..]).collect();
     assert_eq!((keys, found.total), (vec!["oslo 3", "oslp"], 2));
-    let there = index.search(&query, Page { after: 0, limit: 1 }, now).expect("read succeeds");
-    assert!((found.hits[0].score / there.hits[0].score - 1.0).abs() < 0.5);
+    let results = index.search(&query, Page { after: 0, limit: 1 }, now).expect("read succeeds");
+    assert!((found.hits[0].score / results.hits[0].score - 1.0).abs() < 0.5);
     assert_eq!(index.documents(), 3, "the remote hits are not indexed");
 }
 
@@ -411,8 +411,8 @@ fn limits_expansion_only_for_remote_entries() {
         let is_other = move |letter: &char| word.chars().nth(at) != Some(*letter);
         ('a'..='z').chain('0'..='9').filter(is_other)
     };
-    let places = (0..word.len()).flat_map(|one| (0..one).map(move |other| (one, other)));
-    let variants: Vec<String> = places
+    let positions = (0..word.len()).flat_map(|one| (0..one).map(move |other| (one, other)));
+    let variants: Vec<String> = positions
         .flat_map(|(one, other)| letters(one).map(move |letter| (one, letter, other)))
         .flat_map(|(one, letter, other)| {
             letters(other).map(move |second| {

@@ -121,8 +121,8 @@ impl<'a> Highlighter<'a> {
     }
 }
 
-/// Returns up to [`SEARCH_HIGHLIGHTS_MAX`] highlights for each document. The documents must be hits of
-/// `query`.
+/// Returns up to [`SEARCH_HIGHLIGHTS_MAX`] highlights for each document. The documents must be hits
+/// of `query`.
 #[must_use]
 pub fn marks<'a>(
     query: &Query,

@@ -20,10 +20,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use protocol::{Fault, Kind};
 
+pub use crate::compat::names::index::*;
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;
-pub use search::{Found, Hit, Page};
+pub use search::{Hit, Page, SearchResults};
 pub use words::Words;
 
 /// Runs an index operation and turns a panic into an error. The index is derived data, so a panic

@@ -32,18 +32,19 @@ fn entry(key: &str) -> Entry {
     }
 }
 
-fn summary_matches((name, rest): (Vec<String>, Vec<String>), wish: &SummaryQuery) -> bool {
-    let mut outline = SummaryBuilder::default();
-    outline.add(name, rest);
-    let summary = Summary::decode(outline.encode().unwrap()).unwrap();
-    !select_clusters(wish, &[(Arc::new(summary), 0)]).is_empty()
+fn summary_matches((name, rest): (Vec<String>, Vec<String>), summary_query: &SummaryQuery) -> bool {
+    let mut builder = SummaryBuilder::default();
+    builder.add(name, rest);
+    let summary = Summary::decode(builder.encode().unwrap()).unwrap();
+    !select_clusters(summary_query, &[(Arc::new(summary), 0)]).is_empty()
 }
 
 /// Whether a query is sent to a cluster that publishes only this key.
 fn is_routed(key: &str, query: &str) -> bool {
     let mut words = Words::default();
-    let wish = SummaryQuery::with_parts(&Query::parse(query).unwrap(), |text| words.split(text));
-    summary_matches(words.summary_terms(&entry(key)), &wish)
+    let summary_query =
+        SummaryQuery::with_parts(&Query::parse(query).unwrap(), |text| words.split(text));
+    summary_matches(words.summary_terms(&entry(key)), &summary_query)
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub struct Hit {
 
 /// One page of search results.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
+pub struct SearchResults {
     /// The hits on this page, best first.
     pub hits: Vec<Hit>,
     /// Number of hits on all pages.
@@ -58,7 +58,7 @@ impl Index {
     ///
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
-    pub fn search(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
+    pub fn search(&self, query: &Query, page: Page, now: WallTime) -> Result<SearchResults, Fault> {
         let compiled = query::of(query, &self.0.fields);
         let searcher = self.searcher();
         self.search_in(&compiled, &searcher, page, now.as_unix_millis())
@@ -75,7 +75,7 @@ impl Index {
         query: &Query,
         page: Page,
         now: WallTime,
-    ) -> Result<Found, Fault> {
+    ) -> Result<SearchResults, Fault> {
         let compiled = query::of_others(query, among, &self.0.fields);
         let searcher = self.searcher();
         self.search_in(&compiled, &searcher, page, now.as_unix_millis())
@@ -92,7 +92,7 @@ impl Index {
         query: &Query,
         page: Page,
         now: WallTime,
-    ) -> Result<[Found; 2], Fault> {
+    ) -> Result<[SearchResults; 2], Fault> {
         let all = CombinedStatistics([self.searcher(), others.searcher()]);
         let now = now.as_unix_millis();
         let ours = self.search_in(&query::of(query, &self.0.fields), &all, page, now);
@@ -101,8 +101,8 @@ impl Index {
         Ok([ours?, theirs?])
     }
 
-    /// Like [`Self::search_both`], for the local objects in `buckets`. Scores ignore how rare a word
-    /// is, because that would reveal the words of other buckets.
+    /// Like [`Self::search_both`], for the local objects in `buckets`. Scores ignore how rare a
+    /// word is, because that would reveal the words of other buckets.
     pub(crate) fn search_within(
         &self,
         buckets: &[BucketName],
@@ -110,7 +110,7 @@ impl Index {
         query: &Query,
         page: Page,
         now: WallTime,
-    ) -> Result<Vec<Found>, Fault> {
+    ) -> Result<Vec<SearchResults>, Fault> {
         let now = now.as_unix_millis();
         let visible = query::within(query, buckets, &self.0.fields);
         let mut found = vec![self.search_in(&visible, &UniformStatistics, page, now)?];
@@ -126,7 +126,12 @@ impl Index {
     ///
     /// # Errors
     /// As [`Self::search`].
-    pub fn search_public(&self, query: &Query, page: Page, now: WallTime) -> Result<Found, Fault> {
+    pub fn search_public(
+        &self,
+        query: &Query,
+        page: Page,
+        now: WallTime,
+    ) -> Result<SearchResults, Fault> {
         let fields = &self.0.fields;
         let compiled = query::of_public(query, fields);
         self.search_in(&compiled, &UniformStatistics, page, now.as_unix_millis())
@@ -142,7 +147,7 @@ impl Index {
         documents: Vec<Document>,
         query: &Query,
         now: WallTime,
-    ) -> Result<Found, Fault> {
+    ) -> Result<SearchResults, Fault> {
         let page = Page { after: 0, limit: documents.len() };
         let beside = Self::in_memory()?;
         beside.change(documents.into_iter().map(Box::new).map(IndexChange::Put).collect())?;
@@ -191,7 +196,7 @@ impl Index {
         statistics: &dyn Bm25StatisticsProvider,
         page: Page,
         now_ms: u64,
-    ) -> Result<Found, Fault> {
+    ) -> Result<SearchResults, Fault> {
         let searcher = self.searcher();
         let top = TopDocs::with_limit(page.limit.max(1)).and_offset(page.after);
         let ranked = top.tweak_score(move |segment: &SegmentReader| {
@@ -212,7 +217,7 @@ impl Index {
                 let stored = searcher.doc(address).map_err(|error| failed(&error))?;
                 hits.push(Hit { document: Fields::stored_document(&stored)?, score });
             }
-            Ok(Found { hits, total: total as u64 })
+            Ok(SearchResults { hits, total: total as u64 })
         })
     }
 }

@@ -206,8 +206,8 @@ mod tests {
         assert_eq!(words.of("Re\u{301}sume\u{301}.pdf"), ["resume", "pdf"]);
         assert_eq!(words.of("हिन्दी"), ["हिन्दी"]);
         assert_eq!(words.of(" \u{301} a-b_c.1 \u{301}"), ["a", "b", "c", "1"]);
-        let places: Vec<_> =
+        let positions: Vec<_> =
             words.tokens("x e\u{301}").iter().map(|one| (one.offset_from, one.offset_to)).collect();
-        assert_eq!(places, [(0, 1), (2, 5)]);
+        assert_eq!(positions, [(0, 1), (2, 5)]);
     }
 }

@@ -13,7 +13,7 @@ use super::handle::Meta;
 use super::log::PROGRESS;
 use super::read::Freshness;
 use super::snapshot::Pages;
-use crate::env::{Disk, DiskError, DiskView, Env, Home, Map};
+use crate::env::{Database, Disk, DiskError, DiskSnapshot, Env, Map};
 
 /// A backup in progress. It holds one of the disk's few snapshots until it is dropped.
 pub struct Backup<E: Env> {
@@ -35,7 +35,7 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// [`Kind::Unavailable`] while the peer is joining, or a disk error.
     pub async fn backup(&self) -> Result<Backup<E>, Fault> {
-        let view = self.env().disk().freeze(Home::Metadata).await;
+        let view = self.env().disk().freeze(Database::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
         // Read after taking the snapshot, so that the level is at least that of the rows.
@@ -75,7 +75,7 @@ impl<E: Env> Backup<E> {
     }
 }
 
-async fn progress_of(view: &impl DiskView) -> Result<Progress, DiskError> {
+async fn progress_of(view: &impl DiskSnapshot) -> Result<Progress, DiskError> {
     let rows = view.scan(Map::RaftState, Bytes::from_static(PROGRESS), None, 1, usize::MAX).await?;
     let Some((_, bytes)) = rows.first().filter(|(key, _)| key == PROGRESS) else {
         return Ok(Progress::default());

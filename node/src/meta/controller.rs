@@ -96,15 +96,18 @@ async fn step<E: Env>(
         // The cluster is not founded yet, and the founder is the only voter.
         return Ok(false);
     }
-    let seated: BTreeSet<u64> = status.members.iter().map(|seat| seat.raft_id.0).collect();
-    if let Some(new) = members.iter().find(|member| !seated.contains(&member.raft_id)) {
+    let raft_ids: BTreeSet<u64> =
+        status.members.iter().map(|raft_member| raft_member.raft_id.0).collect();
+    if let Some(new) = members.iter().find(|member| !raft_ids.contains(&member.raft_id)) {
         info!(raft_id = %RaftId(new.raft_id), peer = %new.peer, name = %new.name, "adding Raft learner");
         meta.add_learner(RaftId(new.raft_id), new.peer).await?;
         return Ok(true);
     }
     let wanted: BTreeMap<u64, &Member> = members.iter().map(|m| (m.raft_id, m)).collect();
-    let gone = status.members.iter().find(|seat| {
-        !seat.is_voter && !wanted.contains_key(&seat.raft_id.0) && seat.raft_id != status.raft_id
+    let gone = status.members.iter().find(|raft_member| {
+        !raft_member.is_voter
+            && !wanted.contains_key(&raft_member.raft_id.0)
+            && raft_member.raft_id != status.raft_id
     });
     if let Some(gone) = gone {
         info!(raft_id = %gone.raft_id, "removing Raft member");
@@ -141,14 +144,15 @@ fn views(
     wanted: &BTreeMap<u64, &Member>,
     silence: Duration,
 ) -> Vec<VoterView> {
-    let seats = status.members.iter();
-    let seats = seats.filter_map(|seat| Some((seat, *wanted.get(&seat.raft_id.0)?)));
-    let view = seats.map(|(seat, member)| VoterView {
+    let raft_members = status.members.iter();
+    let raft_members = raft_members
+        .filter_map(|raft_member| Some((raft_member, *wanted.get(&raft_member.raft_id.0)?)));
+    let view = raft_members.map(|(raft_member, member)| VoterView {
         raft_id: member.raft_id,
         zone: member.zone.clone(),
         draining: member.state != MemberState::Active,
-        away: seat.silent_for.unwrap_or(silence),
-        lag: seat.lag.unwrap_or(u64::MAX),
+        away: raft_member.silent_for.unwrap_or(silence),
+        lag: raft_member.lag.unwrap_or(u64::MAX),
     });
     view.collect()
 }

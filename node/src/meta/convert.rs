@@ -17,12 +17,12 @@ pub(super) fn invalid_data(error: FormatError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-pub(super) fn place(id: LogId) -> raft::LogId {
+pub(super) fn stored_log_id(id: LogId) -> raft::LogId {
     raft::LogId { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }
 }
 
-pub(super) fn log_id(place: raft::LogId) -> LogId {
-    LogId::new(LeaderId { term: place.term, node_id: place.leader }, place.index)
+pub(super) fn log_id(id: raft::LogId) -> LogId {
+    LogId::new(LeaderId { term: id.term, node_id: id.leader }, id.index)
 }
 
 pub(super) fn ballot(vote: Vote) -> Ballot {
@@ -36,7 +36,7 @@ pub(super) fn vote(ballot: Ballot) -> Vote {
 }
 
 pub(super) fn configuration(membership: &Membership) -> Configuration {
-    let seats = membership.nodes().map(|(id, seat)| (*id, *seat.peer.public_key()));
+    let seats = membership.nodes().map(|(id, node)| (*id, *node.peer.public_key()));
     Configuration { voters: membership.get_joint_config().clone(), seats: seats.collect() }
 }
 
@@ -44,9 +44,9 @@ fn membership(configuration: Configuration) -> Result<Membership, FormatError> {
     if configuration.voters.is_empty() && configuration.seats.is_empty() {
         return Ok(Membership::default());
     }
-    let seat = |key| RaftNode { peer: PeerId::from_public_key(key) };
+    let node = |key| RaftNode { peer: PeerId::from_public_key(key) };
     let seats: BTreeMap<u64, RaftNode> =
-        configuration.seats.into_iter().map(|(id, key)| (id, seat(key))).collect();
+        configuration.seats.into_iter().map(|(id, key)| (id, node(key))).collect();
     Membership::new(configuration.voters, seats).map_err(|error| FormatError::Malformed {
         what: "configuration",
         detail: error.to_string(),
@@ -55,7 +55,7 @@ fn membership(configuration: Configuration) -> Result<Membership, FormatError> {
 
 pub(super) fn configured(stored: &StoredMembership) -> StoredConfiguration {
     StoredConfiguration {
-        at: stored.log_id().map(place),
+        at: stored.log_id().map(stored_log_id),
         configuration: configuration(stored.membership()),
     }
 }
@@ -74,7 +74,7 @@ pub(super) fn record(entry: &Entry) -> Record {
         Payload::Normal(Proposal(command)) => Content::Command(command.clone()),
         Payload::Membership(membership) => Content::Configuration(configuration(membership)),
     };
-    Record { at: place(entry.log_id), content }
+    Record { at: stored_log_id(entry.log_id), content }
 }
 
 /// # Errors
@@ -129,7 +129,7 @@ mod tests {
             let before = Record { at, content };
             assert_eq!(record(&entry(before.clone()).unwrap()), before);
         }
-        let nobody = Configuration { voters: vec![[9].into()], seats: BTreeMap::new() };
-        assert!(entry(Record { at, content: Content::Configuration(nobody) }).is_err());
+        let unknown_voter = Configuration { voters: vec![[9].into()], seats: BTreeMap::new() };
+        assert!(entry(Record { at, content: Content::Configuration(unknown_voter) }).is_err());
     }
 }

@@ -1,8 +1,8 @@
 //! Notifies subscribers of the effects of applied commands, in log order.
 //!
 //! Each subscriber has a filter and a bounded queue, so it cannot block the state machine. After an
-//! overflow or a snapshot install it receives [`Told::Missed`] and must reread the state. No change
-//! is lost without notice.
+//! overflow or a snapshot install it receives [`EffectEvent::Missed`] and must reread the state. No
+//! change is lost without notice.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 /// A notification for a subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum EffectEvent {
     /// An effect of a command that this peer has applied.
     Effect(Effect),
     /// Effects were lost to a queue overflow or a snapshot install. Reread the state.
@@ -30,30 +30,30 @@ pub struct Effects {
 impl Effects {
     /// Waits for the next notification. Returns `None` once the state machine has stopped.
     /// Cancel-safe.
-    pub async fn next(&mut self) -> Option<Told> {
+    pub async fn next(&mut self) -> Option<EffectEvent> {
         if self.take_missed() {
-            return Some(Told::Missed);
+            return Some(EffectEvent::Missed);
         }
         let effect = self.queue.recv().await;
         // The flag may have been set during the wait. A queued item always accompanies it, to wake
         // this task.
         if self.take_missed() {
-            return Some(Told::Missed);
+            return Some(EffectEvent::Missed);
         }
-        effect.map(Told::Effect)
+        effect.map(EffectEvent::Effect)
     }
 
     /// Returns a queued notification without waiting. Calling it until `None` yields everything
     /// published before the first call. Do not combine it with [`Self::next`] in another task.
-    pub fn try_next(&mut self) -> Option<Told> {
+    pub fn try_next(&mut self) -> Option<EffectEvent> {
         if self.take_missed() {
-            return Some(Told::Missed);
+            return Some(EffectEvent::Missed);
         }
         let effect = self.queue.try_recv().ok();
         if self.take_missed() {
-            return Some(Told::Missed);
+            return Some(EffectEvent::Missed);
         }
-        effect.map(Told::Effect)
+        effect.map(EffectEvent::Effect)
     }
 
     /// Returns and clears the overflow flag. If it was set, the queue is discarded too.
@@ -121,7 +121,7 @@ mod tests {
     use protocol::limits::META_EFFECTS_MAX;
     use protocol::metadata::Effect;
 
-    use super::{EffectPublisher, Told};
+    use super::{EffectEvent, EffectPublisher};
 
     #[test]
     fn subscriber_gets_every_effect_in_order_or_an_overflow() {
@@ -133,22 +133,22 @@ mod tests {
             publisher.publish(&[Effect::TokensChanged]);
             for _ in 1..META_EFFECTS_MAX {
                 let received = quick.next().now_or_never().flatten();
-                assert_eq!(received, Some(Told::Effect(Effect::DueChanged)));
+                assert_eq!(received, Some(EffectEvent::Effect(Effect::DueChanged)));
             }
             let received = quick.next().now_or_never().flatten();
-            assert_eq!(received, Some(Told::Effect(Effect::TokensChanged)));
+            assert_eq!(received, Some(EffectEvent::Effect(Effect::TokensChanged)));
         }
-        assert_eq!(slow.next().now_or_never().flatten(), Some(Told::Missed));
+        assert_eq!(slow.next().now_or_never().flatten(), Some(EffectEvent::Missed));
         assert_eq!(slow.next().now_or_never(), None, "earlier effects are discarded");
         assert_eq!(slow.try_next(), None);
         publisher.publish(&[Effect::DueChanged, Effect::MembersChanged]);
-        assert_eq!(slow.try_next(), Some(Told::Effect(Effect::DueChanged)));
+        assert_eq!(slow.try_next(), Some(EffectEvent::Effect(Effect::DueChanged)));
         assert_eq!(slow.try_next(), None, "member changes are filtered out");
         for _ in 0..2 {
-            assert!(matches!(quick.try_next(), Some(Told::Effect(_))));
+            assert!(matches!(quick.try_next(), Some(EffectEvent::Effect(_))));
         }
         publisher.publish_missed();
-        assert_eq!(quick.next().now_or_never().flatten(), Some(Told::Missed));
+        assert_eq!(quick.next().now_or_never().flatten(), Some(EffectEvent::Missed));
         publisher.publish(&[Effect::MembersChanged]);
         for subscriber in [&mut quick, &mut slow] {
             let _missed = subscriber.next().now_or_never();

@@ -34,7 +34,7 @@ use super::settings::MetaSettings;
 use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
 use super::types::{Metrics, Raft, RaftNode};
-use crate::env::{Batch, Disk, Durability, Env, Home, Map, Net};
+use crate::env::{Batch, Database, Disk, Durability, Env, Map, Net};
 use crate::rpc::Rpc;
 use protocol::limits::META_PROPOSALS_MAX;
 
@@ -68,9 +68,9 @@ struct Inner<E: Env> {
     changing: Mutex<()>,
     /// When an append or heartbeat from a leader was last accepted, in nanoseconds of this peer's
     /// clock.
-    heard_nanos: AtomicU64,
-    /// Whether that has happened yet. Until then, `heard_nanos` is the start time.
-    is_heard: AtomicBool,
+    contact_nanos: AtomicU64,
+    /// Whether that has happened yet. Until then, `contact_nanos` is the start time.
+    has_contact: AtomicBool,
     quorum_probe: QuorumProbe,
     replication_pause: ReplicationPause,
     corruption: OnceLock<String>,
@@ -148,8 +148,8 @@ impl<E: Env> Meta<E> {
             proposals: Semaphore::new(META_PROPOSALS_MAX),
             read_indexes: ReadIndexes::default(),
             changing: Mutex::new(()),
-            heard_nanos: AtomicU64::new(env.now().as_nanos()),
-            is_heard: AtomicBool::new(false),
+            contact_nanos: AtomicU64::new(env.now().as_nanos()),
+            has_contact: AtomicBool::new(false),
             quorum_probe: QuorumProbe::default(),
             replication_pause,
             corruption: OnceLock::new(),
@@ -203,8 +203,8 @@ impl<E: Env> Meta<E> {
                 return Err(Fault::new(Kind::Conflict, detail));
             }
         } else {
-            let seat = RaftNode { peer: self.env().net().local_peer() };
-            let members = std::collections::BTreeMap::from([(self.raft_id().0, seat)]);
+            let node = RaftNode { peer: self.env().net().local_peer() };
+            let members = std::collections::BTreeMap::from([(self.raft_id().0, node)]);
             self.on_host(self.raft().initialize(members)).await.map_err(failed)?;
         }
         self.submit(first, FOUND_TIMEOUT).await
@@ -224,30 +224,30 @@ impl<E: Env> Meta<E> {
         if self.status().is_leader {
             return Duration::ZERO;
         }
-        self.since_heard()
+        self.since_contact()
     }
 
-    fn since_heard(&self) -> Duration {
-        let heard = Instant::from_nanos(self.inner.heard_nanos.load(Ordering::Relaxed));
-        self.env().now().since(heard)
+    fn since_contact(&self) -> Duration {
+        let last_contact = Instant::from_nanos(self.inner.contact_nanos.load(Ordering::Relaxed));
+        self.env().now().since(last_contact)
     }
 
     /// Returns the time since a leader last contacted this peer, or `None` if none has since
     /// startup.
     pub(super) fn leader_silence(&self) -> Option<Duration> {
-        self.inner.is_heard.load(Ordering::Relaxed).then(|| self.since_heard())
+        self.inner.has_contact.load(Ordering::Relaxed).then(|| self.since_contact())
     }
 
     /// Returns whether this peer leads or has been contacted by a leader since startup.
     #[must_use]
-    pub fn is_in_touch(&self) -> bool {
+    pub fn has_leader_contact(&self) -> bool {
         self.status().is_leader || self.leader_silence().is_some()
     }
 
     /// Records contact from a leader.
-    pub(super) fn note_heard(&self) {
-        self.inner.heard_nanos.store(self.env().now().as_nanos(), Ordering::Relaxed);
-        self.inner.is_heard.store(true, Ordering::Relaxed);
+    pub(super) fn note_contact(&self) {
+        self.inner.contact_nanos.store(self.env().now().as_nanos(), Ordering::Relaxed);
+        self.inner.has_contact.store(true, Ordering::Relaxed);
     }
 
     /// Returns a watcher for changes of [`Meta::status`].
@@ -297,8 +297,8 @@ impl<E: Env> Meta<E> {
         let others = status
             .members
             .iter()
-            .filter(|seat| seat.is_voter && seat.raft_id != status.raft_id && seat.lag.is_some());
-        let Some(successor) = others.min_by_key(|seat| (seat.lag, seat.raft_id)) else { return };
+            .filter(|node| node.is_voter && node.raft_id != status.raft_id && node.lag.is_some());
+        let Some(successor) = others.min_by_key(|node| (node.lag, node.raft_id)) else { return };
         let transfer =
             self.on_host(self.raft().trigger().transfer_leader(successor.raft_id.0)).await;
         if transfer.is_err() {
@@ -435,7 +435,7 @@ impl<E: Env> Meta<E> {
     pub(super) fn peer_of(&self, raft_id: u64) -> Option<PeerId> {
         let metrics = self.raft().metrics();
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);
-        membership.membership().get_node(&raft_id).map(|seat| seat.peer)
+        membership.membership().get_node(&raft_id).map(|node| node.peer)
     }
 
     /// Runs a call into openraft with this peer's `Env` as its runtime. Cancel-safe if `call` is.
@@ -448,7 +448,7 @@ impl<E: Env> Meta<E> {
 async fn identify<E: Env>(env: &E, cluster: ClusterId) -> Result<Identity, Fault> {
     let found = env
         .disk()
-        .query(Home::Metadata, |reader| reader.get(Map::RaftState, IDENTITY))
+        .query(Database::Metadata, |reader| reader.get(Map::RaftState, IDENTITY))
         .await
         .map_err(unreadable)?;
     if let Some(bytes) = found {

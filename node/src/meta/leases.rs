@@ -14,7 +14,7 @@ use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::{Actor, Effect, Lease, LeaseId, Op, query};
 use tracing::debug;
 
-use super::effects::Told;
+use super::effects::EffectEvent;
 use super::handle::Meta;
 use super::read::Freshness;
 use crate::env::Env;
@@ -86,13 +86,13 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
         tokio::select! {
             biased; // renewals first, because they postpone deadlines
             event = effects.next() => match event {
-                Some(Told::Effect(Effect::LeaseChanged { id, ttl_ms, renewals })) => {
+                Some(EffectEvent::Effect(Effect::LeaseChanged { id, ttl_ms, renewals })) => {
                     let ends = env.now().after(Duration::from_millis(ttl_ms));
                     timers.set(id, renewals, ends);
                 }
-                Some(Told::Effect(Effect::LeaseEnded { id })) => timers.end(&id),
-                Some(Told::Effect(_)) => {}
-                Some(Told::Missed) => {
+                Some(EffectEvent::Effect(Effect::LeaseEnded { id })) => timers.end(&id),
+                Some(EffectEvent::Effect(_)) => {}
+                Some(EffectEvent::Missed) => {
                     is_complete = false;
                 }
                 None => return,

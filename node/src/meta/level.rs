@@ -40,7 +40,7 @@ impl<E: Env> Meta<E> {
         }
         match self
             .transport()
-            .ask(member.raft_id, member.peer, RaftRequest::Version, VERSION_TIMEOUT)
+            .call(member.raft_id, member.peer, RaftRequest::Version, VERSION_TIMEOUT)
             .await
         {
             Ok(RaftResponse::Version { version, level }) => Some(Build { version, level }),

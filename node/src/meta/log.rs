@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 use super::convert::{self, entry_bytes, invalid_data};
 use super::flusher::{Completion, Flusher, Job};
 use super::types::{Entry, LogId, Types, Vote};
-use crate::env::{Change, Disk, DiskError, Env, Home, Map};
+use crate::env::{Change, Database, Disk, DiskError, Env, Map};
 
 /// Keys of [`Map::RaftState`].
 pub(super) const IDENTITY: &[u8] = b"identity";
@@ -164,7 +164,7 @@ impl<E: Env> Log<E> {
     ) -> Result<Self, DiskError> {
         let disk = env.disk().clone();
         let stored = disk
-            .query(Home::Metadata, |reader| {
+            .query(Database::Metadata, |reader| {
                 let vote = reader.get(Map::RaftState, VOTE)?;
                 let committed = reader.get(Map::RaftState, COMMITTED)?;
                 let purged = reader.get(Map::RaftState, PURGED)?;
@@ -173,13 +173,13 @@ impl<E: Env> Log<E> {
             .await?;
         let [vote, committed, purged] = stored;
         let vote = vote.map(|bytes| decode::<Ballot>("vote", &bytes)).transpose();
-        let place = |bytes: Option<Bytes>| {
+        let decode_id = |bytes: Option<Bytes>| {
             bytes.map(|bytes| decode::<raft::LogId>("place", &bytes)).transpose().map_err(corrupt)
         };
         let mut state = State {
             vote: vote.map_err(corrupt)?.map(convert::vote),
-            committed: place(committed)?.map(convert::log_id),
-            purged: place(purged)?.map(convert::log_id),
+            committed: decode_id(committed)?.map(convert::log_id),
+            purged: decode_id(purged)?.map(convert::log_id),
             ..State::default()
         };
         state.last = state.purged;
@@ -415,7 +415,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
         self.lock().committed = committed;
         let Some(committed) = committed else { return Ok(()) };
         // This is only a hint that speeds up a restart, so it waits for the next write.
-        let value = encode("place", &convert::place(committed)).map_err(invalid_data)?;
+        let value = encode("place", &convert::stored_log_id(committed)).map_err(invalid_data)?;
         self.flusher.hint(self.put(COMMITTED, value));
         Ok(())
     }
@@ -470,7 +470,7 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         self.lock().purge(upto);
-        let value = encode("place", &convert::place(upto)).map_err(invalid_data)?;
+        let value = encode("place", &convert::stored_log_id(upto)).map_err(invalid_data)?;
         let purged = Change::DeleteRange {
             map: Map::RaftLog,
             from: key(0),

@@ -34,7 +34,7 @@ use super::snapshot::{Contents, copy_view};
 use super::source::{Generation, end_of, key_in, read_progress};
 use super::types::{Applied, Entry, LeaderId, LogId, Payload, RaftNode, StoredMembership, Types};
 use super::watch::{FairReceiver, FairSender, channel};
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map, MapReader};
+use crate::env::{Batch, Database, Disk, DiskError, Durability, Env, Map, MapReader};
 
 /// Limits on the entries and command bytes in one batch. They bound a reader's wait and the memory
 /// used.
@@ -105,7 +105,7 @@ pub(super) type Changes = Vec<(Bytes, Option<Bytes>)>;
 struct Step {
     changes: Changes,
     /// One per entry.
-    answers: Vec<Applied>,
+    results: Vec<Applied>,
     effects: Vec<Effect>,
 }
 
@@ -120,13 +120,13 @@ impl<E: Env> Machine<E> {
         metrics: MetaMetrics,
         observer: Observer,
     ) -> Result<Self, DiskError> {
-        let progress = env.disk().query(Home::Metadata, read_progress).await?;
+        let progress = env.disk().query(Database::Metadata, read_progress).await?;
         check_level(env, progress.generation).await?;
         let mut batch = Batch::default();
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(progress.generation, &[]));
         batch.delete_range(Map::Metadata, end_of(progress.generation), end_of(u32::MAX));
         write_retrying_if_full(env, batch, Durability::Buffered).await?;
-        let count = progress.applied.map_or(0, |place| place.index + 1);
+        let count = progress.applied.map_or(0, |id| id.index + 1);
         let (sender, applied) = channel(count);
         let view = MachineView {
             applied,
@@ -162,9 +162,9 @@ impl<E: Env> Machine<E> {
         let mut progress = self.progress().clone();
         let generation = progress.generation;
         for entry in &entries {
-            progress.applied = Some(convert::place(entry.log_id));
+            progress.applied = Some(convert::stored_log_id(entry.log_id));
             if let Payload::Membership(membership) = &entry.payload {
-                let at = Some(convert::place(entry.log_id));
+                let at = Some(convert::stored_log_id(entry.log_id));
                 progress.configured =
                     StoredConfiguration { at, configuration: convert::configuration(membership) };
             }
@@ -186,7 +186,7 @@ impl<E: Env> Machine<E> {
                     Err(reason) => (Batch::default(), Err(reason)),
                 })
             };
-            match self.env.disk().transact(Home::Metadata, change).await {
+            match self.env.disk().transact(Database::Metadata, change).await {
                 // Nothing was written, so a retry produces the same result.
                 Err(DiskError::Full) => wait_for_room(&self.env, &mut tries).await,
                 Err(error) => return Err(error.to_string()),
@@ -194,7 +194,7 @@ impl<E: Env> Machine<E> {
             }
         };
         self.rows.changed(step.changes);
-        let applied = progress.applied.map_or(0, |place| place.index + 1);
+        let applied = progress.applied.map_or(0, |id| id.index + 1);
         *self.progress() = progress;
         self.metrics.entries_applied.inc_by(entries.len() as u64);
         // Publish the effects first, so that a reader of the applied index finds all effects up to
@@ -204,9 +204,9 @@ impl<E: Env> Machine<E> {
             *slot = applied;
             true
         });
-        for (responder, answer) in responders.into_iter().zip(step.answers) {
+        for (responder, result) in responders.into_iter().zip(step.results) {
             if let Some(responder) = responder {
-                responder.send(answer);
+                responder.send(result);
             }
         }
         Ok(())
@@ -226,7 +226,7 @@ impl<E: Env> Machine<E> {
         check_level(&self.env, generation).await?;
         let progress = Progress {
             generation,
-            applied: meta.last_log_id.map(convert::place),
+            applied: meta.last_log_id.map(convert::stored_log_id),
             configured: convert::configured(&meta.last_membership),
         };
         let bytes = encode("progress", &progress)
@@ -236,7 +236,7 @@ impl<E: Env> Machine<E> {
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(generation, &[]));
         // Sync the state, because the log up to this point is purged next.
         write_retrying_if_full(&self.env, batch, Durability::Synced).await?;
-        let applied = progress.applied.map_or(0, |place| place.index + 1);
+        let applied = progress.applied.map_or(0, |id| id.index + 1);
         self.observer.installed(applied);
         *self.progress() = progress;
         self.metrics.snapshots_installed.inc();
@@ -252,7 +252,7 @@ impl<E: Env> Machine<E> {
 /// Refuses a state that a newer build has written, because this one would apply commands differently.
 async fn check_level<E: Env>(env: &E, generation: u32) -> Result<(), DiskError> {
     let read = move |reader: &dyn MapReader| Ok(query::level(&Generation::new(reader, generation)));
-    let level = env.disk().query(Home::Metadata, read).await?;
+    let level = env.disk().query(Database::Metadata, read).await?;
     let level = level.map_err(|error| DiskError::Failed { detail: error.detail })?;
     level.check_supported().map_err(|error| DiskError::Failed { detail: error.to_string() })
 }
@@ -274,25 +274,25 @@ pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> B
 /// Applies entries to an in-memory draft on top of `source`.
 fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
     let mut draft = Draft::new(source);
-    let mut answers = Vec::with_capacity(entries.len());
+    let mut results = Vec::with_capacity(entries.len());
     let mut effects = Vec::new();
     for entry in entries {
         let Record { at, content } = convert::record(entry);
-        let answer = match content {
+        let result = match content {
             Content::Blank | Content::Configuration(_) => Bytes::new(),
             Content::Command(bytes) => {
                 let stop = |error: String| format!("cannot apply log entry {}: {error}", at.index);
                 let command =
                     StampedCommand::decode(&bytes).map_err(|error| stop(error.to_string()))?;
                 let outcome = apply_stamped(&mut draft, at.index, &command);
-                let answer = outcome.map_err(|error| stop(error.to_string()))?;
+                let result = outcome.map_err(|error| stop(error.to_string()))?;
                 effects.append(&mut draft.take_effects());
-                encode_answer(&answer).map_err(|error| stop(error.to_string()))?
+                encode_answer(&result).map_err(|error| stop(error.to_string()))?
             }
         };
-        answers.push(Applied(answer));
+        results.push(Applied(result));
     }
-    Ok(Step { changes: draft.into_changes(), answers, effects })
+    Ok(Step { changes: draft.into_changes(), results, effects })
 }
 
 impl<E: Env> RaftStateMachine<Types> for Machine<E> {
@@ -364,7 +364,7 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
         if meta.last_log_id.is_none() {
             return Ok(None);
         }
-        let view = self.env.disk().freeze(Home::Metadata).await.map_err(io_error)?;
+        let view = self.env.disk().freeze(Database::Metadata).await.map_err(io_error)?;
         let generation = self.progress().generation;
         Ok(Some(Snapshot { meta, snapshot: Contents::Frozen { view, generation } }))
     }

@@ -26,13 +26,13 @@ impl<E: Env> Meta<E> {
     ///
     /// # Errors
     /// [`Kind::Unavailable`] if it does not respond in time or is now in another cluster.
-    pub async fn ask_seats(
+    pub async fn fetch_members(
         &self,
         peer: PeerId,
         timeout: Duration,
     ) -> Result<Vec<(RaftId, PeerId)>, Fault> {
         let RaftResponse::Seats(seats) =
-            self.transport().ask(ANY_RAFT_ID, peer, RaftRequest::Seats, timeout).await?
+            self.transport().call(ANY_RAFT_ID, peer, RaftRequest::Seats, timeout).await?
         else {
             return Err(Fault::new(
                 Kind::Unavailable,

@@ -43,12 +43,12 @@ pub(crate) enum Stage {
 
 /// A data directory's membership record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Home {
+pub(crate) struct MembershipRecord {
     pub(crate) cluster: ClusterId,
     pub(crate) stage: Stage,
 }
 
-impl Home {
+impl MembershipRecord {
     /// Loads the record, or returns `None` if the directory has no cluster yet.
     ///
     /// # Errors

@@ -45,9 +45,10 @@ mod types;
 mod usage_count;
 mod watch;
 
+pub use crate::compat::names::meta::*;
 pub use crate::compat::planted::MetaPlanted as Planted;
 pub use backup::Backup;
-pub use effects::{Effects, Told};
+pub use effects::{EffectEvent, Effects};
 pub use handle::Meta;
 pub(crate) use handle::forget_identity;
 pub use level::Build;
@@ -55,4 +56,4 @@ pub use metrics::MetaMetrics;
 pub use read::Freshness;
 pub use settings::{MetaSettings, Observed, Observer};
 pub(crate) use stale::allow_stale_reads;
-pub use status::{MembershipAt, MetaStatus, RaftId, Seated, StatusWatch};
+pub use status::{MembershipAt, MetaStatus, RaftId, RaftMember, StatusWatch};

@@ -61,7 +61,7 @@ impl<E: Env> RaftTransport<E> {
     }
 
     /// Sends a request and returns the response. The timeout grows with the size of the request.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         to: u64,
         peer: PeerId,
@@ -117,14 +117,14 @@ impl<E: Env> MemberClients<E> {
 impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
     type Network = MemberClient<E>;
 
-    async fn new_client(&mut self, target: u64, seat: &RaftNode) -> MemberClient<E> {
+    async fn new_client(&mut self, target: u64, node: &RaftNode) -> MemberClient<E> {
         let (transport, rollback_check) = (self.transport.clone(), self.rollback_check.clone());
         MemberClient {
             transport,
             rollback_check,
             replication_pause: self.replication_pause.clone(),
             target,
-            peer: seat.peer,
+            peer: node.peer,
             heartbeat_timeout: self.heartbeat_timeout,
             batch: BatchSize::default(),
         }
@@ -152,27 +152,27 @@ impl<E: Env> MemberClient<E> {
         timeout: Duration,
     ) -> Result<RaftResponse, RPCError<Types>> {
         let started = self.transport.env.now();
-        let response = self.ask(ask, timeout).await;
+        let response = self.call(ask, timeout).await;
         let elapsed = response.is_ok().then(|| self.transport.env.now().since(started));
         let target = self.transport.rpc.timeouts().scale(self.heartbeat_timeout) / 2;
         self.batch.record(bytes, elapsed, target);
         response
     }
 
-    async fn ask(
+    async fn call(
         &self,
         ask: RaftRequest,
         timeout: Duration,
     ) -> Result<RaftResponse, RPCError<Types>> {
         let noted = self.rollback_check.ensure_recorded(self.target, self.peer, timeout).await;
         noted.map_err(|fault| RPCError::Unreachable(Unreachable::from_string(fault)))?;
-        let answer = self.transport.ask(self.target, self.peer, ask, timeout).await;
-        match answer {
+        let response = self.transport.call(self.target, self.peer, ask, timeout).await;
+        match response {
             Ok(RaftResponse::Misdelivered) => {
                 let text = format!("peer {} is no longer Raft member {}", self.peer, self.target);
                 Err(RPCError::Unreachable(Unreachable::from_string(text)))
             }
-            Ok(answer) => Ok(answer),
+            Ok(response) => Ok(response),
             Err(fault) => Err(RPCError::Unreachable(Unreachable::from_string(fault))),
         }
     }
@@ -183,13 +183,13 @@ impl<E: Env> MemberClient<E> {
         ask: fn(raft::VoteRequest) -> RaftRequest,
         option: &RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let candidacy = raft::VoteRequest {
+        let vote = raft::VoteRequest {
             ballot: convert::ballot(request.vote),
-            last: request.last_log_id.map(convert::place),
+            last: request.last_log_id.map(convert::stored_log_id),
             transfer: request.leadership_transfer,
         };
-        let answer = self.ask(ask(candidacy), option.hard_ttl()).await?;
-        let RaftResponse::Voted(Voted { ballot, granted, last }) = answer else {
+        let response = self.call(ask(vote), option.hard_ttl()).await?;
+        let RaftResponse::Voted(Voted { ballot, granted, last }) = response else {
             return Err(unexpected());
         };
         Ok(VoteResponse::new(convert::vote(ballot), last.map(convert::log_id), granted))
@@ -225,11 +225,11 @@ impl<E: Env> MemberClient<E> {
             sent_bytes += bytes as u64;
             let entries = page.into_iter().map(|(key, value)| (Blob(key), Blob(value))).collect();
             let ask = RaftRequest::Page { transfer, number, entries };
-            let RaftResponse::Page(is_kept) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await?
+            let RaftResponse::Page(is_stored) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await?
             else {
                 return Err(unexpected().into());
             };
-            if !is_kept {
+            if !is_stored {
                 return Err(broken("superseded by another snapshot transfer"));
             }
             number += 1;
@@ -238,10 +238,10 @@ impl<E: Env> MemberClient<E> {
             transfer,
             pages: number,
             ballot: convert::ballot(vote),
-            applied: snapshot.meta.last_log_id.map(convert::place),
+            applied: snapshot.meta.last_log_id.map(convert::stored_log_id),
             configured: convert::configured(&snapshot.meta.last_membership),
         };
-        let RaftResponse::Finished(ballot) = self.ask(ask, INSTALL_TIMEOUT).await? else {
+        let RaftResponse::Finished(ballot) = self.call(ask, INSTALL_TIMEOUT).await? else {
             return Err(unexpected().into());
         };
         let ballot = ballot.ok_or_else(|| broken("the receiver is missing snapshot pages"))?;
@@ -293,9 +293,9 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_TIMEOUT };
         let ask = RaftRequest::Append {
             ballot,
-            previous: request.prev_log_id.map(convert::place),
+            previous: request.prev_log_id.map(convert::stored_log_id),
             entries: batch.iter().map(convert::record).collect(),
-            committed: request.leader_commit.map(convert::place),
+            committed: request.leader_commit.map(convert::stored_log_id),
         };
         let RaftResponse::Appended(appended) = self.send_batch(ask, bytes, timeout).await? else {
             return Err(unexpected());
@@ -355,9 +355,9 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         let ask = RaftRequest::Transfer {
             ballot: convert::ballot(*request.from_leader()),
             to: *request.to_node_id(),
-            last: last.map(convert::place),
+            last: last.map(convert::stored_log_id),
         };
-        let RaftResponse::Transfer(is_ready) = self.ask(ask, option.hard_ttl()).await? else {
+        let RaftResponse::Transfer(is_ready) = self.call(ask, option.hard_ttl()).await? else {
             return Err(unexpected());
         };
         let refused = TransferLeaderError::LogNotFlushed { expected: last, actual: None };

@@ -72,9 +72,9 @@ impl<E: Env> Meta<E> {
         let bytes = command.encode();
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();
-        let answer = tokio::select! {
+        let response = tokio::select! {
             biased; // prefer a known outcome
-            answer = self.attempts(bytes, end) => answer,
+            response = self.attempts(bytes, end) => response,
             reason = self.failure().wait() => {
                 // Other members may still have committed it.
                 let detail = format!("{}: the outcome is unknown", failed(reason.detail).detail);
@@ -83,8 +83,8 @@ impl<E: Env> Meta<E> {
         };
         let took = self.env().now().since(began);
         self.metrics().proposal_seconds.observe(took.as_secs_f64());
-        match decode_answer(&answer?) {
-            Ok(answer) => Ok(answer),
+        match decode_answer(&response?) {
+            Ok(response) => Ok(response),
             Err(error) => Err(Fault::new(
                 Kind::Internal,
                 format!("cannot decode the command result: {error}"),
@@ -94,7 +94,7 @@ impl<E: Env> Meta<E> {
 
     async fn attempts(&self, command: Bytes, end: Instant) -> Result<Bytes, Fault> {
         let mut is_in_doubt = false;
-        let give_up = |is_in_doubt: bool| {
+        let fail = |is_in_doubt: bool| {
             if is_in_doubt {
                 self.metrics().proposals_in_doubt.inc();
             }
@@ -108,9 +108,9 @@ impl<E: Env> Meta<E> {
         let room = tokio::select! {
             biased; // a permit beats a deadline that has just passed
             room = self.proposals().acquire() => room,
-            () = self.env().sleep_until(end) => return Err(give_up(false)),
+            () = self.env().sleep_until(end) => return Err(fail(false)),
         };
-        let _room = room.map_err(|_| give_up(false))?;
+        let _room = room.map_err(|_| fail(false))?;
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {
@@ -122,10 +122,10 @@ impl<E: Env> Meta<E> {
                 biased; // a result beats a deadline that has just passed
                 attempt = self.attempt(&command, leader, end) => attempt,
                 () = watch_successor(self, leader, &mut watch) => Attempt::InDoubt,
-                () = self.env().sleep_until(end) => return Err(give_up(true)),
+                () = self.env().sleep_until(end) => return Err(fail(true)),
             };
             match attempt {
-                Attempt::Done(answer) => return Ok(answer),
+                Attempt::Done(response) => return Ok(response),
                 Attempt::NotLeader(Some(leader)) => hint = Some(leader),
                 Attempt::NotLeader(None) => {}
                 Attempt::InDoubt => is_in_doubt = true,
@@ -138,7 +138,7 @@ impl<E: Env> Meta<E> {
                 () = self.env().sleep_until(resume.min(end)) => {}
             }
             if self.env().now() >= end {
-                return Err(give_up(is_in_doubt));
+                return Err(fail(is_in_doubt));
             }
         }
     }
@@ -156,9 +156,9 @@ impl<E: Env> Meta<E> {
                 self.metrics().proposals_forwarded.inc();
                 // A leader that is silent for an election timeout has been replaced.
                 let timeout = self.settings().election.1.min(end.since(self.env().now()));
-                let ask = RaftRequest::Propose(command.clone());
-                match self.transport().ask(raft_id, peer, ask, timeout).await {
-                    Ok(RaftResponse::Proposed(answer)) => Attempt::Done(answer),
+                let request = RaftRequest::Propose(command.clone());
+                match self.transport().call(raft_id, peer, request, timeout).await {
+                    Ok(RaftResponse::Proposed(response)) => Attempt::Done(response),
                     Ok(RaftResponse::NotLeader(leader)) => Attempt::NotLeader(
                         leader.map(|(id, key)| (id, PeerId::from_public_key(key))),
                     ),
@@ -186,8 +186,8 @@ impl<E: Env> Meta<E> {
         let write = self.raft().client_write(Proposal(stamped));
         match self.on_host(write).await {
             Ok(written) => {
-                let Applied(answer) = written.data;
-                Attempt::Done(answer)
+                let Applied(response) = written.data;
+                Attempt::Done(response)
             }
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(other))) => {
                 Attempt::NotLeader(leader_of(&other))
@@ -199,7 +199,7 @@ impl<E: Env> Meta<E> {
     /// Proposes a command that another peer forwarded, if this peer leads.
     pub(super) async fn propose_here(&self, command: &Bytes) -> RaftResponse {
         match self.attempt_here(command).await {
-            Attempt::Done(answer) => RaftResponse::Proposed(answer),
+            Attempt::Done(response) => RaftResponse::Proposed(response),
             Attempt::NotLeader(leader) => {
                 RaftResponse::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
             }
@@ -223,19 +223,19 @@ pub(super) async fn watch_leader<E: Env>(meta: &Meta<E>, watch: &mut super::stat
     }
 }
 
-/// Waits until a leader other than `asked` is known, so that a request to a dead leader need not
-/// time out. Never returns if `asked` is this peer.
+/// Waits until a leader other than `sent_to` is known, so that a request to a dead leader need not
+/// time out. Never returns if `sent_to` is this peer.
 pub(super) async fn watch_successor<E: Env>(
     meta: &Meta<E>,
-    asked: Option<(u64, PeerId)>,
+    sent_to: Option<(u64, PeerId)>,
     watch: &mut super::status::StatusWatch,
 ) {
     let before = meta.known_leader();
-    let is_elsewhere = asked.is_some_and(|(raft_id, _)| raft_id != meta.raft_id().0);
+    let is_elsewhere = sent_to.is_some_and(|(raft_id, _)| raft_id != meta.raft_id().0);
     loop {
         let leader = meta.known_leader();
         // A leader named in a redirect becomes known here a little later, and is not a successor.
-        if is_elsewhere && leader.is_some() && leader != before && leader != asked {
+        if is_elsewhere && leader.is_some() && leader != before && leader != sent_to {
             return;
         }
         if !is_elsewhere || !watch.changed().await {

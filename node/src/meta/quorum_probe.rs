@@ -27,7 +27,7 @@ pub(super) struct QuorumProbe(Mutex<ProbeState>);
 struct ProbeState {
     /// When the running probe started, if there is one.
     since: Option<Instant>,
-    answered: Option<Instant>,
+    succeeded: Option<Instant>,
 }
 
 impl QuorumProbe {
@@ -43,13 +43,13 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// [`NoQuorum`] if there was no contact, or a probe has not succeeded, for longer than an
     /// election takes.
-    pub fn in_touch(&self) -> Result<(), NoQuorum> {
+    pub fn check_quorum_contact(&self) -> Result<(), NoQuorum> {
         let now = self.env().now();
         let quorum = self.status().quorum_silence();
         let unanswered = {
             let mut probe = self.quorum_probe().lock();
             let is_new = probe.since.is_none()
-                && probe.answered.is_none_or(|at| now.since(at) >= PROBE_VALIDITY);
+                && probe.succeeded.is_none_or(|at| now.since(at) >= PROBE_VALIDITY);
             if is_new {
                 probe.since = Some(now);
                 let meta = self.clone();
@@ -57,20 +57,20 @@ impl<E: Env> Meta<E> {
             }
             probe.since.map(|since| now.since(since))
         };
-        let touch = QuorumContact { leader: self.leader_silence(), quorum, unanswered };
-        touch.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
+        let contact = QuorumContact { leader: self.leader_silence(), quorum, unanswered };
+        contact.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
     }
 
     async fn probe_until_success(&self) {
         loop {
-            let is_answered = tokio::select! {
+            let has_succeeded = tokio::select! {
                 biased; // after a failure, no probe can succeed
                 _ = self.failure().wait() => true,
-                answer = self.read_index() => answer.is_ok(),
+                response = self.read_index() => response.is_ok(),
             };
             let now = self.env().now();
-            if is_answered {
-                *self.quorum_probe().lock() = ProbeState { since: None, answered: Some(now) };
+            if has_succeeded {
+                *self.quorum_probe().lock() = ProbeState { since: None, succeeded: Some(now) };
                 return;
             }
             self.env().sleep_until(now.after(PROBE_VALIDITY)).await;

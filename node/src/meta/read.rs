@@ -24,10 +24,10 @@ use super::handle::Meta;
 use super::propose::{leader_of, watch_leader, watch_successor};
 use super::serve::failed;
 use super::source::Generation;
-use crate::env::{Disk, DiskError, Env, Home, MapReader};
+use crate::env::{Database, Disk, DiskError, Env, MapReader};
 
 /// Timeout of a linearizable read. It allows for one election and the catch-up after it.
-const READ_PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff between attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ pub(super) struct ReadIndexes {
 #[derive(Debug, Default)]
 struct Queue {
     /// Whether the task that requests read indexes is running.
-    is_asking: bool,
+    is_requesting: bool,
     /// Reads that arrived after the current request was sent. Bounded by the number of waiting
     /// callers.
     waiting: Vec<Waiting>,
@@ -83,7 +83,7 @@ impl<E: Env> Meta<E> {
         if freshness != Freshness::Local {
             self.unless_stale(self.catch_up_in_time(freshness)).await?;
         }
-        let outcome = self.env().disk().query(Home::Metadata, move |reader| {
+        let outcome = self.env().disk().query(Database::Metadata, move |reader| {
             let state = Generation::current(reader)?;
             let result = query_fn(&state);
             Ok(state.corruption().map_or(Ok(result), Err))
@@ -92,7 +92,7 @@ impl<E: Env> Meta<E> {
     }
 
     async fn catch_up_in_time(&self, freshness: Freshness) -> Result<(), Fault> {
-        let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
+        let end = self.env().now().after(self.timeouts().scale(READ_TIMEOUT));
         tokio::select! {
             biased; // a result beats a deadline that has just passed
             caught_up = self.catch_up(freshness) => caught_up,
@@ -137,15 +137,15 @@ impl<E: Env> Meta<E> {
     /// Returns a read index that was requested after this call began.
     pub(super) async fn read_index(&self) -> Result<u64, Fault> {
         let (reply, index) = oneshot::channel();
-        let asks = {
+        let should_request = {
             let mut queue = self.read_indexes().lock();
             queue.waiting.push(reply);
-            !std::mem::replace(&mut queue.is_asking, true)
+            !std::mem::replace(&mut queue.is_requesting, true)
         };
-        if asks {
+        if should_request {
             // Use a separate task, because this caller may be cancelled while others wait.
             let meta = self.clone();
-            self.env().spawn("meta.read_index", async move { meta.ask_read_indexes().await });
+            self.env().spawn("meta.read_index", async move { meta.request_read_indexes().await });
         }
         let gone = |_| Fault::new(Kind::Unavailable, "this peer is stopping");
         index.await.map_err(gone)?
@@ -153,12 +153,12 @@ impl<E: Env> Meta<E> {
 
     /// Requests read indexes until no read is waiting. A read that arrives during a request waits
     /// for the next one.
-    async fn ask_read_indexes(&self) {
+    async fn request_read_indexes(&self) {
         loop {
             let waiting = {
                 let mut queue = self.read_indexes().lock();
                 let waiting = std::mem::take(&mut queue.waiting);
-                queue.is_asking = !waiting.is_empty();
+                queue.is_requesting = !waiting.is_empty();
                 waiting
             };
             if waiting.is_empty() {
@@ -175,18 +175,18 @@ impl<E: Env> Meta<E> {
 
     /// Requests a read index from the leader, retrying across leader changes.
     async fn find_read_index(&self) -> Result<u64, Fault> {
-        let end = self.env().now().after(self.timeouts().scale(READ_PATIENCE));
+        let end = self.env().now().after(self.timeouts().scale(READ_TIMEOUT));
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {
             let mut watch = self.watch_status();
             let leader = hint.take().or_else(|| self.known_leader());
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 biased; // prefer a response
-                answer = self.ask_read_index(leader, end) => answer,
+                response = self.request_read_index(leader, end) => response,
                 () = watch_successor(self, leader, &mut watch) => RaftResponse::NotLeader(None),
             };
-            match answer {
+            match response {
                 RaftResponse::ReadIndex(index) => return Ok(index),
                 RaftResponse::NotLeader(leader) => {
                     hint = leader.map(|(id, key)| (id, PeerId::from_public_key(key)));
@@ -217,15 +217,19 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    async fn ask_read_index(&self, leader: Option<(u64, PeerId)>, end: Instant) -> RaftResponse {
+    async fn request_read_index(
+        &self,
+        leader: Option<(u64, PeerId)>,
+        end: Instant,
+    ) -> RaftResponse {
         match leader {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.read_index_here().await,
             Some((raft_id, peer)) => {
                 let timeout = self.settings().election.1.min(end.since(self.env().now()));
                 let request =
                     self.own_vote().await.map_or(RaftRequest::ReadIndex, RaftRequest::ReadIndexAt);
-                let answer = self.transport().ask(raft_id, peer, request, timeout).await;
-                answer.unwrap_or(RaftResponse::NotLeader(None))
+                let response = self.transport().call(raft_id, peer, request, timeout).await;
+                response.unwrap_or(RaftResponse::NotLeader(None))
             }
             None => RaftResponse::NotLeader(None),
         }
@@ -238,7 +242,7 @@ impl<E: Env> Meta<E> {
             return None;
         }
         let read_level = |reader: &dyn MapReader| Ok(query::level(&Generation::current(reader)?));
-        let level = self.env().disk().query(Home::Metadata, read_level).await.ok()?.ok()?;
+        let level = self.env().disk().query(Database::Metadata, read_level).await.ok()?.ok()?;
         if level < FeatureLevel::ACCESS_CONTROL {
             return None;
         }

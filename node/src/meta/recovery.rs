@@ -19,10 +19,10 @@ use protocol::{ClusterId, Fault, Kind, WallTime};
 use super::controller::all_members;
 use super::log::{COMMITTED, IDENTITY, PURGED, VOTE};
 use super::machine::batch_of;
-use super::membership_record;
+use super::membership_record::MembershipRecord;
 use super::snapshot::Pages;
 use super::source::{Generation, key_in, read_progress};
-use crate::env::{Batch, Disk, Durability, Home, Map, MapReader};
+use crate::env::{Batch, Database, Disk, Durability, Map, MapReader};
 
 /// Log entries read at a time.
 const TAIL_PAGE_ENTRIES: usize = 512;
@@ -64,16 +64,16 @@ pub struct Survivor {
 /// # Errors
 /// Fails if the metadata is missing, corrupt or from a newer build.
 pub async fn inspect<D: Disk>(disk: &D) -> Result<Inspection, Fault> {
-    let progress = disk.query(Home::Metadata, read_progress).await.map_err(failed)?;
-    let view = disk.freeze(Home::Metadata).await.map_err(failed)?;
+    let progress = disk.query(Database::Metadata, read_progress).await.map_err(failed)?;
+    let view = disk.freeze(Database::Metadata).await.map_err(failed)?;
     let mut pages = Pages::new(&view, progress.generation);
     while !pages.next().await.map_err(failed)?.is_empty() {}
     let describe = move |reader: &dyn MapReader| -> Result<Inspection, Fault> {
         let stored = Generation::new(reader, progress.generation);
         let mut state = Draft::new(&stored);
         let last = apply_tail(reader, &mut state, progress.applied)?;
-        let applied = progress.applied.map_or(0, |place| place.index);
-        let last_index = last.map_or(0, |place| place.index);
+        let applied = progress.applied.map_or(0, |id| id.index);
+        let last_index = last.map_or(0, |id| id.index);
         Ok(Inspection {
             settings: settings_of(&state)?,
             members: all_members(&state).map_err(failed)?,
@@ -82,7 +82,7 @@ pub async fn inspect<D: Disk>(disk: &D) -> Result<Inspection, Fault> {
             objects: count_objects(&state).map_err(failed)?,
         })
     };
-    disk.query(Home::Metadata, move |reader| Ok(describe(reader))).await.map_err(failed)?
+    disk.query(Database::Metadata, move |reader| Ok(describe(reader))).await.map_err(failed)?
 }
 
 /// Turns the metadata on this disk into a cluster whose only member is `survivor`.
@@ -90,7 +90,7 @@ pub async fn inspect<D: Disk>(disk: &D) -> Result<Inspection, Fault> {
 /// # Errors
 /// As [`inspect`], or the disk fails.
 pub async fn recover<D: Disk>(disk: &D, survivor: Survivor) -> Result<(), Fault> {
-    let progress = disk.query(Home::Metadata, read_progress).await.map_err(failed)?;
+    let progress = disk.query(Database::Metadata, read_progress).await.map_err(failed)?;
     commit(disk, progress.generation, progress.applied, survivor).await
 }
 
@@ -128,7 +128,7 @@ async fn commit<D: Disk>(
     let build = move |reader: &dyn MapReader| {
         Ok(recovery_batch(reader, generation, applied, survivor.clone()))
     };
-    let batch = disk.query(Home::Metadata, build).await.map_err(failed)??;
+    let batch = disk.query(Database::Metadata, build).await.map_err(failed)??;
     disk.write(batch, Durability::Synced).await.map_err(failed)
 }
 
@@ -146,7 +146,7 @@ fn recovery_batch(
         member = Member { raft_id: member.raft_id, ..known };
     }
     let (raft_id, key) = (member.raft_id, *member.peer.public_key());
-    let place = LogId {
+    let id = LogId {
         term: last.map_or(0, |last| last.term) + 1,
         leader: raft_id,
         index: recovery_index(last.map_or(0, |last| last.index), now),
@@ -155,32 +155,32 @@ fn recovery_batch(
     let request = RequestId(u128::from(raft_id).to_be_bytes());
     let op = Op::Control(ControlOp::Recover { survivor: member, level: FeatureLevel::LATEST });
     let command = Command { request, at: now, actor: Actor::System, op };
-    apply(&mut state, place.index, &command).map_err(failed)??;
+    apply(&mut state, id.index, &command).map_err(failed)??;
 
     let configuration =
         Configuration { voters: vec![[raft_id].into()], seats: [(raft_id, key)].into() };
-    let configured = StoredConfiguration { at: Some(place), configuration };
-    let progress = Progress { generation, applied: Some(place), configured };
+    let configured = StoredConfiguration { at: Some(id), configuration };
+    let progress = Progress { generation, applied: Some(id), configured };
     let progress = encode("progress", &progress).map_err(failed)?;
-    let mut batch = raft_state(cluster, place)?;
+    let mut batch = raft_state(cluster, id)?;
     batch.changes.extend(batch_of(generation, &state.into_changes(), progress).changes);
     Ok(batch)
 }
 
-/// Returns the changes that discard the Raft log and state, and start new ones at `place`.
-fn raft_state(cluster: ClusterId, place: LogId) -> Result<Batch, Fault> {
+/// Returns the changes that discard the Raft log and state, and start new ones at `id`.
+fn raft_state(cluster: ClusterId, id: LogId) -> Result<Batch, Fault> {
     let mut batch = Batch::default();
     for map in [Map::RaftLog, Map::RaftState] {
         batch.delete_range(map, Bytes::new(), LAST_KEY.to_vec());
     }
-    let identity = Identity { raft_id: place.leader, cluster: *cluster.as_bytes() };
-    let vote = Ballot { term: place.term, node: place.leader, committed: true };
+    let identity = Identity { raft_id: id.leader, cluster: *cluster.as_bytes() };
+    let vote = Ballot { term: id.term, node: id.leader, committed: true };
     batch.put(Map::RaftState, IDENTITY, encode("identity", &identity).map_err(failed)?);
     batch.put(Map::RaftState, VOTE, encode("vote", &vote).map_err(failed)?);
     for key in [COMMITTED, PURGED] {
-        batch.put(Map::RaftState, key, encode("place", &place).map_err(failed)?);
+        batch.put(Map::RaftState, key, encode("place", &id).map_err(failed)?);
     }
-    membership_record::Home::put_recovered(cluster, &mut batch)?;
+    MembershipRecord::put_recovered(cluster, &mut batch)?;
     Ok(batch)
 }
 

@@ -33,7 +33,7 @@ use super::handle::Meta;
 use super::network::RaftTransport;
 use super::serve::failed;
 use super::watch::{FairReceiver, FairSender, channel};
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
+use crate::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 
 /// The key of this peer's markers. `OTHERS` followed by a Raft id is the key of that member's
 /// latest one.
@@ -111,7 +111,7 @@ impl<E: Env> RollbackCheck<E> {
         failure: Failure,
         is_disabled: bool,
     ) -> Result<Self, DiskError> {
-        let read = env.disk().query(Home::Metadata, |reader| {
+        let read = env.disk().query(Database::Metadata, |reader| {
             let own = reader.get(Map::RaftState, OWN)?;
             let limit = META_MARKS_MAX;
             Ok((own, reader.scan(Map::RaftState, OTHERS, Some(OTHERS_END), limit)?))
@@ -160,9 +160,9 @@ impl<E: Env> RollbackCheck<E> {
     }
 
     fn check_markers(&self, remembered: Option<Mark>, markers: &Marks) -> MarkerCheck {
-        let standing = check_markers(remembered, markers);
-        let is_ignored = self.inner.is_disabled && standing == MarkerCheck::Outdated;
-        if is_ignored { MarkerCheck::Newer } else { standing }
+        let check = check_markers(remembered, markers);
+        let is_ignored = self.inner.is_disabled && check == MarkerCheck::Outdated;
+        if is_ignored { MarkerCheck::Newer } else { check }
     }
 
     /// Has a member record this peer's marker, unless it has already recorded one from this run.
@@ -196,11 +196,14 @@ impl<E: Env> RollbackCheck<E> {
     ) -> Result<(), Fault> {
         let markers = self.lock().own.clone();
         let number = markers.latest.number;
-        let answer =
-            self.inner.transport.ask(raft_id, peer, RaftRequest::CheckIn(markers), timeout).await?;
-        let remembered = if let RaftResponse::Outdated(remembered) = answer {
+        let response = self
+            .inner
+            .transport
+            .call(raft_id, peer, RaftRequest::CheckIn(markers), timeout)
+            .await?;
+        let remembered = if let RaftResponse::Outdated(remembered) = response {
             Some(remembered)
-        } else if answer == RaftResponse::Noted {
+        } else if response == RaftResponse::Noted {
             None
         } else {
             let detail = format!("peer {peer} sent an unexpected response to the rollback check");
@@ -360,10 +363,10 @@ impl<E: Env> Meta<E> {
         // openraft reports no voters until it has read its log. A peer with an empty log may have
         // voted, but knows no members to check with.
         let is_known = voters.iter().any(|set| !set.is_empty()) || self.log().is_empty();
-        let is_everybody = voters.iter().flatten().all(|id| *id == own || recorded_by.contains(id));
+        let is_unanimous = voters.iter().flatten().all(|id| *id == own || recorded_by.contains(id));
         let has_waited = self.env().now().since(rollback_check.inner.began)
             >= self.timeouts().scale(ALL_VOTERS_TIMEOUT);
-        if is_known && (is_everybody || has_waited && has_marker_quorum(&voters, own, &recorded_by))
+        if is_known && (is_unanimous || has_waited && has_marker_quorum(&voters, own, &recorded_by))
         {
             info!(voters = recorded_by.len(), "rollback check passed");
             self.start_participating();
@@ -375,11 +378,11 @@ impl<E: Env> Meta<E> {
         let rollback_check = self.rollback_check();
         let mut renewal = self.env().now().after(self.settings().mark_pause);
         let mut pause = PAUSE_MIN;
-        let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
+        let (mut contacted, mut responses) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
             for (raft_id, peer) in self.voters_without_latest_marker() {
-                if asked.insert(raft_id) {
-                    answers.push(async move {
+                if contacted.insert(raft_id) {
+                    responses.push(async move {
                         (raft_id, rollback_check.send_markers(raft_id, peer, RECORD_TIMEOUT).await)
                     });
                 }
@@ -401,8 +404,8 @@ impl<E: Env> Meta<E> {
             loop {
                 tokio::select! {
                     biased; // responses before the timer
-                    Some((raft_id, outcome)) = answers.next() => {
-                        asked.remove(&raft_id);
+                    Some((raft_id, outcome)) = responses.next() => {
+                        contacted.remove(&raft_id);
                         if let Err(fault) = outcome {
                             debug!(err = %fault, "incarnation not recorded");
                         }
@@ -419,9 +422,9 @@ impl<E: Env> Meta<E> {
         let state = self.rollback_check().lock();
         let latest = state.own.latest.number;
         let is_aware = |id| state.recorded_by.get(&id).is_some_and(|number| *number >= latest);
-        let seats = self.status().members.into_iter();
-        let others = seats.filter(|seat| seat.is_voter && seat.raft_id != self.raft_id());
-        let others = others.map(|seat| (seat.raft_id.0, seat.peer));
+        let members = self.status().members.into_iter();
+        let others = members.filter(|member| member.is_voter && member.raft_id != self.raft_id());
+        let others = others.map(|member| (member.raft_id.0, member.peer));
         others.filter(|(id, _)| !is_aware(*id)).collect()
     }
 }

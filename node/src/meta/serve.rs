@@ -43,12 +43,12 @@ impl<E: Env> Meta<E> {
     fn is_addressed_to_us(&self, from: PeerId, envelope: &RaftEnvelope) -> bool {
         let Identity { raft_id, cluster } = self.identity();
         // Accept an unknown sender, because it may be a leader that joined recently.
-        let seat = self.peer_of(envelope.from);
-        let is_for_anybody = envelope.to == ANY_RAFT_ID && envelope.ask == RaftRequest::Seats;
+        let member = self.peer_of(envelope.from);
+        let is_member_query = envelope.to == ANY_RAFT_ID && envelope.ask == RaftRequest::Seats;
         envelope.cluster == cluster
-            && (envelope.to == raft_id || is_for_anybody)
+            && (envelope.to == raft_id || is_member_query)
             && envelope.from != raft_id
-            && seat.is_none_or(|peer| peer == from)
+            && member.is_none_or(|peer| peer == from)
     }
 
     async fn handle_request(
@@ -85,12 +85,12 @@ impl<E: Env> Meta<E> {
                 let response = self.on_host(self.raft().append_entries(request)).await;
                 let response = response.map_err(failed)?;
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.note_heard();
+                    self.note_contact();
                 }
                 Ok(RaftResponse::Appended(match response {
                     AppendEntriesResponse::Success => Appended::All,
                     AppendEntriesResponse::PartialSuccess(until) => {
-                        Appended::Part(until.map(convert::place))
+                        Appended::Part(until.map(convert::stored_log_id))
                     }
                     AppendEntriesResponse::Conflict => Appended::Conflict,
                     AppendEntriesResponse::HigherVote(vote) => {
@@ -98,12 +98,12 @@ impl<E: Env> Meta<E> {
                     }
                 }))
             }
-            RaftRequest::Vote(candidacy) => {
-                let response = self.on_host(self.raft().vote(vote_request(candidacy))).await;
+            RaftRequest::Vote(vote) => {
+                let response = self.on_host(self.raft().vote(vote_request(vote))).await;
                 Ok(RaftResponse::Voted(voted(&response.map_err(failed)?)))
             }
-            RaftRequest::PreVote(candidacy) => {
-                let response = self.on_host(self.raft().pre_vote(vote_request(candidacy))).await;
+            RaftRequest::PreVote(vote) => {
+                let response = self.on_host(self.raft().pre_vote(vote_request(vote))).await;
                 Ok(RaftResponse::Voted(voted(&response.map_err(failed)?)))
             }
             RaftRequest::Transfer { ballot, to, last } => {
@@ -136,9 +136,9 @@ impl<E: Env> Meta<E> {
             RaftRequest::ReadIndex => Ok(self.read_index_here().await),
             RaftRequest::ReadIndexAt(ballot) => Ok(self.read_index_for(from, ballot).await),
             RaftRequest::Seats => {
-                let seats = self.status().members.into_iter();
-                let seats = seats.map(|seat| (seat.raft_id.0, *seat.peer.public_key()));
-                Ok(RaftResponse::Seats(seats.collect()))
+                let members = self.status().members.into_iter();
+                let members = members.map(|member| (member.raft_id.0, *member.peer.public_key()));
+                Ok(RaftResponse::Seats(members.collect()))
             }
             RaftRequest::CheckIn(marks) => self.note(from, &marks).await,
             RaftRequest::Version => {
@@ -149,10 +149,10 @@ impl<E: Env> Meta<E> {
     }
 }
 
-fn vote_request(candidacy: raft::VoteRequest) -> VoteRequest<super::types::Types> {
-    let last = candidacy.last.map(convert::log_id);
-    let mut request = VoteRequest::new(convert::vote(candidacy.ballot), last);
-    request.leadership_transfer = candidacy.transfer;
+fn vote_request(vote: raft::VoteRequest) -> VoteRequest<super::types::Types> {
+    let last = vote.last.map(convert::log_id);
+    let mut request = VoteRequest::new(convert::vote(vote.ballot), last);
+    request.leadership_transfer = vote.transfer;
     request
 }
 
@@ -160,7 +160,7 @@ fn voted(response: &VoteResponse<super::types::Types>) -> Voted {
     Voted {
         ballot: convert::ballot(response.vote),
         granted: response.vote_granted,
-        last: response.last_log_id.map(convert::place),
+        last: response.last_log_id.map(convert::stored_log_id),
     }
 }
 

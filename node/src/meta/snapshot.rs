@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use super::flusher::write_retrying_if_full;
 use super::machine::MachineView;
 use super::source::{PREFIX_BYTES, end_of, key_in};
-use crate::env::{Batch, Disk, DiskError, DiskView, Durability, Env, Map};
+use crate::env::{Batch, Disk, DiskError, DiskSnapshot, Durability, Env, Map};
 
 /// Maximum rows per page.
 const PAGE_ENTRIES_MAX: usize = 4_096;
@@ -48,7 +48,7 @@ pub(super) struct Pages<V> {
     until: Bytes,
 }
 
-impl<V: DiskView> Pages<V> {
+impl<V: DiskSnapshot> Pages<V> {
     pub(super) fn new(view: &V, generation: u32) -> Self {
         Self { view: view.clone(), next: key_in(generation, &[]), until: end_of(generation) }
     }

@@ -47,7 +47,7 @@ impl<E: Env> Meta<E> {
     }
 
     async fn until_quorum_is_lost(&self) {
-        while self.in_touch().is_ok() {
+        while self.check_quorum_contact().is_ok() {
             self.env().sleep_until(self.env().now().after(POLL_INTERVAL)).await;
         }
     }

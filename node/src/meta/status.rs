@@ -27,7 +27,7 @@ pub struct MembershipAt(pub(super) Option<raft::LogId>);
 
 /// One member of the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seated {
+pub struct RaftMember {
     pub raft_id: RaftId,
     pub peer: PeerId,
     pub is_voter: bool,
@@ -56,7 +56,7 @@ pub struct MetaStatus {
     /// The voters of the committed membership. In a joint configuration, only those in both sets.
     pub agreed_voters: BTreeSet<RaftId>,
     /// All voters and learners.
-    pub members: Vec<Seated>,
+    pub members: Vec<RaftMember>,
     /// The version of this membership.
     pub membership: MembershipAt,
     /// Whether it is a joint configuration, in transition between two sets of voters.
@@ -68,18 +68,18 @@ pub struct MetaStatus {
 impl MetaStatus {
     #[must_use]
     pub fn voters(&self) -> BTreeSet<RaftId> {
-        self.members.iter().filter(|seat| seat.is_voter).map(|seat| seat.raft_id).collect()
+        self.members.iter().filter(|member| member.is_voter).map(|member| member.raft_id).collect()
     }
 
     #[must_use]
     pub fn learners(&self) -> BTreeSet<RaftId> {
-        self.members.iter().filter(|seat| !seat.is_voter).map(|seat| seat.raft_id).collect()
+        self.members.iter().filter(|member| !member.is_voter).map(|member| member.raft_id).collect()
     }
 
     /// Returns the time since a majority of voters last responded, if this peer leads and one has.
     pub(super) fn quorum_silence(&self) -> Option<Duration> {
-        let voters = self.members.iter().filter(|seat| seat.is_voter);
-        quorum_silence(voters.map(|seat| seat.silent_for)).filter(|_| self.is_leader)
+        let voters = self.members.iter().filter(|member| member.is_voter);
+        quorum_silence(voters.map(|member| member.silent_for)).filter(|_| self.is_leader)
     }
 
     /// `now` is in Raft time, which runs at the rate of `preset`.
@@ -88,33 +88,35 @@ impl MetaStatus {
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let is_leader = metrics.state.is_leader();
         let last = metrics.last_log_index;
-        let members = membership.nodes().map(|(id, seat)| {
+        let members = membership.nodes().map(|(id, member)| {
             let is_self = *id == metrics.id;
             let matched = metrics.replication.as_ref().and_then(|of| of.get(id).copied());
             let lag = matched.map(|matched: Option<LogId>| {
                 let end = last.map_or(0, |last| last + 1);
                 end.saturating_sub(matched.map_or(0, |matched| matched.index + 1))
             });
-            let heard = metrics.heartbeat.as_ref().and_then(|of| of.get(id).copied().flatten());
-            let silent_for = heard.map(|heard| preset.scale(now.since(heard.get())));
-            Seated {
+            let last_contact =
+                metrics.heartbeat.as_ref().and_then(|of| of.get(id).copied().flatten());
+            let silent_for =
+                last_contact.map(|last_contact| preset.scale(now.since(last_contact.get())));
+            RaftMember {
                 raft_id: RaftId(*id),
-                peer: seat.peer,
+                peer: member.peer,
                 is_voter: voters.contains(id),
                 lag: if is_leader && is_self { Some(0) } else { lag },
                 silent_for: if is_leader && is_self { Some(Duration::ZERO) } else { silent_for },
             }
         });
-        let at = metrics.membership_config.log_id().map(convert::place);
+        let at = metrics.membership_config.log_id().map(convert::stored_log_id);
         let committed = &metrics.committed_membership_config;
         let parts = committed.membership().get_joint_config().iter();
         let agreed = parts.cloned().reduce(|all, part| &all & &part).unwrap_or_default();
-        let committed = committed.log_id().map(convert::place);
+        let committed = committed.log_id().map(convert::stored_log_id);
         Self {
             raft_id: RaftId(metrics.id),
             leader: metrics
                 .current_leader
-                .map(|id| (RaftId(id), membership.get_node(&id).map(|seat| seat.peer))),
+                .map(|id| (RaftId(id), membership.get_node(&id).map(|member| member.peer))),
             is_leader,
             term: metrics.current_term,
             applied: metrics.last_applied.map(|at| at.index),

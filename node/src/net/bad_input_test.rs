@@ -28,7 +28,7 @@ use crate::env::NetEvent;
 /// Checks that `victim` accepts a new member and receives its frames.
 async fn assert_serving(victim: &mut TestPeer) {
     let mut honest = TestPeer::start(PeerOptions::default()).await;
-    honest.meet(victim).await;
+    honest.connect_as_member(victim).await;
     honest.send(victim.id, Class::Control, frame("are you well?", 1000)).await;
     while victim.receive(Class::Control).await.from != honest.id {}
 }
@@ -37,7 +37,7 @@ async fn assert_serving(victim: &mut TestPeer) {
 async fn victim_and_bystander() -> (TestPeer, TestPeer) {
     let mut victim = TestPeer::start(PeerOptions::default()).await;
     let mut bystander = TestPeer::start(PeerOptions::default()).await;
-    bystander.meet(&mut victim).await;
+    bystander.connect_as_member(&mut victim).await;
     (victim, bystander)
 }
 
@@ -76,10 +76,10 @@ async fn invalid_handshake_closes_only_its_socket() {
         // The peer may close the socket during the write.
         let _was_taken = stream.write_all(handshake).await.is_ok();
         let _was_open = stream.shutdown().await.is_ok();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let _ended =
-            within_deadline("the end of the socket", stream.read_to_end(&mut answer)).await;
-        assert!(answer.len() < 10_000, "the response to a bad handshake is too large");
+            within_deadline("the end of the socket", stream.read_to_end(&mut response)).await;
+        assert!(response.len() < 10_000, "the response to a bad handshake is too large");
     }
     assert_others_unaffected(&mut victim, &mut bystander).await;
     assert!(victim.net.metrics().handshake_failures() > 0);
@@ -178,9 +178,9 @@ async fn invalid_yamux_frame_closes_only_its_connection() {
         let _was_taken = socket.write_all(bytes).await.is_ok();
         let _was_open = socket.close().await.is_ok();
         // The peer may send its own requests before it closes the connection.
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let _ended =
-            within_deadline("the end of the connection", socket.read_to_end(&mut answer)).await;
+            within_deadline("the end of the connection", socket.read_to_end(&mut response)).await;
     }
     assert_others_unaffected(&mut victim, &mut bystander).await;
 }

@@ -30,7 +30,7 @@ fn cpu_time() -> Duration {
 async fn measure(name: &str, plan: impl Fn() -> PeerOptions) {
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     let (start, processor) = (Instant::now(), cpu_time());
     let body = frame("block", BODY_BYTES);
     let to = b.id;
@@ -87,7 +87,7 @@ async fn measure_control_latency(
         a.address = Proxy::to(&a, bytes_per_second).await.address;
         b.address = Proxy::to(&b, bytes_per_second).await.address;
     }
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     let wanted = if plan().connections_max < 4 { 1 } else { 2 };
     within_deadline("the connections", async {
         while [&a, &b].iter().any(|peer| peer.net.metrics().connections() != wanted) {
@@ -157,12 +157,13 @@ fn control_latency_under_bulk_load() {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         for link in [None, Some(10e6)] {
-            let way = link.map_or("this machine".to_owned(), |rate| format!("{} MB/s", rate / 1e6));
+            let path =
+                link.map_or("this machine".to_owned(), |rate| format!("{} MB/s", rate / 1e6));
             for floods in [[false, false], [true, false], [true, true]] {
                 // This limit leaves no room for a second connection.
                 let one = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
                 let blocks = floods.iter().filter(|flood| **flood).count();
-                let name = |count: &str| format!("{way}, {count}, blocks {blocks} ways");
+                let name = |count: &str| format!("{path}, {count}, blocks {blocks} ways");
                 measure_control_latency(&name("one connection"), one, floods, link).await;
                 measure_control_latency(
                     &name("two connections"),

@@ -25,7 +25,7 @@ use tracing::debug;
 
 use super::identity::peer_from_libp2p;
 use super::settings::StartError;
-use crate::env::{Gossip, Verdict};
+use crate::env::{Gossip, GossipVerdict};
 
 const TOPIC: &str = "shoal/catalogs/1";
 
@@ -62,7 +62,7 @@ type OneTopic = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
 
 /// The gossipsub parameters in use, exposed so that large overlays can be simulated.
 #[derive(Clone, Copy, Debug)]
-pub struct GossipHabits {
+pub struct GossipParams {
     /// Target number of mesh peers, to which every message is forwarded (`D`).
     pub mesh: usize,
     /// Minimum mesh size (`D_lo`).
@@ -105,11 +105,11 @@ pub struct GossipHabits {
 ///
 /// # Errors
 /// [`StartError::Setup`]
-pub fn gossip_habits() -> Result<GossipHabits, StartError> {
+pub fn gossip_params() -> Result<GossipParams, StartError> {
     let config = config()?;
     let (params, thresholds) = scores(&IdentTopic::new(TOPIC));
     let topic_params = params.topics.into_values().next().unwrap_or_default();
-    Ok(GossipHabits {
+    Ok(GossipParams {
         mesh: config.mesh_n(),
         mesh_min: config.mesh_n_low(),
         mesh_max: config.mesh_n_high(),
@@ -244,9 +244,9 @@ impl GossipValidator {
         }
         self.waiting.push(Box::pin(async move {
             let acceptance = match validated.await {
-                Ok(Verdict::Pass) => MessageAcceptance::Accept,
-                Ok(Verdict::Blame) => MessageAcceptance::Reject,
-                Ok(Verdict::Keep) | Err(_) => MessageAcceptance::Ignore,
+                Ok(GossipVerdict::Pass) => MessageAcceptance::Accept,
+                Ok(GossipVerdict::Blame) => MessageAcceptance::Reject,
+                Ok(GossipVerdict::Keep) | Err(_) => MessageAcceptance::Ignore,
             };
             (propagation_source, message_id, acceptance)
         }));

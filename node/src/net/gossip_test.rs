@@ -8,7 +8,7 @@ use protocol::limits::{OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX};
 use tokio::sync::mpsc;
 
 use super::test_peer::{PeerOptions, TestPeer, within_deadline};
-use crate::env::{Gossip, GuestProtocol, Net, Verdict};
+use crate::env::{Gossip, GossipVerdict, GuestProtocol, Net};
 
 /// Number of invalid messages that graylist a peer.
 const INVALID_TO_GRAYLIST: u32 = 7;
@@ -29,19 +29,19 @@ async fn three_clusters() -> (TestPeer, TestPeer, TestPeer) {
 async fn publish_until_received(
     from: &TestPeer,
     what: &str,
-    heard: &mut mpsc::Receiver<Gossip>,
+    received: &mut mpsc::Receiver<Gossip>,
 ) -> Gossip {
-    let saying = async {
+    let publishing = async {
         for number in 0.. {
             from.net.gossip(Bytes::from(format!("{what} {number}")));
-            let wait = tokio::time::timeout(std::time::Duration::from_millis(200), heard.recv());
+            let wait = tokio::time::timeout(std::time::Duration::from_millis(200), received.recv());
             if let Ok(Some(gossip)) = wait.await {
                 return gossip;
             }
         }
         unreachable!("the range is unbounded")
     };
-    within_deadline("gossip", saying).await
+    within_deadline("gossip", publishing).await
 }
 
 #[tokio::test]
@@ -53,12 +53,12 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     // An accepted message is forwarded.
     let gossip = publish_until_received(&hostile, "true", &mut at_host).await;
     assert_eq!(gossip.from, hostile.id);
-    let said = gossip.bytes.clone();
-    gossip.verdict.send(Verdict::Pass).unwrap();
+    let payload = gossip.bytes.clone();
+    gossip.verdict.send(GossipVerdict::Pass).unwrap();
     let passed = async {
         loop {
             let gossip = at_honest.recv().await.unwrap();
-            if gossip.bytes == said {
+            if gossip.bytes == payload {
                 return gossip.from;
             }
         }
@@ -68,7 +68,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     for _ in 0..INVALID_TO_GRAYLIST {
         let gossip = publish_until_received(&hostile, "lie", &mut at_host).await;
         if gossip.from == hostile.id {
-            gossip.verdict.send(Verdict::Blame).unwrap();
+            gossip.verdict.send(GossipVerdict::Blame).unwrap();
         }
     }
     for number in 0..50 {
@@ -84,7 +84,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     assert_eq!(gossip.from, honest.id);
     // The host disconnects and forgets the sender, and refuses it when it reconnects.
     let knows = |peer: &TestPeer| {
-        host.net.strangers().iter().any(|met| met.ends_with(&peer.id.to_string()))
+        host.net.strangers().iter().any(|address| address.ends_with(&peer.id.to_string()))
     };
     let hung_up = async {
         while knows(&hostile) {
@@ -93,22 +93,22 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     };
     within_deadline("the disconnect", hung_up).await;
     assert!(knows(&honest), "{:?}", host.net.strangers());
-    let mut questions = host.net.take_guests(GuestProtocol::Overlay).unwrap();
+    let mut requests = host.net.take_guests(GuestProtocol::Overlay).unwrap();
     tokio::spawn(async move {
-        while let Some(guest) = questions.recv().await {
-            let _has_gone = guest.answer.send(guest.question).is_err();
+        while let Some(guest) = requests.recv().await {
+            let _closed = guest.answer.send(guest.question).is_err();
         }
     });
-    let ask = async |peer: &TestPeer| {
+    let request = async |peer: &TestPeer| {
         let (address, question) = (vec![host.named_address()], Bytes::from_static(b"1"));
-        let asked = peer.net.ask_guest(GuestProtocol::Overlay, address, question);
-        within_deadline("an answer or none", asked).await.is_ok()
+        let sent = peer.net.ask_guest(GuestProtocol::Overlay, address, question);
+        within_deadline("an answer or none", sent).await.is_ok()
     };
-    assert!(ask(&honest).await && !ask(&hostile).await);
+    assert!(request(&honest).await && !request(&hostile).await);
     while let Ok(gossip) = at_honest.try_recv() {
         // The hostile peer may also be connected directly to the honest one.
-        let is_lie = gossip.bytes.starts_with(b"lie");
-        assert!(!is_lie || gossip.from == hostile.id, "an invalid message was forwarded");
+        let is_invalid = gossip.bytes.starts_with(b"lie");
+        assert!(!is_invalid || gossip.from == hostile.id, "an invalid message was forwarded");
     }
 }
 
@@ -124,7 +124,7 @@ async fn delivers_a_burst_of_heads() {
         while !missing.is_empty() {
             let gossip = at_host.recv().await.unwrap();
             missing.remove(&gossip.bytes);
-            gossip.verdict.send(Verdict::Keep).unwrap();
+            gossip.verdict.send(GossipVerdict::Keep).unwrap();
         }
     };
     within_deadline("all of them", all).await;
@@ -133,33 +133,33 @@ async fn delivers_a_burst_of_heads() {
 #[tokio::test]
 async fn overlay_requests_respect_size_limits_and_record_peers() {
     let (host, honest, _) = three_clusters().await;
-    let mut questions = host.net.take_guests(GuestProtocol::Overlay).unwrap();
+    let mut requests = host.net.take_guests(GuestProtocol::Overlay).unwrap();
     assert!(host.net.take_guests(GuestProtocol::Overlay).is_none());
     tokio::spawn(async move {
-        while let Some(guest) = questions.recv().await {
+        while let Some(guest) = requests.recv().await {
             let text = String::from_utf8_lossy(&guest.question);
             let length: usize = text.trim().parse().unwrap();
-            let _has_gone = guest.answer.send(Bytes::from(vec![5; length])).is_err();
+            let _closed = guest.answer.send(Bytes::from(vec![5; length])).is_err();
         }
     });
-    let ask = async |length: usize, question_bytes: usize| {
+    let request = async |length: usize, request_bytes: usize| {
         let mut question = length.to_string().into_bytes();
-        question.resize(question_bytes, b' ');
-        let asked = honest.net.ask_guest(
+        question.resize(request_bytes, b' ');
+        let sent = honest.net.ask_guest(
             GuestProtocol::Overlay,
             vec![host.named_address()],
             question.into(),
         );
-        within_deadline("an answer", asked).await.ok().map(|(_, answer)| answer.len())
+        within_deadline("an answer", sent).await.ok().map(|(_, answer)| answer.len())
     };
     for length in [0, 1, OVERLAY_RESPONSE_BYTES_MAX] {
-        assert_eq!(ask(length, OVERLAY_REQUEST_BYTES_MAX).await, Some(length));
+        assert_eq!(request(length, OVERLAY_REQUEST_BYTES_MAX).await, Some(length));
     }
-    assert_eq!(ask(OVERLAY_RESPONSE_BYTES_MAX + 1, 10).await, None);
-    assert_eq!(ask(1, OVERLAY_REQUEST_BYTES_MAX + 1).await, None);
-    assert_eq!(ask(2, 10).await, Some(2), "later requests still work");
+    assert_eq!(request(OVERLAY_RESPONSE_BYTES_MAX + 1, 10).await, None);
+    assert_eq!(request(1, OVERLAY_REQUEST_BYTES_MAX + 1).await, None);
+    assert_eq!(request(2, 10).await, Some(2), "later requests still work");
     // Each peer now knows the other's address.
     assert!(honest.net.strangers().contains(&host.named_address()), "{:?}", honest.net.strangers());
-    let met = host.net.strangers();
-    assert!(met.iter().any(|one| one.ends_with(&honest.id.to_string())), "{met:?}");
+    let address = host.net.strangers();
+    assert!(address.iter().any(|one| one.ends_with(&honest.id.to_string())), "{address:?}");
 }

@@ -16,27 +16,27 @@ use crate::env::{GuestProtocol, Net, NetError};
 fn serve(host: &TestPeer) -> Arc<AtomicUsize> {
     let mut guests = host.net.take_guests(GuestProtocol::Join).unwrap();
     assert!(host.net.take_guests(GuestProtocol::Join).is_none());
-    let asked = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&asked);
+    let served = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&served);
     tokio::spawn(async move {
         while let Some(guest) = guests.recv().await {
             count.fetch_add(1, Ordering::Relaxed);
             let text = String::from_utf8_lossy(&guest.question);
             if let Ok(length) = text.trim().parse() {
-                let _has_gone = guest.answer.send(Bytes::from(vec![5; length])).is_err();
+                let _closed = guest.answer.send(Bytes::from(vec![5; length])).is_err();
             }
         }
     });
-    asked
+    served
 }
 
-async fn ask(guest: &TestPeer, addresses: Vec<String>, question: &[u8]) -> Option<Bytes> {
-    let asked = guest.net.ask_guest(
+async fn request(guest: &TestPeer, addresses: Vec<String>, question: &[u8]) -> Option<Bytes> {
+    let served = guest.net.ask_guest(
         GuestProtocol::Join,
         addresses.clone(),
         Bytes::copy_from_slice(question),
     );
-    match within_deadline("an answer", asked).await {
+    match within_deadline("an answer", served).await {
         Ok((_, answer)) => Some(answer),
         Err(error) => {
             assert_eq!(error, NetError::Unanswered { addresses: addresses.len() });
@@ -64,18 +64,18 @@ async fn request_reaches_the_peer_named_in_the_address() {
             format!("{}/p2p/{}", other.address, host.id),
             host.named_address(),
         ];
-        let asked =
+        let served =
             guest.net.ask_guest(GuestProtocol::Join, addresses.clone(), Bytes::from_static(b"3"));
-        let answer = within_deadline("an answer", asked).await;
+        let answer = within_deadline("an answer", served).await;
         assert_eq!(answer, Ok((host.id, Bytes::from_static(&[5; 3]))));
         // The request did not make either peer a member.
         for class in Class::ALL {
             assert!(guest.net.send(host.id, class, frame("hello", 0)).await.is_err());
         }
-        assert_eq!(ask(&guest, addresses[..2].to_vec(), b"3").await, None);
-        assert_eq!(ask(&guest, Vec::new(), b"3").await, None);
+        assert_eq!(request(&guest, addresses[..2].to_vec(), b"3").await, None);
+        assert_eq!(request(&guest, Vec::new(), b"3").await, None);
         let own = vec![guest.named_address()];
-        assert_eq!(ask(&guest, own, b"3").await, None);
+        assert_eq!(request(&guest, own, b"3").await, None);
     }
 }
 
@@ -83,27 +83,27 @@ async fn request_reaches_the_peer_named_in_the_address() {
 async fn enforces_message_size_limits() {
     let host = TestPeer::start(PeerOptions::default()).await;
     let guest = TestPeer::start(PeerOptions::default()).await;
-    let asked = serve(&host);
+    let served = serve(&host);
     let address = vec![host.named_address()];
     for length in [0, 1, JOIN_RESPONSE_BYTES_MAX] {
         let mut question = length.to_string().into_bytes();
         question.resize(JOIN_REQUEST_BYTES_MAX, b' ');
-        let answer = ask(&guest, address.clone(), &question).await.unwrap();
+        let answer = request(&guest, address.clone(), &question).await.unwrap();
         assert_eq!(answer, vec![5; length]);
     }
     let too_much = (JOIN_RESPONSE_BYTES_MAX + 1).to_string();
-    assert_eq!(ask(&guest, address.clone(), too_much.as_bytes()).await, None);
-    assert_eq!(ask(&guest, address.clone(), b"no number").await, None);
-    let before = asked.load(Ordering::Relaxed);
-    assert_eq!(ask(&guest, address, &[b' '; JOIN_REQUEST_BYTES_MAX + 1]).await, None);
-    assert_eq!(asked.load(Ordering::Relaxed), before);
+    assert_eq!(request(&guest, address.clone(), too_much.as_bytes()).await, None);
+    assert_eq!(request(&guest, address.clone(), b"no number").await, None);
+    let before = served.load(Ordering::Relaxed);
+    assert_eq!(request(&guest, address, &[b' '; JOIN_REQUEST_BYTES_MAX + 1]).await, None);
+    assert_eq!(served.load(Ordering::Relaxed), before);
 }
 
 #[tokio::test]
 async fn flooding_guest_is_limited_without_affecting_others() {
     let host = TestPeer::start(PeerOptions::default()).await;
     let hostile = TestPeer::start(PeerOptions::default()).await;
-    let asked = serve(&host);
+    let served = serve(&host);
     let mut attack: FuturesUnordered<_> = (0..1000)
         .map(|_| {
             hostile.net.ask_guest(
@@ -113,18 +113,18 @@ async fn flooding_guest_is_limited_without_affecting_others() {
             )
         })
         .collect();
-    let mut answered = 0;
+    let mut responses = 0;
     let attack = async {
         while let Some(answer) = attack.next().await {
-            answered += usize::from(answer.is_ok());
+            responses += usize::from(answer.is_ok());
         }
     };
     within_deadline("the end of the attack", attack).await;
-    let taken = asked.load(Ordering::Relaxed);
+    let taken = served.load(Ordering::Relaxed);
     assert!((1..100).contains(&taken), "{taken} requests were admitted");
-    assert!(answered <= taken);
+    assert!(responses <= taken);
     let guest = TestPeer::start(PeerOptions::default()).await;
-    assert_eq!(ask(&guest, vec![host.named_address()], b"2").await, Some(vec![5; 2].into()));
+    assert_eq!(request(&guest, vec![host.named_address()], b"2").await, Some(vec![5; 2].into()));
 }
 
 #[tokio::test]
@@ -132,5 +132,5 @@ async fn requests_fail_without_a_service() {
     let host = TestPeer::start(PeerOptions::default()).await;
     drop(host.net.take_guests(GuestProtocol::Join));
     let guest = TestPeer::start(PeerOptions::default()).await;
-    assert_eq!(ask(&guest, vec![host.named_address()], b"1").await, None);
+    assert_eq!(request(&guest, vec![host.named_address()], b"1").await, None);
 }

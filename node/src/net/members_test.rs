@@ -37,19 +37,19 @@ async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
         let length = u8::try_from(text.len() + 1).unwrap();
         [&[length], text.as_bytes(), b"\n"].concat()
     };
-    let (hello, asked) = (line("/multistream/1.0.0"), line(name));
-    let expected = [hello.as_slice(), &asked].concat();
+    let (hello, proposal) = (line("/multistream/1.0.0"), line(name));
+    let expected = [hello.as_slice(), &proposal].concat();
     let refused = [hello.as_slice(), &line("na")].concat();
     let negotiation = async {
         stream.write_all(&expected).await.unwrap();
         stream.flush().await.unwrap();
-        let mut answer = vec![0; refused.len()];
-        stream.read_exact(&mut answer).await.unwrap();
-        answer
+        let mut response = vec![0; refused.len()];
+        stream.read_exact(&mut response).await.unwrap();
+        response
     };
-    let answer = within_deadline("an answer", driven(muxer, negotiation)).await;
-    assert!(answer == refused || expected.starts_with(&answer), "{answer:?}");
-    answer != refused
+    let response = within_deadline("an answer", driven(muxer, negotiation)).await;
+    assert!(response == refused || expected.starts_with(&response), "{response:?}");
+    response != refused
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn removed_member_loses_its_session() {
         TestPeer::start(PeerOptions::default()).await,
         TestPeer::start(PeerOptions::default()).await,
     );
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     // Send more than the receiver reads.
     let flood = {
         let (net, to) = (a.net.clone(), b.id);
@@ -125,7 +125,7 @@ async fn removed_member_loses_its_session() {
 }
 
 #[tokio::test]
-async fn peers_that_are_connected_already_need_no_dial_when_they_become_members() {
+async fn new_members_reuse_existing_connections() {
     for a_is_first in [true, false] {
         let mut a = TestPeer::start(PeerOptions::default()).await;
         let bootstrap = vec![a.address.clone()];
@@ -155,7 +155,7 @@ async fn leaving_the_cluster_ends_all_sessions() {
         TestPeer::start(PeerOptions::default()).await,
         TestPeer::start(PeerOptions::default()).await,
     );
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     a.net.set_membership(None);
     a.expect(NetEvent::Disconnected(b.id)).await;
     let sent = within_deadline("send", a.net.send(b.id, Class::Control, frame("hello", 0))).await;
@@ -240,7 +240,7 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
             TestPeer::start(PeerOptions::default()).await,
             TestPeer::start(PeerOptions::default()).await,
         );
-        a.meet(&mut b).await;
+        a.connect_as_member(&mut b).await;
         // The second connection opens during the transfer.
         for class in [Class::Bulk, Class::Background] {
             let (a_net, b_net, a_id, b_id) = (a.net.clone(), b.net.clone(), a.id, b.id);
@@ -270,7 +270,7 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
 async fn one_connection_carries_all_classes_at_the_limit() {
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     frames_pass(&mut a, &mut b, "one").await;
     assert_eq!(a.net.metrics().connections(), 1);
 }

@@ -53,7 +53,8 @@ mod test_peer;
 #[cfg(test)]
 mod test_proxy;
 
-pub use gossip::{GossipHabits, gossip_habits};
+pub use crate::compat::names::net::*;
+pub use gossip::{GossipParams, gossip_params};
 pub use metrics::NetMetrics;
 pub use real::RealNet;
 pub(crate) use settings::check_announced;

@@ -69,9 +69,9 @@ async fn a_member_relays_only_for_members() {
     let mut relay = TestPeer::start(PeerOptions { members, ..PeerOptions::default() }).await;
     let circuit = format!("{}/p2p-circuit", relay.named_address());
 
-    let mut outsider = client(&generate());
-    outsider.listen_on(circuit.parse().unwrap()).unwrap();
-    assert!(!is_reserved(&mut outsider).await);
+    let mut non_member = client(&generate());
+    non_member.listen_on(circuit.parse().unwrap()).unwrap();
+    assert!(!is_reserved(&mut non_member).await);
 
     let mut listener = client(&target);
     listener.listen_on(circuit.parse().unwrap()).unwrap();
@@ -79,7 +79,7 @@ async fn a_member_relays_only_for_members() {
     let id = *listener.local_peer_id();
     let address = format!("{circuit}/p2p/{id}");
     let dials = async {
-        assert!(!connects(&mut outsider, &address, id).await);
+        assert!(!connects(&mut non_member, &address, id).await);
         assert!(connects(&mut client(&source), &address, id).await);
     };
     tokio::select! {
@@ -95,7 +95,7 @@ async fn a_member_relays_only_for_members() {
 async fn members_connect_despite_the_memory_and_connection_limits() {
     let plan = || PeerOptions { connections_max: 0, memory_bytes_max: 0, ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     a.send(b.id, Class::Control, frame("hello", 0)).await;
     assert_eq!(b.receive(Class::Control).await.from, a.id);
     let links = a.net.member_links();

@@ -43,7 +43,7 @@ impl PendingConnects {
             }
         }
         if let Some(waiter) = waiter {
-            answer(waiter, false);
+            notify(waiter, false);
         }
         false
     }
@@ -64,14 +64,14 @@ impl PendingConnects {
     pub(super) fn settle(&mut self, peer: &PeerId, is_connected: bool) -> bool {
         let Some(entry) = self.0.remove(peer) else { return false };
         for waiter in entry.waiters {
-            answer(waiter, is_connected);
+            notify(waiter, is_connected);
         }
         true
     }
 }
 
 /// Replies to a waiter, which may have been cancelled.
-pub(super) fn answer(waiter: oneshot::Sender<bool>, is_connected: bool) {
+pub(super) fn notify(waiter: oneshot::Sender<bool>, is_connected: bool) {
     let _has_gone = waiter.send(is_connected).is_err();
 }
 
@@ -95,17 +95,17 @@ mod tests {
     #[test]
     fn rejects_waiters_at_the_limit_until_one_cancels() {
         let (mut wanted, peer) = (PendingConnects::new(), PeerId::random());
-        let mut patient: Vec<_> = (0..WAITERS_MAX)
+        let mut waiting: Vec<_> = (0..WAITERS_MAX)
             .map(|_| {
-                let (waiter, answer) = oneshot::channel();
+                let (waiter, notify) = oneshot::channel();
                 assert!(wanted.add(peer, Some(waiter)));
-                answer
+                notify
             })
             .collect();
         let (late, mut at_late) = oneshot::channel();
         assert!(!wanted.add(peer, Some(late)));
         assert_eq!(at_late.try_recv(), Ok(false));
-        patient.pop();
+        waiting.pop();
         let (late, _at_late) = oneshot::channel();
         assert!(wanted.add(peer, Some(late)));
         for _ in 1..PEERS_MAX {

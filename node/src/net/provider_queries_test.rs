@@ -25,8 +25,8 @@ async fn lookup_finds_an_announced_provider() {
         }
     };
     assert_eq!(within_deadline("a provider", found).await, provider.named_address());
-    let nobody = async { seeker.net.providers(other).recv().await };
-    assert_eq!(within_deadline("the end of a search", nobody).await, None);
+    let empty_lookup = async { seeker.net.providers(other).recv().await };
+    assert_eq!(within_deadline("the end of a search", empty_lookup).await, None);
     // A lookup omits the local peer.
     let own = async { provider.net.providers(name).recv().await };
     assert_eq!(within_deadline("the end of a search", own).await, None);

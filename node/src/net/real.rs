@@ -30,7 +30,7 @@ use super::settings::{NetOptions, NetSettings, StartError};
 use super::swarm::{Command, SwarmShared, SwarmTask};
 use super::transport::TransportOptions;
 use crate::env::{
-    Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent,
+    Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
 };
 
 /// Worker threads of the network runtime. Encrypting a busy stream can occupy one, which leaves the
@@ -67,10 +67,10 @@ struct Inner {
     commands: mpsc::Sender<Command>,
     inboxes: Mutex<PerClass<Option<mpsc::Receiver<Inbound>>>>,
     events: Mutex<Option<mpsc::Receiver<NetEvent>>>,
-    guests: Mutex<Option<mpsc::Receiver<GuestQuestion>>>,
-    overlay: Mutex<Option<mpsc::Receiver<GuestQuestion>>>,
+    guests: Mutex<Option<mpsc::Receiver<GuestRequest>>>,
+    overlay: Mutex<Option<mpsc::Receiver<GuestRequest>>>,
     gossip: Mutex<Option<mpsc::Receiver<Gossip>>>,
-    strangers: Arc<Mutex<OverlayPeers>>,
+    overlay_peers: Arc<Mutex<OverlayPeers>>,
     admission: Arc<Latest<Admission>>,
     stop: CancellationToken,
     _runtime: NetRuntime,
@@ -135,7 +135,7 @@ impl RealNet {
         let (guests_in, guests) = mpsc::channel(GUESTS_WAITING_MAX);
         let (overlay_in, overlay) = mpsc::channel(GUESTS_WAITING_MAX);
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
-        let strangers = Arc::new(Mutex::new(OverlayPeers::new()));
+        let overlay_peers = Arc::new(Mutex::new(OverlayPeers::new()));
         let admission = Arc::new(Latest::default());
         let (connections, members) = (Connections::default(), MemberSet::default());
         let parts = SwarmShared {
@@ -149,7 +149,7 @@ impl RealNet {
             guests: guests_in,
             overlay: overlay_in,
             gossip: gossip_in,
-            strangers: Arc::clone(&strangers),
+            overlay_peers: Arc::clone(&overlay_peers),
             admission: Arc::clone(&admission),
             stop: stop.clone(),
         };
@@ -173,7 +173,7 @@ impl RealNet {
             guests: Mutex::new(Some(guests)),
             overlay: Mutex::new(Some(overlay)),
             gossip: Mutex::new(Some(gossip)),
-            strangers,
+            overlay_peers,
             admission,
             stop,
             _runtime: runtime,
@@ -201,7 +201,7 @@ impl RealNet {
     async fn connect(&self, peer: PeerId) -> Result<(), NetError> {
         let (done, is_connected) = oneshot::channel();
         let command = Command::Connect { peer, done };
-        let asked = async {
+        let exchange = async {
             self.0.commands.send(command).await.map_err(|_| NetError::Stopped)?;
             match is_connected.await {
                 Ok(true) => Ok(()),
@@ -209,7 +209,7 @@ impl RealNet {
                 Err(_) => Err(NetError::Stopped),
             }
         };
-        timeout(CONNECT_TIMEOUT, asked).await.unwrap_or(Err(NetError::Unreachable { peer }))
+        timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or(Err(NetError::Unreachable { peer }))
     }
 
     /// Sends a guest request to one address. Returns `None` if there is no response.
@@ -217,14 +217,14 @@ impl RealNet {
         &self,
         protocol: GuestProtocol,
         address: String,
-        question: Bytes,
+        request: Bytes,
     ) -> Result<Option<(PeerId, Bytes)>, NetError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let Some((peer, address)) = named_address(&address) else { return Ok(None) };
-        let command = Command::GuestRequest { protocol, peer, address, question, reply };
+        let command = Command::GuestRequest { protocol, peer, address, request, reply };
         self.0.commands.send(command).await.map_err(|_| NetError::Stopped)?;
-        let answer = answer.await.map_err(|_| NetError::Stopped)?;
-        Ok(answer.and_then(|answer| Some((peer_from_libp2p(&peer)?, answer))))
+        let response = response.await.map_err(|_| NetError::Stopped)?;
+        Ok(response.and_then(|response| Some((peer_from_libp2p(&peer)?, response))))
     }
 }
 
@@ -276,21 +276,21 @@ impl Net for RealNet {
         &self,
         protocol: GuestProtocol,
         addresses: Vec<String>,
-        question: Bytes,
+        request: Bytes,
     ) -> Result<(PeerId, Bytes), NetError> {
         let tried = addresses.len();
         for address in addresses {
-            let asked = self.request_at(protocol, address, question.clone());
-            if let Some(answered) =
-                timeout(NON_MEMBER_REQUEST_TIMEOUT, asked).await.unwrap_or(Ok(None))?
+            let exchange = self.request_at(protocol, address, request.clone());
+            if let Some(responded) =
+                timeout(NON_MEMBER_REQUEST_TIMEOUT, exchange).await.unwrap_or(Ok(None))?
             {
-                return Ok(answered);
+                return Ok(responded);
             }
         }
         Err(NetError::Unanswered { addresses: tried })
     }
 
-    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestQuestion>> {
+    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>> {
         let guests = match protocol {
             GuestProtocol::Join => &self.0.guests,
             GuestProtocol::Overlay => &self.0.overlay,
@@ -310,8 +310,8 @@ impl Net for RealNet {
 
     async fn provide(&self, name: ProviderKey) -> bool {
         let (done, is_announced) = oneshot::channel();
-        let asked = self.0.commands.send(Command::Provide { name, done }).await;
-        asked.is_ok() && is_announced.await.unwrap_or(false)
+        let exchange = self.0.commands.send(Command::Provide { name, done }).await;
+        exchange.is_ok() && is_announced.await.unwrap_or(false)
     }
 
     fn providers(&self, name: ProviderKey) -> mpsc::Receiver<String> {
@@ -323,7 +323,7 @@ impl Net for RealNet {
     }
 
     fn strangers(&self) -> Vec<String> {
-        self.0.strangers.lock().unwrap_or_else(PoisonError::into_inner).addresses()
+        self.0.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).addresses()
     }
 }
 

@@ -18,7 +18,7 @@ fn free_port() -> u16 {
 async fn two_peers_exchange_frames(listen: &str) {
     let plan = || PeerOptions { listen: listen.to_owned(), ..PeerOptions::default() };
     let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     for class in Class::ALL {
         for (n, bytes) in [0, 1, 20_000, 2 << 20].into_iter().enumerate() {
             a.send(b.id, class, frame(&format!("to b {n}"), bytes)).await;
@@ -44,7 +44,7 @@ async fn two_peers_exchange_frames_of_every_class_over_quic() {
 }
 
 #[tokio::test]
-async fn a_peer_without_aes_and_one_with_it_agree_on_noise() {
+async fn negotiates_noise_if_one_peer_lacks_aes() {
     let slow = || PeerOptions {
         stack: TransportOptions { tls: false, ..TransportOptions::fastest() },
         ..PeerOptions::default()
@@ -55,7 +55,7 @@ async fn a_peer_without_aes_and_one_with_it_agree_on_noise() {
     };
     for (dialler, listener) in [(slow(), fast()), (fast(), slow())] {
         let (mut a, mut b) = (TestPeer::start(dialler).await, TestPeer::start(listener).await);
-        a.meet(&mut b).await;
+        a.connect_as_member(&mut b).await;
         a.send(b.id, Class::Bulk, frame("block", 1 << 20)).await;
         assert_eq!(b.receive(Class::Bulk).await.frame, frame("block", 1 << 20));
     }
@@ -85,7 +85,7 @@ async fn discovers_an_address_through_another_peer() {
     for n in 0..2 {
         let mut restarted =
             TestPeer::start(PeerOptions { key: key.clone(), ..PeerOptions::default() }).await;
-        a.meet(&mut restarted).await;
+        a.connect_as_member(&mut restarted).await;
         if n == 0 {
             restarted.net.stop().await;
             a.expect(NetEvent::Disconnected(restarted.id)).await;
@@ -161,7 +161,7 @@ async fn backpressure_affects_only_its_class() {
     // Nothing reads `b`'s bulk inbox.
     let mut a = TestPeer::start(PeerOptions::default()).await;
     let mut b = TestPeer::start(PeerOptions::default()).await;
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     // Send more than the outbox, the streams and the sockets can buffer.
     let sender = {
         let (net, to) = (a.net.clone(), b.id);
@@ -206,13 +206,13 @@ async fn a_restarted_peer_is_found_at_its_new_address() {
     let mut a = TestPeer::start(PeerOptions::default()).await;
     let key = generate();
     let mut b = TestPeer::start(PeerOptions { key: key.clone(), ..PeerOptions::default() }).await;
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     b.net.stop().await;
     a.expect(NetEvent::Disconnected(b.id)).await;
     drop(b);
 
     let mut b = TestPeer::start(PeerOptions { key, ..PeerOptions::default() }).await;
-    a.meet(&mut b).await;
+    a.connect_as_member(&mut b).await;
     a.send(b.id, Class::Control, frame("again", 0)).await;
     assert_eq!(b.receive(Class::Control).await.frame, frame("again", 0));
 }
@@ -274,18 +274,19 @@ async fn peers_of_different_clusters_exchange_nothing() {
 #[tokio::test]
 async fn unknown_and_local_peers_are_unreachable() {
     let mut a = TestPeer::start(PeerOptions::default()).await;
-    let nobody = peer_id_of(&SecretKey::from_bytes([9; 32]));
-    a.admit(nobody, true);
-    for peer in [nobody, a.id] {
+    let unknown = peer_id_of(&SecretKey::from_bytes([9; 32]));
+    a.admit(unknown, true);
+    for peer in [unknown, a.id] {
         let sent =
             within_deadline("send", a.net.send(peer, Class::Control, frame("hello", 0))).await;
         assert_eq!(sent, Err(NetError::Unreachable { peer }));
     }
-    a.expect(NetEvent::Unreachable(nobody)).await;
-    a.net.dial(nobody, vec!["/ip4/127.0.0.1/tcp/1".to_owned(), "no address".to_owned()]);
-    a.expect(NetEvent::Unreachable(nobody)).await;
+    a.expect(NetEvent::Unreachable(unknown)).await;
+    a.net.dial(unknown, vec!["/ip4/127.0.0.1/tcp/1".to_owned(), "no address".to_owned()]);
+    a.expect(NetEvent::Unreachable(unknown)).await;
     a.net.stop().await;
-    let sent = within_deadline("send", a.net.send(nobody, Class::Control, frame("hello", 0))).await;
+    let sent =
+        within_deadline("send", a.net.send(unknown, Class::Control, frame("hello", 0))).await;
     assert_eq!(sent, Err(NetError::Stopped));
 }
 

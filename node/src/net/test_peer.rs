@@ -179,7 +179,7 @@ impl TestPeer {
     }
 
     /// Makes both peers members, connects them and waits until both report the connection.
-    pub(super) async fn meet(&mut self, other: &mut Self) {
+    pub(super) async fn connect_as_member(&mut self, other: &mut Self) {
         self.admit(other.id, true);
         other.admit(self.id, true);
         self.net.dial(other.id, vec![other.address.clone()]);

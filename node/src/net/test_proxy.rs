@@ -41,16 +41,16 @@ impl Proxy {
         let frozen = Arc::clone(&frozen_count);
         tokio::spawn(async move {
             for number in 0..usize::MAX {
-                let (here, _) = listener.accept().await.unwrap();
-                let there = TcpStream::connect(&target).await.unwrap();
-                let ((from_here, to_here), (from_there, to_there)) =
-                    (here.into_split(), there.into_split());
+                let (client, _) = listener.accept().await.unwrap();
+                let upstream = TcpStream::connect(&target).await.unwrap();
+                let ((from_client, to_client), (from_upstream, to_upstream)) =
+                    (client.into_split(), upstream.into_split());
                 let frozen = Arc::clone(&frozen);
                 let is_frozen = move || number < frozen.load(Ordering::Relaxed);
                 let task = tokio::spawn(async move {
                     tokio::join!(
-                        pass(from_here, to_there, bytes_per_second, &is_frozen),
-                        pass(from_there, to_here, bytes_per_second, &is_frozen)
+                        pass(from_client, to_upstream, bytes_per_second, &is_frozen),
+                        pass(from_upstream, to_client, bytes_per_second, &is_frozen)
                     );
                 });
                 made.lock().unwrap().push(task.abort_handle());

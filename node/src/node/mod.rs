@@ -35,7 +35,7 @@ use crate::peers::Peers;
 use crate::repair::{self, Heal, Scrub};
 use crate::search::{Scope, Search, Searched};
 use crate::store::Usage;
-use crate::work::LetterWish;
+use crate::work::FailedJobAction;
 
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
 pub(crate) use subsystems::Subsystems;
@@ -122,17 +122,21 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
-        let (summary, letters) = self.objects().work.look().await?;
+        let (summary, failed_jobs) = self.objects().work.inspect().await?;
         let (own, now) = (self.objects().peers.view().own(), self.objects().env.wall());
-        Ok(api::Queue::of(own, now, &summary, &letters))
+        Ok(api::Queue::of(own, now, &summary, &failed_jobs))
     }
 
     /// Retries or discards a job in this peer's queue that failed permanently.
     ///
     /// # Errors
     /// [`Kind::NotFound`] if there is no such job, or [`Kind::Unavailable`] during shutdown.
-    pub async fn settle_letter(&self, number: u64, wish: LetterWish) -> Result<(), Fault> {
-        self.objects().work.settle_letter(number, wish).await
+    pub async fn resolve_failed_job(
+        &self,
+        number: u64,
+        action: FailedJobAction,
+    ) -> Result<(), Fault> {
+        self.objects().work.resolve_failed_job(number, action).await
     }
 
     /// Searches this cluster's objects and other clusters' public ones, as this peer has indexed
@@ -187,12 +191,12 @@ impl<E: Env> Node<E> {
             let detail = "garbage collection is paused; resume it with `shoal gc --resume`";
             return Err(Fault::new(Kind::Conflict, detail));
         }
-        let there: Vec<PeerId> = {
+        let online: Vec<PeerId> = {
             let view = self.objects().peers.view();
-            view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect()
+            view.peers().keys().copied().filter(|peer| view.is_online(*peer)).collect()
         };
-        for peer in there {
-            self.objects().work.put(Collect(peer).job()).await?;
+        for peer in online {
+            self.objects().work.submit(Collect(peer).job()).await?;
         }
         Ok(())
     }
@@ -206,7 +210,7 @@ impl<E: Env> Node<E> {
         let view = self.objects().peers.view();
         let own = view.own();
         let mut infos: Vec<_> = view.peers().values().collect();
-        infos.sort_by_key(|info| (info.id != own, !view.is_there(info.id)));
+        infos.sort_by_key(|info| (info.id != own, !view.is_online(info.id)));
         let peers: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
         let addresses = protocol::address::for_ticket(&peers);
         if addresses.is_empty() {
@@ -378,8 +382,8 @@ impl<E: Env> Node<E> {
     pub async fn block_below(&self, above: Vec<Cid>, cid: Cid) -> Result<Bytes, Fault> {
         let found = match objects::block(self.objects(), Root::Bare(cid)).await {
             Err(fault) if fault.kind == Kind::NotFound && self.catalogs.is_on() => {
-                let way: Vec<Cid> = above.iter().copied().chain([cid]).collect();
-                federation::fetch_block(&self.subsystems.federation, &self.catalogs, &way).await
+                let path: Vec<Cid> = above.iter().copied().chain([cid]).collect();
+                federation::fetch_block(&self.subsystems.federation, &self.catalogs, &path).await
             }
             found => found,
         };

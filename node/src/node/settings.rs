@@ -11,7 +11,7 @@ use protocol::topology::Zone;
 use protocol::transfer::ForwardPolicy;
 
 use crate::Planted;
-use crate::cluster::Entry;
+use crate::cluster::StartMode;
 use crate::env::MemoryBudget;
 use crate::index::Index;
 use crate::meta;
@@ -23,7 +23,7 @@ use crate::store::StoreSettings;
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
     /// How the peer becomes a member, if it is not one yet.
-    pub entry: Entry,
+    pub entry: StartMode,
     /// A human-readable name.
     pub name: DisplayName,
     /// The peer's failure domain.

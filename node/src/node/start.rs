@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cache::BlockCache;
-use crate::cluster;
+use crate::cluster::{self, LocalMember};
 use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
 use crate::meta::Meta;
@@ -50,8 +50,8 @@ impl<E: Env> Node<E> {
         settings: NodeSettings,
         options: StartOptions,
     ) -> Result<Self, Fault> {
-        let home = cluster::home(&env, &settings.entry).await?;
-        let cluster = home.cluster;
+        let record = cluster::load_or_create_record(&env, &settings.entry).await?;
+        let cluster = record.cluster;
         let store = store::start(env.clone(), settings.store_settings()).await?;
         let rpc = Rpc::new(env.clone(), RpcMetrics::default());
         let mut meta_settings = settings.meta_settings(cluster);
@@ -74,7 +74,7 @@ impl<E: Env> Node<E> {
                 dispatch(env.clone(), class, inbox, rpc.clone(), handler.clone(), notices.clone());
             env.spawn("rpc.dispatch", task);
         }
-        let newcomer = Newcomer {
+        let local = LocalMember {
             peer: env.net().local_peer(),
             name: settings.name.clone(),
             zone: settings.zone.clone(),
@@ -82,8 +82,8 @@ impl<E: Env> Node<E> {
             rejoin: options.rejoin,
             timeouts: options.timeouts,
         };
-        let home = cluster::enter(&env, &meta, home, &settings.entry, newcomer).await?;
-        let first = home.first_peers();
+        let record = cluster::ensure_member(&env, &meta, record, &settings.entry, local).await?;
+        let first = record.first_peers();
         let members: BTreeSet<PeerId> = first.iter().map(|(peer, _)| *peer).collect();
         env.net().set_membership(Some(Membership { cluster, members: members.clone() }));
         for (peer, addresses) in first {

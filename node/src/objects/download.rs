@@ -357,7 +357,7 @@ impl<E: Env> DownloadTask<E> {
     /// topology could be anywhere.
     fn locate_stray(&mut self, cid: Cid, asked: &[PeerId]) {
         let (context, stored) = (self.context.clone(), self.stored_as(cid));
-        let others = context.peers.view().besides(asked);
+        let others = context.peers.view().remaining_peers(asked);
         self.gets.push(Box::pin(async move {
             let found = replica::find(&context, stored, others, BLOCK_REQUEST_TIMEOUT).await;
             Some(DownloadInput::Holders { cid, candidates: found.into_iter().collect() })

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use super::ObjectContext;
 use super::propose::COMMIT_TIMEOUT;
 use crate::env::Env;
-use crate::meta::{Meta, Told};
+use crate::meta::{EffectEvent, Meta};
 
 /// Clients waiting for locks on this peer. Each holds a connection.
 const WAITS_MAX: usize = 1024;
@@ -38,14 +38,14 @@ impl LockWaits {
         let mut effects = meta.effects(|effect| matches!(effect, Effect::LockGranted { .. }));
         while let Some(event) = effects.next().await {
             match event {
-                Told::Effect(Effect::LockGranted { name, owner, .. }) => {
+                EffectEvent::Effect(Effect::LockGranted { name, owner, .. }) => {
                     if let Some(waiting) = self.waiters().get(&(name, owner)) {
                         waiting.notify_waiters();
                     }
                 }
-                Told::Effect(_) => {}
+                EffectEvent::Effect(_) => {}
                 // Any grant may have been missed, so all clients check again.
-                Told::Missed => {
+                EffectEvent::Missed => {
                     self.waiters().values().for_each(|waiting| waiting.notify_waiters())
                 }
             }

@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use crate::rpc::Served;
+use crate::rpc::RequestLatency;
 
 /// Upload and download counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub struct ObjectMetrics {
     /// Hedged block requests sent because the first replica was slow.
     pub hedges: Counter,
     /// Blocks received from replicas.
-    pub block_responses: Served,
+    pub block_responses: RequestLatency,
     /// Blocks from any source that did not match their CID.
     pub corrupt_blocks: Counter,
     /// Corrupt replicas rewritten during downloads.

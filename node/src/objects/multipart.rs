@@ -189,9 +189,7 @@ pub async fn refer<E: Env>(
             context.meta.require_level(FeatureLevel::ACCESS_CONTROL).await?;
             reference.is_named = false;
         }
-        reference
-            .check(&audited)
-            .map_err(|misfit| Fault::new(misfit.kind(), misfit.to_string()))?;
+        reference.check(&audited).map_err(|error| Fault::new(error.kind(), error.to_string()))?;
     }
     submit(&context.meta, request, op, actor).await
 }

@@ -86,7 +86,7 @@ async fn held_by<E: Env>(
     if peer == view.own() {
         return context.env.within(TIMEOUT, context.store.has(cids)).await?.ok();
     }
-    if !view.is_there(peer) {
+    if !view.is_online(peer) {
         return None;
     }
     let reply = context.rpc.call(peer, Class::Control, Request::HasBlocks { cids }, TIMEOUT).await;

@@ -102,8 +102,8 @@ async fn unreferenced<E: Env>(
 ) -> (BTreeSet<Cid>, Option<Fault>) {
     let mut missing: BTreeSet<Cid> = cids.iter().copied().collect();
     let mut failure = None;
-    for ask_all in [false, true] {
-        let requests = plan(context, &missing, ask_all);
+    for query_all in [false, true] {
+        let requests = plan(context, &missing, query_all);
         for owners in uploads.chunks(REFERENCED_OWNERS_MAX) {
             let calls =
                 requests.iter().map(|(peer, cids)| referenced(context, *peer, cids, owners));
@@ -121,13 +121,13 @@ async fn unreferenced<E: Env>(
 fn plan<E: Env>(
     context: &ObjectContext<E>,
     cids: &BTreeSet<Cid>,
-    ask_all: bool,
+    query_all: bool,
 ) -> BTreeMap<PeerId, Vec<Cid>> {
     let view = context.peers.view();
-    let online = |peer: &PeerId| *peer == view.own() || view.is_there(*peer);
+    let online = |peer: &PeerId| *peer == view.own() || view.is_online(*peer);
     let mut requests: BTreeMap<PeerId, Vec<Cid>> = BTreeMap::new();
     for cid in cids {
-        let peers: Vec<PeerId> = if ask_all {
+        let peers: Vec<PeerId> = if query_all {
             view.peers().keys().copied().filter(online).collect()
         } else {
             let replicas = view.placement().replica_set(Partition::of(cid));

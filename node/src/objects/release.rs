@@ -41,7 +41,8 @@ pub(super) async fn release_if_dead<E: Env>(context: &ObjectContext<E>, upload: 
         // In any other state, a commit may reference the blocks.
         if matches!(state.await, Ok(UploadState::Dead)) {
             let view = context.peers.view();
-            let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer)).collect();
+            let online =
+                view.peers().keys().copied().filter(|peer| view.is_online(*peer)).collect();
             release(context, upload, &online).await;
         }
     };
@@ -54,10 +55,10 @@ pub(super) async fn release<E: Env>(
     owner: OwnerId,
     peers: &BTreeSet<PeerId>,
 ) -> FreedBlocks {
-    let mut asked: FuturesUnordered<_> =
+    let mut requests: FuturesUnordered<_> =
         peers.iter().map(|peer| release_at(context, *peer, owner)).collect();
     let mut freed = FreedBlocks::default();
-    while let Some(outcome) = asked.next().await {
+    while let Some(outcome) = requests.next().await {
         match outcome {
             Ok(one) => {
                 freed.blocks += one.blocks;

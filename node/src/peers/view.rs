@@ -95,7 +95,7 @@ impl View {
         let is_draining =
             |info: &&PeerInfo| info.draining || (info.capacity_bytes == 0 && info.used_bytes > 0);
         let draining = self.peers.values().filter(is_draining).map(|info| info.id);
-        let rest = rest.into_iter().chain(draining.filter(|peer| self.is_there(*peer)));
+        let rest = rest.into_iter().chain(draining.filter(|peer| self.is_online(*peer)));
         let mut ranked = vec![self.own];
         for peer in now.iter().copied().chain(before).chain(rest) {
             if ranked.len() > CANDIDATES_MAX {
@@ -111,16 +111,16 @@ impl View {
 
     /// Returns how many other peers of a block's replica set are online.
     #[must_use]
-    pub fn other_copies(&self, cid: &Cid) -> usize {
+    pub fn other_online_replicas(&self, cid: &Cid) -> usize {
         let set = self.placement.replica_set(Partition::of(cid));
-        set.filter(|peer| *peer != self.own && self.is_there(*peer)).count()
+        set.filter(|peer| *peer != self.own && self.is_online(*peer)).count()
     }
 
-    /// Returns the online peers that are not in `asked`, fullest first, because those are the most
+    /// Returns the online peers that are not in `tried`, fullest first, because those are the most
     /// likely to hold a replica that has not moved yet. Cost: O(peers · log peers).
     #[must_use]
-    pub fn besides(&self, asked: &[PeerId]) -> Vec<Candidate> {
-        let is_remaining = |info: &&PeerInfo| !asked.contains(&info.id) && self.is_there(info.id);
+    pub fn remaining_peers(&self, tried: &[PeerId]) -> Vec<Candidate> {
+        let is_remaining = |info: &&PeerInfo| !tried.contains(&info.id) && self.is_online(info.id);
         let mut remaining: Vec<&PeerInfo> = self.peers.values().filter(is_remaining).collect();
         remaining.sort_by_key(|info| Reverse(info.used_bytes));
         remaining.into_iter().map(|info| self.candidate(info.id, false)).collect()
@@ -136,7 +136,7 @@ impl View {
 
     /// Returns whether a peer is believed to be online.
     #[must_use]
-    pub fn is_there(&self, peer: PeerId) -> bool {
+    pub fn is_online(&self, peer: PeerId) -> bool {
         let info = self.peers.get(&peer);
         peer == self.own || info.is_some_and(|info| self.liveness(info) == Liveness::Alive)
     }
@@ -144,7 +144,7 @@ impl View {
     /// Describes a peer for a transfer. `belongs` means that the block is expected there.
     fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
         let info = self.peers.get(&peer);
-        let usable = self.is_there(peer);
+        let usable = self.is_online(peer);
         let zone = info.and_then(|info| self.zones.get(&info.zone)).copied().unwrap_or_default();
         Candidate { peer, zone, usable, belongs }
     }

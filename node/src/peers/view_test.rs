@@ -123,7 +123,7 @@ fn reads_try_draining_peers_last() {
 fn counts_only_online_assigned_replicas() {
     let peers: BTreeMap<_, _> = (1..=9).map(|n| (id(n), info(n, false))).collect();
     let view = View::new(id(1), placement(1..=3), vec![placement(1..=9)], peers, [id(2)].into());
-    assert!(cids().all(|cid| view.other_copies(&cid) == 1));
+    assert!(cids().all(|cid| view.other_online_replicas(&cid) == 1));
 }
 
 #[test]

@@ -25,7 +25,7 @@ use tracing::{debug, warn};
 
 use super::RepairContext;
 use crate::env::Env;
-use crate::meta::{Effects, Freshness, Told};
+use crate::meta::{EffectEvent, Effects, Freshness};
 
 /// How long events are batched.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
@@ -101,8 +101,8 @@ async fn follow_events<E: Env>(
                 biased; // a stream of events must not starve the batch
                 () = &mut work => break,
                 event = effects.next() => match event {
-                    Some(Told::Effect(effect)) => backlog.note(&effect),
-                    Some(Told::Missed) => backlog.needs_sweep = true,
+                    Some(EffectEvent::Effect(effect)) => backlog.note(&effect),
+                    Some(EffectEvent::Missed) => backlog.needs_sweep = true,
                     None => return,
                 },
             }

@@ -7,7 +7,7 @@ use protocol::repair::{Tally, square_of};
 
 /// The count and total latency of one kind of client request.
 #[derive(Clone, Debug, Default)]
-pub struct Served {
+pub struct RequestLatency {
     /// Number of requests.
     pub requests: Counter,
     /// Their total latency, in microseconds.
@@ -16,7 +16,7 @@ pub struct Served {
     squares: Counter,
 }
 
-impl Served {
+impl RequestLatency {
     /// Records a request and its latency.
     pub fn note(&self, took: Duration) {
         self.requests.inc();

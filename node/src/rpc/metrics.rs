@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use super::latency::Served;
+use super::latency::RequestLatency;
 
 /// RPC counters, summed over all peers and classes.
 #[derive(Clone, Debug, Default)]
@@ -13,9 +13,9 @@ pub struct RpcMetrics {
     pub requests_timed_out: Counter,
     pub requests_served: Counter,
     /// Block reads served for other peers' client requests.
-    pub reads_served: Served,
+    pub reads_served: RequestLatency,
     /// Block writes served for other peers' client requests.
-    pub writes_served: Served,
+    pub writes_served: RequestLatency,
     /// Requests refused as `busy`.
     pub requests_refused: Counter,
     /// Requests dropped without a response because their sender ignored the limits.

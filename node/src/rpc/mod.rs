@@ -11,6 +11,6 @@ mod serve;
 mod window;
 
 pub use call::Rpc;
-pub use latency::Served;
+pub use latency::RequestLatency;
 pub use metrics::RpcMetrics;
 pub use serve::{Handler, dispatch};

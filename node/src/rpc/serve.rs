@@ -12,7 +12,7 @@ use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tracing::debug;
 
-use super::latency::Served;
+use super::latency::RequestLatency;
 use super::{Rpc, RpcMetrics};
 use crate::env::{Env, Inbound, Net};
 
@@ -178,7 +178,11 @@ pub async fn dispatch<E: Env>(
 }
 
 /// Returns the latency counters for a request that a client is waiting for.
-fn foreground_counters(metrics: &RpcMetrics, class: Class, request: &Request) -> Option<Served> {
+fn foreground_counters(
+    metrics: &RpcMetrics,
+    class: Class,
+    request: &Request,
+) -> Option<RequestLatency> {
     if class != Class::Bulk {
         return None;
     }

@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 use super::{Search, SearchContext};
 use crate::env::Env;
 use crate::index::{Document, Id, Index, IndexChange, guarded};
-use crate::meta::{Effects, Freshness, Told};
+use crate::meta::{EffectEvent, Effects, Freshness};
 
 /// How long changes are batched. An index commit takes about 15 ms and creates several files.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
@@ -120,11 +120,11 @@ impl<E: Env> Indexer<E> {
         }
     }
 
-    fn on_event(&mut self, event: Option<Told>) -> ControlFlow<()> {
+    fn on_event(&mut self, event: Option<EffectEvent>) -> ControlFlow<()> {
         match event {
-            Some(Told::Effect(Effect::ObjectChanged { name })) => self.backlog.note(name),
-            Some(Told::Effect(_)) => {}
-            Some(Told::Missed) => self.backlog = Backlog::All,
+            Some(EffectEvent::Effect(Effect::ObjectChanged { name })) => self.backlog.note(name),
+            Some(EffectEvent::Effect(_)) => {}
+            Some(EffectEvent::Missed) => self.backlog = Backlog::All,
             None => return ControlFlow::Break(()),
         }
         let mut status = self.search.status();

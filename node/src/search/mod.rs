@@ -29,13 +29,14 @@ use self::highlight::highlight;
 use self::remote::RemoteResults;
 use crate::env::Env;
 use crate::federation::{Catalogs, PublicSearch};
-use crate::index::{Document, Found, Index, Page, guarded};
+use crate::index::{Document, Index, Page, SearchResults, guarded};
 use crate::meta::Freshness;
 
+pub use crate::compat::names::search::*;
 pub(crate) use context::SearchContext;
 pub(crate) use indexer::run_indexer;
 pub(crate) use metrics::SearchMetrics;
-pub use remote::Asked;
+pub use remote::QueryOutcome;
 
 /// Concurrent searches. Each takes a core away from transfer hashing.
 const RUNNING_MAX: usize = 2;
@@ -112,7 +113,7 @@ pub struct Part {
     pub reach: Option<Reachability>,
     /// The outcome of the remote query. `None` if its entries are stored locally or it has no
     /// summary.
-    pub asked: Option<Asked>,
+    pub asked: Option<QueryOutcome>,
 }
 
 impl Part {
@@ -232,8 +233,8 @@ impl Search {
             .chain(wanted.others.into_iter().map(|known| Part::of(known, wall)))
             .map(|part| match parts.get(&part.cluster).copied() {
                 // A live response is current.
-                Some(Asked::Answered) => {
-                    Part { asked: Some(Asked::Answered), age: Some(Duration::ZERO), ..part }
+                Some(QueryOutcome::Answered) => {
+                    Part { asked: Some(QueryOutcome::Answered), age: Some(Duration::ZERO), ..part }
                 }
                 asked => Part { asked, ..part },
             })
@@ -296,7 +297,7 @@ impl Search {
         query: Query,
         page: Page,
         wall: WallTime,
-    ) -> Result<Vec<Found>, Fault> {
+    ) -> Result<Vec<SearchResults>, Fault> {
         let permit = Arc::clone(&self.running).acquire_owned().await;
         // Hold the permit until the search ends, even if the client disconnects.
         let search = move || {
@@ -348,7 +349,7 @@ impl Search {
         let silent = context.meta.silent_for();
         let age = waits_since.map_or(Duration::ZERO, |since| context.env.now().since(since));
         // A peer that has not reached a leader since startup cannot know how stale it is.
-        let age = (is_built && context.meta.is_in_touch()).then(|| age.max(silent));
+        let age = (is_built && context.meta.has_leader_contact()).then(|| age.max(silent));
         Ok(Part { cluster: context.meta.cluster(), name, age, reach: None, asked: None })
     }
 }
@@ -372,8 +373,11 @@ fn no_index() -> Fault {
 
 /// Drops local hits whose version no longer exists. A lagging index may still hold objects of a
 /// removed bucket whose name now belongs to another user.
-fn without_removed(state: &dyn Source, found: &Found) -> Result<Found, SourceError> {
-    let mut kept = Found { hits: Vec::new(), total: found.total };
+fn without_removed(
+    state: &dyn Source,
+    found: &SearchResults,
+) -> Result<SearchResults, SourceError> {
+    let mut kept = SearchResults { hits: Vec::new(), total: found.total };
     for hit in &found.hits {
         let Document { bucket, key, version, listed, .. } = &hit.document;
         if let (None, Ok(bucket), Ok(key)) = (listed, BucketName::new(bucket), ObjectKey::new(key))
@@ -394,8 +398,8 @@ type LocalIndex = (Index, Option<Vec<BucketName>>);
 type RemoteIndex = (Index, Option<Vec<ClusterId>>);
 
 /// Merges ranked results and returns one page.
-fn merge(found: impl Iterator<Item = Found>, page: Page) -> Found {
-    let mut all = Found::default();
+fn merge(found: impl Iterator<Item = SearchResults>, page: Page) -> SearchResults {
+    let mut all = SearchResults::default();
     for found in found {
         all.total += found.total;
         all.hits.extend(found.hits);

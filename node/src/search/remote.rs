@@ -21,7 +21,7 @@ use tracing::debug;
 use super::SearchContext;
 use crate::env::Env;
 use crate::federation::{self, Catalogs};
-use crate::index::{Document, Found, Index, Words, guarded};
+use crate::index::{Document, Index, SearchResults, Words, guarded};
 
 /// Contacts tried per cluster, and the stagger between them. Most respond at once, but some are
 /// offline.
@@ -31,7 +31,7 @@ const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// How a search treated a cluster whose catalog is not stored locally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum QueryOutcome {
     /// It was queried and responded.
     Answered,
     /// It timed out, or was skipped because of recent timeouts.
@@ -43,9 +43,9 @@ pub enum Asked {
 /// The combined results from remote clusters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RemoteResults {
-    pub(super) found: Found,
+    pub(super) found: SearchResults,
     /// The outcome for each cluster that has a summary.
-    pub(super) parts: BTreeMap<ClusterId, Asked>,
+    pub(super) parts: BTreeMap<ClusterId, QueryOutcome>,
 }
 
 /// Returns the clusters whose catalogs are too large to store.
@@ -54,8 +54,8 @@ pub(super) fn oversized(known: &[ClusterStatus]) -> Vec<ClusterStatus> {
 }
 
 /// Queries the most promising clusters. Selection and the requests may each take up to
-/// [`REMOTE_SEARCH_TIMEOUT`], though selection usually takes milliseconds. `running` limits CPU use, and
-/// `text` is the query as sent to remote clusters.
+/// [`REMOTE_SEARCH_TIMEOUT`], though selection usually takes milliseconds. `running` limits CPU
+/// use, and `text` is the query as sent to remote clusters.
 pub(super) async fn search_remote<E: Env>(
     context: &SearchContext<E>,
     catalogs: &Catalogs,
@@ -69,7 +69,10 @@ pub(super) async fn search_remote<E: Env>(
     let summed = clusters.into_iter().filter_map(|known| {
         let summary = catalogs.summary(known.cluster, now)?;
         let is_late = catalogs.is_late(known.cluster, now);
-        parts.insert(known.cluster, if is_late { Asked::Late } else { Asked::PassedOver });
+        parts.insert(
+            known.cluster,
+            if is_late { QueryOutcome::Late } else { QueryOutcome::PassedOver },
+        );
         (!is_late).then_some((known, summary))
     });
     let (clusters, summaries): (Vec<ClusterStatus>, Vec<_>) = summed.unzip();
@@ -79,8 +82,8 @@ pub(super) async fn search_remote<E: Env>(
     let looked_for = query.clone();
     let choose = move || {
         let mut words = Words::default();
-        let wish = SummaryQuery::with_parts(&looked_for, |text| words.split(text));
-        let targets = select_clusters(&wish, &summaries).into_iter();
+        let summary_query = SummaryQuery::with_parts(&looked_for, |text| words.split(text));
+        let targets = select_clusters(&summary_query, &summaries).into_iter();
         let targets =
             targets.filter_map(|(at, promised)| Some((clusters.get(at)?.clone(), promised)));
         targets.collect::<Vec<(ClusterStatus, u32)>>()
@@ -106,44 +109,44 @@ pub(super) async fn search_remote<E: Env>(
     let sent_at = context.env.now();
     let (mut remote_query, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
     for (known, promised) in chosen {
-        parts.insert(known.cluster, Asked::Late);
+        parts.insert(known.cluster, QueryOutcome::Late);
         silent.insert(known.cluster);
         let request = OverlayRequest::Search { cluster: known.cluster, query: text.clone(), limit };
         remote_query.push(async move {
             let response = query_cluster(context, &known, &request).await;
-            let answered_at = context.env.now();
+            let responded_at = context.env.now();
             let results = match response {
                 Some(entries) => Some(checked(context, &known, entries).await),
                 None => None,
             };
-            (known.cluster, promised, answered_at, results)
+            (known.cluster, promised, responded_at, results)
         });
     }
     let (mut documents, mut promises) = (Vec::new(), Vec::new());
     loop {
-        let (cluster, promised, answered_at, results) = tokio::select! {
+        let (cluster, promised, responded_at, results) = tokio::select! {
             biased; // accept responses that arrived before the deadline
-            answered = remote_query.next() => match answered {
-                Some(answered) => answered,
+            responded = remote_query.next() => match responded {
+                Some(responded) => responded,
                 None => break,
             },
             () = context.env.sleep_until(end) => break,
         };
         // Track latency, or a promising but slow cluster would delay every search.
-        catalogs.waited(cluster, answered_at.since(sent_at), answered_at);
+        catalogs.waited(cluster, responded_at.since(sent_at), responded_at);
         silent.remove(&cluster);
         match results {
             Some(Ok(results)) => {
-                parts.insert(cluster, Asked::Answered);
+                parts.insert(cluster, QueryOutcome::Answered);
                 promises.push((cluster, promised));
                 documents.extend(results);
             }
             Some(Err(err)) => {
                 debug!(%cluster, %err, "remote search returned an invalid entry");
-                catalogs.judge(cluster, 0, false, now);
+                catalogs.record_hits(cluster, 0, false, now);
             }
             // Prefer other clusters next time.
-            None => catalogs.judge(cluster, 0, false, now),
+            None => catalogs.record_hits(cluster, 0, false, now),
         }
     }
     let ended_at = context.env.now();
@@ -151,7 +154,7 @@ pub(super) async fn search_remote<E: Env>(
         catalogs.waited(cluster, ended_at.since(sent_at), ended_at);
     }
     let mut found = if documents.is_empty() {
-        Found::default()
+        SearchResults::default()
     } else {
         let (index, query, wall) = (index.clone(), query.clone(), context.env.wall());
         let rank = move || guarded(|| index.search_beside(documents, &query, wall));
@@ -163,7 +166,7 @@ pub(super) async fn search_remote<E: Env>(
             |document: &Document| document.listed.as_ref().is_some_and(|(of, _)| *of == cluster);
         let had = found.hits.iter().filter(|hit| listed(&hit.document)).count();
         // Allow for a stale summary.
-        catalogs.judge(cluster, had, had * 2 >= promised.min(limit) as usize, now);
+        catalogs.record_hits(cluster, had, had * 2 >= promised.min(limit) as usize, now);
         if had >= limit as usize {
             // The response was truncated, so estimate the rest from the summary.
             found.total += u64::from(promised).saturating_sub(had as u64);

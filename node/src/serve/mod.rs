@@ -45,7 +45,7 @@ impl<E: Env> PeerHandler<E> {
 
 impl<E: Env> Handler for PeerHandler<E> {
     fn work(&self, from: PeerId, body: Bytes) {
-        self.work.listen(from, body);
+        self.work.deliver(from, body);
     }
 
     async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
@@ -92,7 +92,7 @@ impl<E: Env> Handler for PeerHandler<E> {
             }
             Request::Owners { cid } => Ok(Reply::Owners(store.owners(cid).await?)),
             Request::Inventory { body } => {
-                Ok(Reply::Inventory { body: self.heal.answer(from, body).await? })
+                Ok(Reply::Inventory { body: self.heal.handle_request(from, body).await? })
             }
             Request::RepairStatus => {
                 let status = repair_status(&self.heal, &self.scrub, &self.work).await?;

@@ -23,12 +23,12 @@ impl<E: Env> Store<E> {
     pub(crate) async fn get_batch(&self, cids: &[Cid]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
-        let places = disk.get_many(Map::Blocks, cids.iter().map(block_key).collect()).await;
-        let places = places.map_err(|error| self.shared.disk_error(error))?;
+        let locations = disk.get_many(Map::Blocks, cids.iter().map(block_key).collect()).await;
+        let locations = locations.map_err(|error| self.shared.disk_error(error))?;
         let (mut keys, mut expected, mut room) = (Vec::new(), Vec::new(), REPAIR_BATCH_BYTES_MAX);
-        for (position, (cid, place)) in cids.iter().zip(places).enumerate() {
+        for (position, (cid, location)) in cids.iter().zip(locations).enumerate() {
             if let Some(BlockLocation::Small { bytes, checksum: sum }) =
-                place.and_then(|place| BlockLocation::decode(&place))
+                location.and_then(|location| BlockLocation::decode(&location))
                 && let Some(rest) = room.checked_sub(bytes.into())
             {
                 room = rest;

@@ -6,7 +6,7 @@ use protocol::wire::BlockOutcome;
 use protocol::{Cid, OwnerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use super::depart::{ConfirmedRange, DeletionStep, Proviso};
+use super::delete::{ConfirmedRange, DeletionGuard, DeletionStep};
 use super::error::StoreError;
 
 /// The reply channel of a command. Its caller may have been cancelled.
@@ -18,7 +18,7 @@ pub(super) enum Command {
     Put(Put),
     Claim(Claim),
     Release { owner: OwnerId, reply: ReplyTo<Released> },
-    Depart { wanted: Vec<ConfirmedRange>, proviso: Proviso, reply: ReplyTo<DeletionStep> },
+    DeleteRanges { wanted: Vec<ConfirmedRange>, guard: DeletionGuard, reply: ReplyTo<DeletionStep> },
     SetAccepting { is_open: bool, reply: ReplyTo<()> },
     MarkCorrupt { cid: Cid, seen: Option<BlockLocation>, reply: ReplyTo<()> },
     Stop { reply: oneshot::Sender<()> },

@@ -17,7 +17,7 @@ use super::read::ReadResult;
 use super::segment;
 use super::task::Writer;
 use super::update::IndexUpdate;
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Home, Map};
+use crate::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 
 /// Even a full store compacts a segment only if at least one byte in this many is garbage. Copying
 /// more than fifteen bytes to gain one would wear out the disk.
@@ -81,7 +81,7 @@ impl<E: Env> Writer<E> {
     pub(super) async fn flush_index(&mut self) {
         // Reset this even on failure. The flush is retried once more blocks are freed.
         self.freed_small_bytes = 0;
-        if let Err(error) = self.shared.env.disk().settle(Home::Blocks).await {
+        if let Err(error) = self.shared.env.disk().settle(Database::Blocks).await {
             let error = self.fatal(error);
             tracing::warn!(err = %error, "cannot compact the block index");
         }
@@ -194,11 +194,13 @@ impl<E: Env> Writer<E> {
         let mut update = IndexUpdate::new(&self.table);
         let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
         for Candidate { key, cid, offset } in candidates {
-            let place = self.shared.lookup(&cid).await?;
-            let Some(place @ BlockLocation::Segment { bytes, .. }) = place.filter(|place| {
-                matches!(place, BlockLocation::Segment { number, offset: at, .. }
+            let location = self.shared.lookup(&cid).await?;
+            let Some(location @ BlockLocation::Segment { bytes, .. }) =
+                location.filter(|location| {
+                    matches!(location, BlockLocation::Segment { number, offset: at, .. }
                     if (*number, *at) == (victim, offset))
-            }) else {
+                })
+            else {
                 update.drop_record_key(key);
                 continue;
             };
@@ -210,8 +212,8 @@ impl<E: Env> Writer<E> {
             if !self.fits_moved(moved_bytes + taken) {
                 break;
             }
-            update.vacate(&cid, place);
-            match self.shared.read_twice(&cid, place).await? {
+            update.vacate(&cid, location);
+            match self.shared.read_twice(&cid, location).await? {
                 ReadResult::Intact(Some(mut header), payload) => {
                     header.moved = true;
                     parts.push(Bytes::copy_from_slice(&header.encode()));

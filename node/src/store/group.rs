@@ -140,22 +140,22 @@ impl<E: Env> Writer<E> {
 
     async fn store_group(&mut self, group: &[GroupWrite]) -> Result<Vec<Verdict>, StoreError> {
         self.shared.check()?;
-        let mut places = self.places_of(group).await?;
-        let missing_bytes = self.missing_bytes(group, &places);
+        let mut locations = self.locations_of(group).await?;
+        let missing_bytes = self.missing_bytes(group, &locations);
         if missing_bytes > 0 {
             let corrupt_before = self.shared.metrics.corrupt_blocks.get();
             self.make_room(missing_bytes).await?;
             self.refresh_free_space().await?;
             // Compaction may have found that one of the group's blocks is corrupt.
             if self.shared.metrics.corrupt_blocks.get() != corrupt_before {
-                places = self.places_of(group).await?;
+                locations = self.locations_of(group).await?;
             }
         }
-        if self.needs_segment(group, &places) {
+        if self.needs_segment(group, &locations) {
             self.ensure_active().await?;
         }
         let known = self.known_references(group).await?;
-        let plan = self.plan(group, &mut places, &known);
+        let plan = self.plan(group, &mut locations, &known);
         self.execute(plan).await
     }
 
@@ -184,7 +184,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Returns the locations of the group's blocks that are in the index.
-    async fn places_of(
+    async fn locations_of(
         &self,
         group: &[GroupWrite],
     ) -> Result<BTreeMap<Cid, BlockLocation>, StoreError> {
@@ -199,18 +199,18 @@ impl<E: Env> Writer<E> {
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let values = values.map_err(|error| self.shared.disk_error(error))?;
         let known = cids.into_iter().zip(values).filter_map(|(cid, value)| {
-            let place = BlockLocation::decode(&value?)?;
-            Some((cid, place))
+            let location = BlockLocation::decode(&value?)?;
+            Some((cid, location))
         });
         Ok(known.collect())
     }
 
     /// Returns the disk space that the group's new blocks need.
-    fn missing_bytes(&self, group: &[GroupWrite], places: &BTreeMap<Cid, BlockLocation>) -> u64 {
+    fn missing_bytes(&self, group: &[GroupWrite], locations: &BTreeMap<Cid, BlockLocation>) -> u64 {
         let mut missing = BTreeMap::new();
         for member in group {
             if let GroupWrite::Put(put) = member
-                && !places.get(&put.cid).is_some_and(|place| place.is_held())
+                && !locations.get(&put.cid).is_some_and(|location| location.is_held())
             {
                 missing.insert(put.cid, footprint(put.bytes.len() as u64));
             }
@@ -218,11 +218,15 @@ impl<E: Env> Writer<E> {
         missing.values().sum()
     }
 
-    fn needs_segment(&self, group: &[GroupWrite], places: &BTreeMap<Cid, BlockLocation>) -> bool {
+    fn needs_segment(
+        &self,
+        group: &[GroupWrite],
+        locations: &BTreeMap<Cid, BlockLocation>,
+    ) -> bool {
         group.iter().any(|member| match member {
             GroupWrite::Put(put) => {
                 !self.is_small(put.bytes.len() as u64)
-                    && !places.get(&put.cid).is_some_and(|place| place.is_held())
+                    && !locations.get(&put.cid).is_some_and(|location| location.is_held())
             }
             GroupWrite::Claim(_) => false,
         })
@@ -236,7 +240,7 @@ impl<E: Env> Writer<E> {
     fn plan(
         &self,
         group: &[GroupWrite],
-        places: &mut BTreeMap<Cid, BlockLocation>,
+        locations: &mut BTreeMap<Cid, BlockLocation>,
         known: &BTreeSet<RowKey>,
     ) -> GroupPlan {
         let mut update = IndexUpdate::new(&self.table);
@@ -251,12 +255,13 @@ impl<E: Env> Writer<E> {
         };
         for member in group {
             let verdict = match member {
-                GroupWrite::Put(put) => self.plan_put(put, places, &mut update, &mut plan),
+                GroupWrite::Put(put) => self.plan_put(put, locations, &mut update, &mut plan),
                 GroupWrite::Claim(claim) => {
                     let mut held = Vec::with_capacity(claim.cids.len());
                     for cid in &claim.cids {
-                        let place = places.get(cid).filter(|place| place.is_held());
-                        let bytes = place.and_then(|place| u32::try_from(place.block_bytes()).ok());
+                        let location = locations.get(cid).filter(|location| location.is_held());
+                        let bytes = location
+                            .and_then(|location| u32::try_from(location.block_bytes()).ok());
                         // A claim never adds the placeholder owner, because no upload would release
                         // it.
                         let row = RowKey { cid: *cid, owner: claim.owner };
@@ -285,13 +290,13 @@ impl<E: Env> Writer<E> {
     fn plan_put(
         &self,
         put: &Put,
-        places: &mut BTreeMap<Cid, BlockLocation>,
+        locations: &mut BTreeMap<Cid, BlockLocation>,
         update: &mut IndexUpdate<'_>,
         plan: &mut GroupPlan,
     ) -> Verdict {
         let is_repair = put.owner == OwnerId::REPAIR;
-        match places.get(&put.cid) {
-            Some(place) if place.is_held() => {
+        match locations.get(&put.cid) {
+            Some(location) if location.is_held() => {
                 if !is_repair {
                     update.add_reference(&put.cid, &put.owner, put.root);
                     plan.synced = true;
@@ -312,7 +317,7 @@ impl<E: Env> Writer<E> {
         // Like a record moved by compaction, a repaired one adds no reference when it is replayed.
         header.moved = is_repair;
         let bytes = header.payload_bytes;
-        let place = match &self.active {
+        let location = match &self.active {
             Some(active) if !self.is_small(bytes.into()) => {
                 let number = active.number;
                 let offset = self.table.segment(number).indexed + plan.segment_bytes;
@@ -328,11 +333,11 @@ impl<E: Env> Writer<E> {
                 BlockLocation::Small { bytes, checksum: checksum(&put.bytes) }
             }
         };
-        update.set_location(&put.cid, place);
+        update.set_location(&put.cid, location);
         if !is_repair {
             update.add_reference(&put.cid, &put.owner, put.root);
         }
-        places.insert(put.cid, place);
+        locations.insert(put.cid, location);
         plan.stored_blocks += 1;
         plan.stored_bytes += taken;
         Verdict::Put(BlockOutcome::Stored)

@@ -73,11 +73,11 @@ impl<E: Env> Shared<E> {
     pub(super) fn found_corrupt(&self, cid: Cid) {
         self.metrics.corrupt_blocks.inc();
         tracing::warn!(%cid, "corrupt block detected");
-        self.tell_corrupt(cid);
+        self.report_corrupt(cid);
     }
 
     /// Reports a corrupt block to repair.
-    pub(super) fn tell_corrupt(&self, cid: Cid) {
+    pub(super) fn report_corrupt(&self, cid: Cid) {
         // A dropped report is harmless: the index keeps the mark, and the next scrub reports it
         // again.
         self.found.try_send(cid).ok();
@@ -245,8 +245,8 @@ impl<E: Env> Store<E> {
         let entries = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let entries = entries.map_err(|error| self.shared.disk_error(error))?;
         let length = |entry: Option<Bytes>| {
-            let place = entry.and_then(|value| index::BlockLocation::decode(&value))?;
-            place.is_held().then(|| u32::try_from(place.block_bytes()).unwrap_or(u32::MAX))
+            let location = entry.and_then(|value| index::BlockLocation::decode(&value))?;
+            location.is_held().then(|| u32::try_from(location.block_bytes()).unwrap_or(u32::MAX))
         };
         Ok(entries.into_iter().map(length).collect())
     }
@@ -258,19 +258,19 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn take_new(&self, is_open: bool) -> Result<(), StoreError> {
+    pub async fn set_accepting(&self, is_open: bool) -> Result<(), StoreError> {
         self.call_writer(|reply| Command::SetAccepting { is_open, reply }).await
     }
 
     /// Returns the writer's progress counter, or `None` while it is idle. A value that stops
     /// changing indicates a stalled disk.
     #[must_use]
-    pub fn step_under_way(&self) -> Option<u64> {
+    pub fn writer_progress(&self) -> Option<u64> {
         self.shared.progress.step()
     }
 
     /// Permanently fails the store, because this peer can no longer do what other peers rely on.
-    pub fn give_up(&self, why: String) {
+    pub fn fail(&self, why: String) {
         self.shared.fail(why);
     }
 
@@ -346,9 +346,9 @@ impl<E: Env> Store<E> {
         let mut last = after;
         while owners.len() < limit {
             if let Some(last) = last {
-                let (_, behind) = index::range_of(&index::owned_by(&last));
-                let Some(behind) = behind else { break };
-                from = behind;
+                let (_, next_key) = index::range_of(&index::owned_by(&last));
+                let Some(next_key) = next_key else { break };
+                from = next_key;
             }
             let disk = self.shared.env.disk();
             // Most owners have few blocks, so one scan usually finds many of them.

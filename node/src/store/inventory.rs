@@ -14,7 +14,7 @@ use protocol::{Cid, OwnerId};
 
 use super::error::StoreError;
 use super::handle::Store;
-use crate::env::{Disk, DiskError, Env, Home, Map, MapReader};
+use crate::env::{Database, Disk, DiskError, Env, Map, MapReader};
 
 /// References examined per call. This takes a few milliseconds, after which other reads get a turn.
 const EXAMINED_MAX: usize = 4096;
@@ -26,7 +26,7 @@ const PARTITION_SCAN_ROWS: usize = 64;
 
 /// A request for one page of the inventory.
 #[derive(Clone, Debug)]
-pub struct RowsWanted {
+pub struct InventoryQuery {
     /// The partitions to list, sorted, or `None` for all.
     pub partitions: Option<Arc<[Partition]>>,
     /// Start after this row.
@@ -37,14 +37,14 @@ pub struct RowsWanted {
 
 /// One page of the inventory.
 #[derive(Clone, Debug, Default)]
-pub struct Rows {
+pub struct InventoryPage {
     /// The rows, in key order.
     pub rows: Vec<Row>,
     /// The `after` of the next page, if there may be one.
     pub next: Option<RowKey>,
 }
 
-impl RowsWanted {
+impl InventoryQuery {
     fn has(&self, partition: Partition) -> bool {
         self.partitions.as_ref().is_none_or(|all| all.binary_search(&partition).is_ok())
     }
@@ -55,11 +55,11 @@ impl RowsWanted {
             Some(partitions) => index::references_from(*partitions.first()?),
             None => Bytes::from_static(index::REFERENCES),
         };
-        let behind = self.after.map(|after| {
+        let next_key = self.after.map(|after| {
             let [key, _] = index::reference_keys(&after.cid, &after.owner);
             index::key_after(&key)
         });
-        Some(behind.map_or(first.clone(), |behind| behind.max(first)))
+        Some(next_key.map_or(first.clone(), |next_key| next_key.max(first)))
     }
 
     /// Returns where to continue after `key`, skipping to the next wanted partition if necessary.
@@ -80,18 +80,18 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn rows(&self, wanted: RowsWanted) -> Result<Rows, StoreError> {
+    pub async fn rows(&self, wanted: InventoryQuery) -> Result<InventoryPage, StoreError> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
-        let rows = disk.query(Home::Blocks, move |reader| read(reader, &wanted)).await;
+        let rows = disk.query(Database::Blocks, move |reader| read(reader, &wanted)).await;
         rows.map_err(|error| self.shared.disk_error(error))
     }
 }
 
-fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> {
+fn read(reader: &dyn MapReader, wanted: &InventoryQuery) -> Result<InventoryPage, DiskError> {
     let (_, until) = index::range_of(index::REFERENCES);
     let scan_rows = if wanted.partitions.is_some() { PARTITION_SCAN_ROWS } else { FULL_SCAN_ROWS };
-    let mut found = Rows::default();
+    let mut found = InventoryPage::default();
     let mut block: Option<(Cid, Option<u32>)> = None;
     let (mut examined, mut last) = (0, wanted.after);
     let mut from = wanted.begin();
@@ -126,7 +126,7 @@ fn read(reader: &dyn MapReader, wanted: &RowsWanted) -> Result<Rows, DiskError> 
 /// Returns a block's length, or `None` if it is missing or corrupt.
 fn held_bytes(reader: &dyn MapReader, cid: &Cid) -> Result<Option<u32>, DiskError> {
     let value = reader.get(Map::Blocks, &index::block_key(cid))?;
-    let place =
-        value.and_then(|value| BlockLocation::decode(&value)).filter(|place| place.is_held());
-    Ok(place.and_then(|place| u32::try_from(place.block_bytes()).ok()))
+    let location =
+        value.and_then(|value| BlockLocation::decode(&value)).filter(|location| location.is_held());
+    Ok(location.and_then(|location| u32::try_from(location.block_bytes()).ok()))
 }

@@ -9,7 +9,7 @@ use protocol::repair::{Row, RowKey};
 use protocol::{Cid, Codec, OwnerId};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{RowsWanted, Store, StoreSettings, start};
+use super::{InventoryQuery, Store, StoreSettings, start};
 
 const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
@@ -45,7 +45,7 @@ async fn all(
     let partitions: Option<Arc<[Partition]>> = partitions.map(Into::into);
     let (mut found, mut after): (Vec<Row>, Option<RowKey>) = (Vec::new(), None);
     loop {
-        let wanted = RowsWanted { partitions: partitions.clone(), after, limit };
+        let wanted = InventoryQuery { partitions: partitions.clone(), after, limit };
         let page = store.rows(wanted).await.unwrap();
         assert!(page.rows.len() <= limit);
         found.extend(page.rows);

@@ -12,9 +12,9 @@ mod batch;
 mod changes;
 mod command;
 mod compaction;
-mod depart;
+mod delete;
 #[cfg(test)]
-mod depart_test;
+mod delete_test;
 mod error;
 mod group;
 mod handle;
@@ -47,12 +47,13 @@ mod task;
 pub(crate) mod testing;
 mod update;
 
+pub use crate::compat::names::store::*;
 pub use crate::compat::planted::StorePlanted as Planted;
-pub use depart::{Departed, Proviso};
+pub use delete::{DeletedPartitions, DeletionGuard};
 pub use error::StoreError;
 pub use handle::{Store, start};
-pub use inventory::{Rows, RowsWanted};
+pub use inventory::{InventoryPage, InventoryQuery};
 pub use metrics::StoreMetrics;
-pub use scrub::Indexed;
+pub use scrub::IndexedBlock;
 pub use settings::{StoreSettings, Usage};
 pub use summary::{RefreshedSummary, SummaryCache};

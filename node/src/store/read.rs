@@ -84,17 +84,19 @@ impl<E: Env> Store<E> {
         self.shared.check()?;
         let mut seen = None;
         for _ in 0..MOVES_MAX {
-            let Some(place) = self.shared.lookup(&cid).await? else { return Ok(None) };
-            if !place.is_held() {
+            let Some(location) = self.shared.lookup(&cid).await? else { return Ok(None) };
+            if !location.is_held() {
                 return Err(StoreError::Corrupt { cid });
             }
-            if let ReadResult::Intact(header, bytes) = self.shared.read(&cid, place, cache).await? {
+            if let ReadResult::Intact(header, bytes) =
+                self.shared.read(&cid, location, cache).await?
+            {
                 self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
                 return Ok(Some((header, bytes)));
             }
             // The block may have been moved or freed since the lookup, or the read error may be
             // transient. Treat it as corrupt only after two failures at the same location.
-            if seen.replace(place) == Some(place) {
+            if seen.replace(location) == Some(location) {
                 break;
             }
         }
@@ -117,10 +119,10 @@ impl<E: Env> Shared<E> {
     async fn read(
         &self,
         cid: &Cid,
-        place: BlockLocation,
+        location: BlockLocation,
         cache: PageCache,
     ) -> Result<ReadResult, StoreError> {
-        let read = match place {
+        let read = match location {
             BlockLocation::Small { bytes, checksum } => self.read_small(cid, bytes, checksum).await,
             BlockLocation::Segment { number, offset, bytes } => {
                 self.read_record(cid, number, offset, bytes, cache).await
@@ -140,10 +142,10 @@ impl<E: Env> Shared<E> {
     pub(super) async fn read_twice(
         &self,
         cid: &Cid,
-        place: BlockLocation,
+        location: BlockLocation,
     ) -> Result<ReadResult, StoreError> {
-        match self.read(cid, place, PageCache::Use).await? {
-            ReadResult::Corrupt => self.read(cid, place, PageCache::Use).await,
+        match self.read(cid, location, PageCache::Use).await? {
+            ReadResult::Corrupt => self.read(cid, location, PageCache::Use).await,
             whole @ ReadResult::Intact(..) => Ok(whole),
         }
     }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::testing::TestEnv;
 use super::{Store, StoreError, StoreSettings, start};
 use crate::disk::RealDisk;
-use crate::env::{Batch, Disk, DiskError, DiskFile, Durability, Home, Map, MapReader};
+use crate::env::{Batch, Database, Disk, DiskError, DiskFile, Durability, Map, MapReader};
 
 type RealStore = Store<TestEnv<RealDisk>>;
 
@@ -59,7 +59,7 @@ fn block(seed: u64, length: usize) -> (Cid, Bytes) {
 }
 
 #[tokio::test]
-async fn blocks_large_and_small_outlive_a_restart() {
+async fn large_and_small_blocks_survive_a_restart() {
     let fixture = Fixture::new(1 << 30);
     let running = fixture.start().await;
     let blocks: Vec<_> = [0, 1, 1000, 65_535, 65_536, 1 << 20, 2 << 20]
@@ -103,7 +103,7 @@ async fn many_writers_share_few_syncs() {
 }
 
 #[tokio::test]
-async fn a_full_store_takes_blocks_again_once_some_were_released() {
+async fn full_store_accepts_blocks_after_a_release() {
     let mut fixture = Fixture::new(16 << 20);
     fixture.settings.segment_bytes = 4 << 20;
     let running = fixture.start().await;
@@ -179,7 +179,7 @@ async fn transaction_sees_completed_writes_and_follows_queued_ones() {
         let mut queued = std::pin::pin!(disk.write(put("queued"), Durability::Synced));
         assert!(futures::poll!(&mut queued).is_pending());
         let (value, batch) = (format!("last {round}"), put(&format!("last {round}")));
-        let transaction = disk.transact(Home::Blocks, move |reader| {
+        let transaction = disk.transact(Database::Blocks, move |reader| {
             let found = reader.get(Map::Peers, b"key")?;
             Ok((batch.clone(), found.is_some_and(|found| found == "read" || found == "queued")))
         });
@@ -203,7 +203,7 @@ async fn queries_agree_with_a_cold_or_warm_cache() {
         batch.put(Map::Metadata, key_of(2 * number), value_of(number));
     }
     disk.write(batch, Durability::Synced).await.unwrap();
-    disk.settle(Home::Metadata).await.unwrap();
+    disk.settle(Database::Metadata).await.unwrap();
     disk.close().await;
     // The cache starts empty and warms up during the loop.
     let disk = RealDisk::open(dir.path()).unwrap();
@@ -217,7 +217,7 @@ async fn queries_agree_with_a_cold_or_warm_cache() {
             let page = reader.scan(Map::Metadata, &key_of(2 * first), None, limit)?;
             Ok((row, gap, page))
         };
-        let (row, gap, page) = disk.query(Home::Metadata, query).await.unwrap();
+        let (row, gap, page) = disk.query(Database::Metadata, query).await.unwrap();
         assert_eq!((row, gap), (Some(value_of(first)), None));
         let expected: Vec<_> = (first..ROWS.min(first + rows))
             .map(|number| (key_of(2 * number), value_of(number)))
@@ -278,7 +278,7 @@ async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
 }
 
 #[tokio::test]
-async fn a_record_rewritten_with_a_fitting_checksum_is_not_returned_as_verified() {
+async fn altered_record_with_a_valid_checksum_is_not_returned_as_verified() {
     let fixture = Fixture::new(1 << 30);
     let running = fixture.start().await;
     let ((cid, bytes), (_, other)) = (block(1, 1 << 20), block(2, 1 << 20));

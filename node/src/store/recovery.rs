@@ -281,10 +281,10 @@ impl<E: Env> Writer<E> {
         let known = records.iter().zip(values).filter_map(|(record, value)| {
             Some((record.header.cid, BlockLocation::decode(&value?)?))
         });
-        let mut places: BTreeMap<Cid, BlockLocation> = known.collect();
+        let mut locations: BTreeMap<Cid, BlockLocation> = known.collect();
         let mut update = IndexUpdate::new(&self.table);
         for Record { offset, header } in records {
-            let old = places.get(&header.cid).copied();
+            let old = locations.get(&header.cid).copied();
             if header.moved && old.is_none() && !tail.index_lost {
                 // The block was freed while it was being moved.
                 continue;
@@ -294,9 +294,9 @@ impl<E: Env> Writer<E> {
             }
             // The later record wins, because it replaced one that was corrupt or being compacted.
             let (number, offset, bytes) = (tail.number, *offset, header.payload_bytes);
-            let place = BlockLocation::Segment { number, offset, bytes };
-            update.set_location(&header.cid, place);
-            places.insert(header.cid, place);
+            let location = BlockLocation::Segment { number, offset, bytes };
+            update.set_location(&header.cid, location);
+            locations.insert(header.cid, location);
             if !header.moved || tail.index_lost {
                 update.add_reference(&header.cid, &header.owner, header.root);
             }
@@ -350,12 +350,12 @@ impl<E: Env> Writer<E> {
                 let (Some(cid), Some(at)) = (block_in(value), index::offset_in(key)) else {
                     continue;
                 };
-                if let Some(place @ BlockLocation::Segment { number: its, offset, bytes }) =
+                if let Some(location @ BlockLocation::Segment { number: its, offset, bytes }) =
                     self.shared.lookup(&cid).await?
                     && (its, offset) == (number, at)
                     && at + footprint(bytes.into()) > end
                 {
-                    update.vacate(&cid, place);
+                    update.vacate(&cid, location);
                     update.set_location(&cid, BlockLocation::Corrupt);
                     given_up += 1;
                 }

@@ -3,7 +3,7 @@
 use protocol::{Cid, OwnerId, index};
 
 use super::{Store, StoreError};
-use crate::env::{Disk, DiskError, Env, Home, Map, MapReader};
+use crate::env::{Database, Disk, DiskError, Env, Map, MapReader};
 
 impl<E: Env> Store<E> {
     /// Returns, for each block, whether at least one of `owners` references it.
@@ -17,7 +17,7 @@ impl<E: Env> Store<E> {
         let lookup = move |reader: &dyn MapReader| {
             cids.iter().map(|cid| is_referenced(reader, cid, &owners)).collect()
         };
-        let found = self.shared.env.disk().query(Home::Blocks, lookup).await;
+        let found = self.shared.env.disk().query(Database::Blocks, lookup).await;
         found.map_err(|error| self.shared.disk_error(error))
     }
 

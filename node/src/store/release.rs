@@ -34,12 +34,12 @@ impl<E: Env> Writer<E> {
             if referrers.iter().any(|key| owner_in(key) != Some(*owner)) {
                 continue;
             }
-            let Some(place) = self.shared.lookup(&cid).await? else { continue };
-            update.vacate(&cid, place);
+            let Some(location) = self.shared.lookup(&cid).await? else { continue };
+            update.vacate(&cid, location);
             update.delete_block(&cid);
-            step.blocks += u64::from(place.is_held());
-            step.bytes += place.block_bytes();
-            if let BlockLocation::Small { bytes, .. } = place {
+            step.blocks += u64::from(location.is_held());
+            step.bytes += location.block_bytes();
+            if let BlockLocation::Small { bytes, .. } = location {
                 freed_small_bytes += u64::from(bytes);
             }
         }

@@ -10,7 +10,7 @@ use crate::env::{Batch, Disk, Durability, Env, Map};
 
 /// A block listed in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Indexed {
+pub struct IndexedBlock {
     pub cid: Cid,
     /// Its size on disk, or `None` if it is marked corrupt.
     pub bytes: Option<u64>,
@@ -26,16 +26,16 @@ impl<E: Env> Store<E> {
         &self,
         after: Option<Cid>,
         limit: usize,
-    ) -> Result<Vec<Indexed>, StoreError> {
+    ) -> Result<Vec<IndexedBlock>, StoreError> {
         self.shared.check()?;
         let from =
             after.map_or_else(Bytes::new, |after| index::key_after(&index::block_key(&after)));
         let found = self.shared.env.disk().scan(Map::Blocks, from, None, limit).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
         let indexed = found.into_iter().filter_map(|(key, value)| {
-            let place = BlockLocation::decode(&value)?;
-            let bytes = place.is_held().then(|| footprint(place.block_bytes()));
-            Some(Indexed { cid: index::block_in(&key)?, bytes })
+            let location = BlockLocation::decode(&value)?;
+            let bytes = location.is_held().then(|| footprint(location.block_bytes()));
+            Some(IndexedBlock { cid: index::block_in(&key)?, bytes })
         });
         Ok(indexed.collect())
     }
@@ -44,9 +44,9 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn tell_corrupt(&self, cid: Cid) -> Result<(), StoreError> {
+    pub async fn report_corrupt(&self, cid: Cid) -> Result<(), StoreError> {
         if self.shared.lookup(&cid).await? == Some(BlockLocation::Corrupt) {
-            self.shared.tell_corrupt(cid);
+            self.shared.report_corrupt(cid);
         }
         Ok(())
     }
@@ -55,20 +55,20 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn scrub_place(&self) -> Result<Option<Bytes>, StoreError> {
+    pub async fn scrub_position(&self) -> Result<Option<Bytes>, StoreError> {
         self.shared.check()?;
-        let kept = self.shared.env.disk().get(Map::Segments, scrub_key()).await;
-        kept.map_err(|error| self.shared.disk_error(error))
+        let saved = self.shared.env.disk().get(Map::Segments, scrub_key()).await;
+        saved.map_err(|error| self.shared.disk_error(error))
     }
 
     /// Saves the scrub position without a sync. Losing it in a crash only repeats some work.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn keep_scrub_place(&self, place: Bytes) -> Result<(), StoreError> {
+    pub async fn save_scrub_position(&self, position: Bytes) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();
-        batch.put(Map::Segments, scrub_key(), place);
+        batch.put(Map::Segments, scrub_key(), position);
         // The writer never uses this key, so this bypasses it.
         let written = self.shared.env.disk().write(batch, Durability::Buffered).await;
         written.map_err(|error| self.shared.disk_error(error))

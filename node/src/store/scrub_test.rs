@@ -4,7 +4,7 @@ use bytes::Bytes;
 use protocol::{Cid, Codec, OwnerId};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Indexed, Store, StoreSettings, start};
+use super::{IndexedBlock, Store, StoreSettings, start};
 
 const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 
@@ -14,7 +14,7 @@ async fn store(env: &TestEnv<MemoryDisk>) -> Store<TestEnv<MemoryDisk>> {
     start(env.clone(), settings).await.unwrap()
 }
 
-async fn all(store: &Store<TestEnv<MemoryDisk>>, limit: usize) -> Vec<Indexed> {
+async fn all(store: &Store<TestEnv<MemoryDisk>>, limit: usize) -> Vec<IndexedBlock> {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
         let page = store.blocks_after(after, limit).await.unwrap();
@@ -55,10 +55,10 @@ async fn lists_each_block_once_and_reports_corrupt_ones() {
         }
     }
     // It can be reported again until it is repaired.
-    store.tell_corrupt(wrong).await.unwrap();
+    store.report_corrupt(wrong).await.unwrap();
     assert_eq!(corrupt.try_recv().unwrap(), wrong);
     store.put(wrong, Bytes::from_static(b"right"), OwnerId::REPAIR, false).await.unwrap();
-    store.tell_corrupt(wrong).await.unwrap();
+    store.report_corrupt(wrong).await.unwrap();
     assert!(corrupt.try_recv().is_err());
     assert_eq!(store.get(wrong).await.unwrap().unwrap(), "right");
 }
@@ -67,9 +67,9 @@ async fn lists_each_block_once_and_reports_corrupt_ones() {
 async fn scrub_position_survives_a_restart() {
     let env = TestEnv::new(MemoryDisk::new(10 << 20));
     let first = store(&env).await;
-    assert_eq!(first.scrub_place().await.unwrap(), None);
-    first.keep_scrub_place(Bytes::from_static(b"here")).await.unwrap();
+    assert_eq!(first.scrub_position().await.unwrap(), None);
+    first.save_scrub_position(Bytes::from_static(b"here")).await.unwrap();
     first.stop().await;
     let second = store(&env).await;
-    assert_eq!(second.scrub_place().await.unwrap().unwrap(), "here");
+    assert_eq!(second.scrub_position().await.unwrap().unwrap(), "here");
 }

@@ -42,8 +42,8 @@ impl StoreSettings {
     /// group that overshoots its end is therefore limited to half of the reserve.
     pub(super) fn fitted_to(mut self, device: Space) -> Self {
         if self.reserve_bytes.is_none() {
-            let scarce = (self.reserve_on(device) / 4).min(self.capacity_bytes / 16);
-            self.segment_bytes = self.segment_bytes.min(scarce.max(SEGMENT_BYTES_MIN));
+            let low_space = (self.reserve_on(device) / 4).min(self.capacity_bytes / 16);
+            self.segment_bytes = self.segment_bytes.min(low_space.max(SEGMENT_BYTES_MIN));
         }
         self
     }

@@ -184,7 +184,7 @@ async fn draining_store_accepts_only_repairs() {
     let store = fixture.start().await;
     let (held, new) = (block(1, 4000), block(2, 4000));
     put(&store, &held, A).await.unwrap();
-    store.take_new(false).await.unwrap();
+    store.set_accepting(false).await.unwrap();
     assert!(matches!(put(&store, &new, A).await, Err(StoreError::Leaving)));
     // Claims are refused too, because their owner would rely on this replica.
     assert!(matches!(store.claim(vec![held.0], B, false).await, Err(StoreError::Leaving)));
@@ -192,7 +192,7 @@ async fn draining_store_accepts_only_repairs() {
     assert!(store.get(held.0).await.is_err());
     put(&store, &held, OwnerId::REPAIR).await.unwrap();
     assert_all_intact(&store, std::slice::from_ref(&held)).await;
-    store.take_new(true).await.unwrap();
+    store.set_accepting(true).await.unwrap();
     put(&store, &new, A).await.unwrap();
     assert_all_intact(&store, &[held, new]).await;
 }
@@ -454,14 +454,14 @@ async fn an_interrupted_rebuild_still_protects_every_block() {
     assert!(store.has_unknown_references());
     assert_eq!(store.release(A).await.unwrap(), (0, 0));
 
-    store.take_new(false).await.unwrap();
+    store.set_accepting(false).await.unwrap();
     store.restore_references(vec![blocks[2].0], B).await.unwrap();
     assert_eq!(store.release(OwnerId::REPAIR).await.unwrap().0, 2);
     assert_all_intact(&store, &blocks[2..]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn puts_that_wait_share_a_sync_and_equal_blocks_are_stored_once() {
+async fn queued_puts_share_a_sync_and_are_deduplicated() {
     let mut fixture = Fixture::new();
     fixture.settings.segment_bytes = 1 << 20;
     let store = fixture.start().await;

@@ -9,7 +9,7 @@ use protocol::limits::FULL_SCAN_INTERVAL;
 use protocol::placement::Partition;
 use protocol::repair::Summary;
 
-use super::{Rows, RowsWanted, Store, StoreError};
+use super::{InventoryPage, InventoryQuery, Store, StoreError};
 use crate::env::Env;
 
 /// Rows added to a summary at a time.
@@ -87,8 +87,8 @@ impl<E: Env> Store<E> {
     ) -> Result<Summary, StoreError> {
         let (mut summary, mut after) = (Summary::with_bugs(bugs), None);
         loop {
-            let wanted = RowsWanted { partitions: partitions.clone(), after, limit: PAGE_ROWS };
-            let Rows { rows, next } = self.rows(wanted).await?;
+            let wanted = InventoryQuery { partitions: partitions.clone(), after, limit: PAGE_ROWS };
+            let InventoryPage { rows, next } = self.rows(wanted).await?;
             rows_read.inc_by(rows.len() as u64);
             let added = self.shared.env.compute(move || {
                 rows.iter().for_each(|row| summary.insert(row));

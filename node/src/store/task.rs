@@ -85,8 +85,8 @@ impl<E: Env> Writer<E> {
                     // The release happens even if its caller was cancelled.
                     reply.send(self.release_step(&owner).await).ok();
                 }
-                Command::Depart { wanted, proviso, reply } => {
-                    reply.send(self.depart_step(&wanted, &proviso).await).ok();
+                Command::DeleteRanges { wanted, guard, reply } => {
+                    reply.send(self.delete_step(&wanted, &guard).await).ok();
                 }
                 Command::SetAccepting { is_open, reply } => {
                     self.is_draining = !is_open;
@@ -165,7 +165,7 @@ impl<E: Env> Writer<E> {
                 Ok(Command::Claim(claim)) => GroupWrite::Claim(claim),
                 Ok(
                     other @ (Command::Release { .. }
-                    | Command::Depart { .. }
+                    | Command::DeleteRanges { .. }
                     | Command::SetAccepting { .. }
                     | Command::MarkCorrupt { .. }
                     | Command::Stop { .. }),
@@ -317,13 +317,13 @@ impl<E: Env> Writer<E> {
         cid: &Cid,
         seen: Option<BlockLocation>,
     ) -> Result<(), StoreError> {
-        let Some(place) = self.shared.lookup(cid).await? else { return Ok(()) };
-        if !place.is_held() || seen.is_some_and(|seen| seen != place) {
+        let Some(location) = self.shared.lookup(cid).await? else { return Ok(()) };
+        if !location.is_held() || seen.is_some_and(|seen| seen != location) {
             return Ok(());
         }
         if seen.is_none() {
             // The caller saw a CID mismatch, but those bytes may not be the ones stored here now.
-            if let ReadResult::Intact(_, bytes) = self.shared.read_twice(cid, place).await? {
+            if let ReadResult::Intact(_, bytes) = self.shared.read_twice(cid, location).await? {
                 let cid = *cid;
                 if self.shared.env.compute(move || cid.matches(&bytes)).await {
                     return Ok(());
@@ -331,7 +331,7 @@ impl<E: Env> Writer<E> {
             }
         }
         let mut update = IndexUpdate::new(&self.table);
-        update.vacate(cid, place);
+        update.vacate(cid, location);
         update.set_location(cid, BlockLocation::Corrupt);
         let changes = update.finish();
         // No sync is needed: if a crash loses the mark, the next read finds the corruption again.

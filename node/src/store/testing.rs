@@ -13,8 +13,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::env::{
-    Batch, Change, Disk, DiskError, DiskFile, DiskView, Durability, Env, Gossip, GuestProtocol,
-    GuestQuestion, Home, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent, Space,
+    Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Env, Gossip,
+    GuestProtocol, GuestRequest, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent,
+    Space,
 };
 
 /// An `Env` with a disk, a frozen clock and no network. Clones share it.
@@ -111,12 +112,12 @@ impl Net for NoNet {
         &self,
         _protocol: GuestProtocol,
         addresses: Vec<String>,
-        _question: Bytes,
+        _request: Bytes,
     ) -> Result<(PeerId, Bytes), NetError> {
         Err(NetError::Unanswered { addresses: addresses.len() })
     }
 
-    fn take_guests(&self, _protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestQuestion>> {
+    fn take_guests(&self, _protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>> {
         None
     }
 
@@ -154,7 +155,7 @@ struct DiskState {
     durable: Entries,
     now: Entries,
     /// In write order. A crash preserves that order within each database, but not across them.
-    unsynced: Vec<(Home, Batch)>,
+    unsynced: Vec<(Database, Batch)>,
     files: BTreeMap<String, u64>,
     contents: BTreeMap<u64, FileState>,
     device_bytes: u64,
@@ -193,10 +194,10 @@ impl MemoryDisk {
     pub(crate) fn crash(&self, prng: &mut Prng) {
         let state = &mut *self.lock();
         let unsynced = std::mem::take(&mut state.unsynced);
-        for home in Home::ALL {
-            let of_home = unsynced.iter().filter(|(of, _)| *of == home);
-            let kept = prng.index(of_home.clone().count() + 1).unwrap();
-            for (_, batch) in of_home.take(kept) {
+        for database in Database::ALL {
+            let of_database = unsynced.iter().filter(|(of, _)| *of == database);
+            let kept = prng.index(of_database.clone().count() + 1).unwrap();
+            for (_, batch) in of_database.take(kept) {
                 apply(&mut state.durable, batch);
             }
         }
@@ -266,7 +267,7 @@ impl Disk for MemoryDisk {
     type File = MemoryFile;
     type View = MemoryView;
 
-    async fn settle(&self, _home: Home) -> Result<(), DiskError> {
+    async fn settle(&self, _database: Database) -> Result<(), DiskError> {
         tokio::task::yield_now().await;
         self.lock().settled += 1;
         Ok(())
@@ -301,22 +302,22 @@ impl Disk for MemoryDisk {
 
     async fn query<T: Send + 'static>(
         &self,
-        home: Home,
-        question: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
+        database: Database,
+        query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let frozen = self.freeze(home).await?;
-        question(&frozen)
+        let frozen = self.freeze(database).await?;
+        query(&frozen)
     }
 
-    async fn freeze(&self, home: Home) -> Result<MemoryView, DiskError> {
+    async fn freeze(&self, database: Database) -> Result<MemoryView, DiskError> {
         tokio::task::yield_now().await;
         let mut entries = self.lock().now.clone();
-        entries.retain(|(map, _), _| map.home() == home);
+        entries.retain(|(map, _), _| map.database() == database);
         Ok(MemoryView(Arc::new(entries)))
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
-        let home = batch.home()?;
+        let database = batch.database()?;
         tokio::task::yield_now().await;
         let state = &mut *self.lock();
         if batch.changes.iter().any(|change| matches!(change, Change::Put { .. }))
@@ -325,9 +326,9 @@ impl Disk for MemoryDisk {
             return Err(DiskError::Full);
         }
         apply(&mut state.now, &batch);
-        state.unsynced.push((home, batch));
+        state.unsynced.push((database, batch));
         if durability == Durability::Synced {
-            for (_, batch) in state.unsynced.extract_if(.., |(of, _)| *of == home) {
+            for (_, batch) in state.unsynced.extract_if(.., |(of, _)| *of == database) {
                 apply(&mut state.durable, &batch);
             }
         }
@@ -391,7 +392,7 @@ impl MapReader for MemoryView {
     }
 }
 
-impl DiskView for MemoryView {
+impl DiskSnapshot for MemoryView {
     async fn scan(
         &self,
         map: Map,

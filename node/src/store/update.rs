@@ -41,10 +41,10 @@ impl<'a> IndexUpdate<'a> {
         self.batch.changes.is_empty() && self.segments.is_empty()
     }
 
-    /// Records a block at `place` and counts its bytes. Vacate any previous location first.
-    pub(super) fn set_location(&mut self, cid: &Cid, place: BlockLocation) {
-        self.batch.put(Map::Blocks, block_key(cid), place.encode());
-        match place {
+    /// Records a block at `location` and counts its bytes. Vacate any previous location first.
+    pub(super) fn set_location(&mut self, cid: &Cid, location: BlockLocation) {
+        self.batch.put(Map::Blocks, block_key(cid), location.encode());
+        match location {
             BlockLocation::Small { bytes, .. } => {
                 self.totals.small_bytes += footprint(bytes.into())
             }
@@ -62,9 +62,10 @@ impl<'a> IndexUpdate<'a> {
         self.batch.put(Map::Small, block_key(cid), bytes);
     }
 
-    /// Turns the bytes at `place` into garbage. The caller must then relocate or delete the block.
-    pub(super) fn vacate(&mut self, cid: &Cid, place: BlockLocation) {
-        match place {
+    /// Turns the bytes at `location` into garbage. The caller must then relocate or delete the
+    /// block.
+    pub(super) fn vacate(&mut self, cid: &Cid, location: BlockLocation) {
+        match location {
             BlockLocation::Small { bytes, .. } => {
                 self.batch.delete(Map::Small, block_key(cid));
                 let small = &mut self.totals.small_bytes;

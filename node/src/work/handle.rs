@@ -30,7 +30,7 @@ pub(super) enum Command {
     /// A peer went offline or restarted.
     Gone(PeerId),
     /// Retries or discards a dead letter, which is a job that failed permanently.
-    DeadLetter { number: u64, action: LetterWish, reply: oneshot::Sender<Result<(), Fault>> },
+    DeadLetter { number: u64, action: FailedJobAction, reply: oneshot::Sender<Result<(), Fault>> },
     /// Start small copy jobs in batches from now on.
     EnableBatches,
     /// Change the number of background slots.
@@ -41,7 +41,7 @@ pub(super) enum Command {
 
 /// What to do with a dead letter, which is a job that failed permanently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LetterWish {
+pub enum FailedJobAction {
     /// Run it again with a reset attempt count.
     Retry,
     /// Discard it.
@@ -108,7 +108,7 @@ impl Work {
     ///
     /// # Errors
     /// [`Kind::Busy`] if the queue is full, or [`Kind::Unavailable`] if the job failed permanently.
-    pub async fn do_now(&self, spec: JobSpec) -> Result<(), Fault> {
+    pub async fn submit_and_wait(&self, spec: JobSpec) -> Result<(), Fault> {
         let (accepted, job) = oneshot::channel();
         let (ended, end) = oneshot::channel();
         self.send_command(Command::Enqueue { spec, accepted, ended }).await?;
@@ -128,7 +128,7 @@ impl Work {
     ///
     /// # Errors
     /// [`Kind::Busy`] if the queue is full, or [`Kind::Unavailable`] during shutdown.
-    pub async fn put(&self, spec: JobSpec) -> Result<(), Fault> {
+    pub async fn submit(&self, spec: JobSpec) -> Result<(), Fault> {
         let ((accepted, job), (ended, _)) = (oneshot::channel(), oneshot::channel());
         self.send_command(Command::Enqueue { spec, accepted, ended }).await?;
         job.await.map_err(|_| stopping())?.map(drop)
@@ -136,14 +136,14 @@ impl Work {
 
     /// Submits a job without waiting, and drops it if the queue is full. Use this only for work
     /// that will be rediscovered.
-    pub fn leave(&self, spec: JobSpec) {
+    pub fn try_submit(&self, spec: JobSpec) {
         let ((accepted, _), (ended, _)) = (oneshot::channel(), oneshot::channel());
         self.commands.try_send(Command::Enqueue { spec, accepted, ended }).ok();
     }
 
     /// Delivers a message from another peer. It is dropped if the queue is busy, which the protocol
     /// tolerates.
-    pub fn listen(&self, from: PeerId, body: Bytes) {
+    pub fn deliver(&self, from: PeerId, body: Bytes) {
         if self.commands.try_send(Command::Message(from, body)).is_err() {
             self.metrics.messages_lost.inc();
         }
@@ -155,7 +155,7 @@ impl Work {
     }
 
     /// Reports that a peer went offline or restarted, which ends its leases.
-    pub(crate) async fn gone(&self, peer: PeerId) {
+    pub(crate) async fn peer_gone(&self, peer: PeerId) {
         self.send_command(Command::Gone(peer)).await.ok();
     }
 
@@ -178,7 +178,7 @@ impl Work {
     ///
     /// # Errors
     /// [`Kind::Unavailable`] during shutdown.
-    pub async fn look(&self) -> Result<(Summary, Vec<DeadLetter>), Fault> {
+    pub async fn inspect(&self) -> Result<(Summary, Vec<DeadLetter>), Fault> {
         let (reply, seen) = oneshot::channel();
         self.send_command(Command::Inspect(reply)).await?;
         seen.await.map_err(|_| stopping())
@@ -189,10 +189,14 @@ impl Work {
     /// # Errors
     /// [`Kind::NotFound`] if this peer has no such failed job, or [`Kind::Unavailable`] during
     /// shutdown.
-    pub async fn settle_letter(&self, number: u64, action: LetterWish) -> Result<(), Fault> {
-        let (reply, answer) = oneshot::channel();
+    pub async fn resolve_failed_job(
+        &self,
+        number: u64,
+        action: FailedJobAction,
+    ) -> Result<(), Fault> {
+        let (reply, result) = oneshot::channel();
         self.send_command(Command::DeadLetter { number, action, reply }).await?;
-        answer.await.map_err(|_| stopping())?
+        result.await.map_err(|_| stopping())?
     }
 
     #[must_use]

@@ -9,7 +9,8 @@ mod metrics;
 mod rows;
 mod task;
 
+pub use crate::compat::names::work::*;
+pub use handle::{FailedJobAction, Work};
 pub(crate) use handle::{Inbox, Task};
-pub use handle::{LetterWish, Work};
 pub use metrics::WorkMetrics;
-pub(crate) use task::{Suiting, run};
+pub(crate) use task::{SuitabilityFn, run};

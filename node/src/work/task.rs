@@ -15,7 +15,7 @@ use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
 use tracing::{debug, warn};
 
-use super::handle::{Command, Ended, Inbox, LetterWish, Task};
+use super::handle::{Command, Ended, FailedJobAction, Inbox, Task};
 use super::rows;
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Net};
 
@@ -25,7 +25,7 @@ const COMMAND_BATCH_MAX: usize = 256;
 const SENDS_MAX: usize = 256;
 
 /// Rates how well a job suits a peer, based on the placement.
-pub(crate) type Suiting = Arc<dyn Fn(PeerId, &JobSpec) -> Affinity + Send + Sync>;
+pub(crate) type SuitabilityFn = Arc<dyn Fn(PeerId, &JobSpec) -> Affinity + Send + Sync>;
 
 /// The channels on which a submitter learns that its job was accepted, and how it ended.
 type Waiting = (oneshot::Sender<Result<JobId, Fault>>, Ended);
@@ -34,7 +34,7 @@ struct QueueTask<E: Env> {
     env: E,
     inbox: Inbox,
     queue: Queue,
-    suiting: Suiting,
+    suitability: SuitabilityFn,
     /// Submissions that await acceptance, by tag.
     submissions: BTreeMap<u64, Waiting>,
     /// The waiters of each job. Callers limit how many wait for one job.
@@ -55,7 +55,7 @@ pub(crate) async fn run<E: Env>(
     env: E,
     policy: Policy,
     inbox: Inbox,
-    suiting: Suiting,
+    suitability: SuitabilityFn,
 ) -> Result<(), DiskError> {
     let rows::Stored { rows, numbers } = rows::read(env.disk()).await?;
     let own = env.net().local_peer();
@@ -64,7 +64,7 @@ pub(crate) async fn run<E: Env>(
         env,
         inbox,
         queue,
-        suiting,
+        suitability,
         submissions: BTreeMap::new(),
         awaited: BTreeMap::new(),
         started: BTreeMap::new(),
@@ -167,14 +167,14 @@ impl<E: Env> QueueTask<E> {
                 }
                 reply.send(Ok(())).ok();
                 match action {
-                    LetterWish::Retry => Input::Revive { job },
-                    LetterWish::Forget => Input::Cancel { job },
+                    FailedJobAction::Retry => Input::Revive { job },
+                    FailedJobAction::Forget => Input::Cancel { job },
                 }
             }
             Command::Inspect(reply) => {
-                let letters = self.queue.dead_letters().collect();
+                let failed_jobs = self.queue.dead_letters().collect();
                 // The caller may have been cancelled.
-                reply.send((self.queue.summary(), letters)).ok();
+                reply.send((self.queue.summary(), failed_jobs)).ok();
                 return;
             }
         };
@@ -182,8 +182,8 @@ impl<E: Env> QueueTask<E> {
     }
 
     fn handle(&mut self, input: Input, out: &mut Vec<Output>) {
-        let suiting = Arc::clone(&self.suiting);
-        self.queue.handle(self.env.now(), input, &|peer, spec| suiting(peer, spec), out);
+        let suitability = Arc::clone(&self.suitability);
+        self.queue.handle(self.env.now(), input, &|peer, spec| suitability(peer, spec), out);
     }
 
     /// Persists the changes in `out`, then performs the other outputs in order, including any that

@@ -151,8 +151,8 @@ async fn a_malformed_document_leaves_tags_locks_and_objects_unchanged() {
     let acl = s3.get("safe/a?acl=").await;
     s3.put("safe/a?acl=", &acl).await;
     let (grants, owner) = acl.split_once("<Owner>").unwrap();
-    let given_away = format!("{grants}<Owner>{}", owner.replacen("<ID>admin", "<ID>ann", 1));
-    fails(s3.request("PUT /safe/a?acl=").body(given_away), 403, "AccessDenied").await;
+    let other_owner = format!("{grants}<Owner>{}", owner.replacen("<ID>admin", "<ID>ann", 1));
+    fails(s3.request("PUT /safe/a?acl=").body(other_owner), 403, "AccessDenied").await;
     assert_eq!(state().await, before);
     s3.request("HEAD /new").expect(404).await;
 }

@@ -89,11 +89,11 @@ async fn overwriting_deleting_and_revoking_withdraw_an_object_without_s3_version
     for bucket in ["native", "plain"] {
         // A public listing must not change the result.
         s3.with(&format!("PUT /{bucket}?acl="), PUBLIC_READ).expect(200).await;
-        for way in ["overwrite", "native-overwrite", "delete", "native-delete", "revoke"] {
-            let name = format!("{bucket}/{way}");
+        for withdrawal in ["overwrite", "native-overwrite", "delete", "native-delete", "revoke"] {
+            let name = format!("{bucket}/{withdrawal}");
             let shared = site.share(&name).await;
             let native = |method| daemon.admin(&format!("{method} /api/v1/objects/{name}"));
-            let request = match way {
+            let request = match withdrawal {
                 "overwrite" => s3.request(&format!("PUT /{name}")).body("new"),
                 "native-overwrite" => native("PUT").body("new"),
                 "delete" => s3.request(&format!("DELETE /{name}")),

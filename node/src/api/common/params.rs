@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_name_roots_versions_or_anything() {
+    fn preconditions_accept_cids_versions_and_wildcards() {
         let cid = Cid::of(Codec::Raw, b"x");
         let found = precondition(&headers("if-match", &format!("\"{cid}\", \"7\""))).unwrap();
         assert_eq!(found.if_match, Some(Match::OneOf(vec![Tag::Root(cid), Tag::Version(7)])));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_twice_is_refused() {
+    fn rejects_repeated_parameters() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let mut params =
             Params::new(vec![pair("limit", "5"), pair("tag", "a=1"), pair("tag", "b=2")]);

@@ -13,7 +13,7 @@ use crate::api::common::Api;
 use crate::api::common::auth::{Caller, GUARDED};
 use crate::api::common::problem::Failure;
 use crate::env::Env;
-use crate::search::{Asked, Part};
+use crate::search::{Part, QueryOutcome};
 
 /// Lists the known clusters and the state of their catalogs.
 #[utoipa::path(get, path = "/api/v1/catalog/clusters",
@@ -34,8 +34,8 @@ pub(super) async fn clusters(
     let known = api.node.catalogs().known();
     let part = |known: &ClusterStatus| {
         // Only a summary of this catalog is stored, so searches query its cluster if it may match.
-        let is_asked = api.node.catalogs().is_summed(known.cluster);
-        let asked = is_asked.then_some(Asked::Answered);
+        let is_queried = api.node.catalogs().is_summed(known.cluster);
+        let asked = is_queried.then_some(QueryOutcome::Answered);
         Part { asked, ..Part::of(known.clone(), wall) }
     };
     let mut clusters: Vec<api::KnownCluster> =

@@ -167,7 +167,7 @@ pub(super) async fn invite(
     let label = named(Label::new(&create.label))?;
     let op = Op::Invite { secret_hash: protocol::invite::secret_hash(&secret), expires, label };
     let Outcome::Invited { id } = proposed(&api, &caller, &HeaderMap::new(), op).await? else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     };
     let expires = documents::time_text(expires);
     let invited = api::Invited { id: id.to_string(), ticket: ticket.to_text(), expires };

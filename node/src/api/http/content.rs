@@ -91,13 +91,13 @@ pub(super) async fn store(
     };
     let cid = stored.root.cid.to_string();
     let location = format!("/api/v1/content/{cid}");
-    let answer = api::Stored {
+    let response = api::Stored {
         cid,
         size: stored.root.size,
         dag_bytes: stored.root.dag_bytes,
         blocks: stored.blocks,
     };
-    Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(answer)).into_response())
+    Ok((StatusCode::CREATED, [(header::LOCATION, location)], Json(response)).into_response())
 }
 
 /// Pins a root whose blocks were uploaded one by one.
@@ -260,7 +260,7 @@ pub(super) async fn delete(
     loop {
         let outcome = proposed(&api, &caller, &headers, Op::Unpin { root }).await?;
         let Outcome::Unpinned { pins, more } = outcome else {
-            return Err(documents::other_answer().into());
+            return Err(documents::unexpected_outcome().into());
         };
         any |= pins > 0;
         if !more {

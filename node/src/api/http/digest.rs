@@ -9,7 +9,7 @@ use futures::{TryStreamExt, stream};
 use protocol::api::{DigestAlgorithm, parse_digests};
 use sha2::digest::DynDigest;
 
-use super::headers::list;
+use crate::api::common::headers::list;
 use crate::api::common::problem::Failure;
 
 /// Digest headers, each with the prefix that turns its items into `ALGORITHM=VALUE`.

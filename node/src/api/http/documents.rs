@@ -154,6 +154,6 @@ pub(super) fn invite(ticket: &Ticket) -> api::Invite {
 }
 
 /// Returns the error for a command outcome of the wrong type.
-pub(super) fn other_answer() -> Fault {
+pub(super) fn unexpected_outcome() -> Fault {
     Fault::new(Kind::Internal, "internal error: the command returned an unexpected result")
 }

@@ -47,7 +47,7 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     {
         return unready("this peer has not applied the current topology yet");
     }
-    if let Err(reason) = api.node.meta().in_touch() {
+    if let Err(reason) = api.node.meta().check_quorum_contact() {
         return unready(&clock_error(api.node.env().wall()).unwrap_or_else(|| reason.to_string()));
     }
     Ok("ready\n")

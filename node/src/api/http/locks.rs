@@ -73,21 +73,21 @@ pub(super) async fn change(
             None => proposed(&api, &caller, &headers, Op::LockWithdraw { name, owner }).await?,
         },
     };
-    let mut answer =
+    let mut response =
         LockAnswer { state: LockState::Granted, fence: None, expires_in_ms: None, position: None };
     if let Outcome::Granted { fence, ttl_ms } = outcome {
-        (answer.fence, answer.expires_in_ms) = (Some(fence), Some(ttl_ms));
+        (response.fence, response.expires_in_ms) = (Some(fence), Some(ttl_ms));
     } else if let Outcome::Leased { .. } = outcome {
-        (answer.fence, answer.expires_in_ms) = (request.fence, Some(ttl_ms));
+        (response.fence, response.expires_in_ms) = (request.fence, Some(ttl_ms));
     } else if let Outcome::Queued { position } = outcome {
-        (answer.state, answer.position) = (LockState::Queued, Some(position.into()));
-        return Ok((StatusCode::ACCEPTED, Json(answer)));
+        (response.state, response.position) = (LockState::Queued, Some(position.into()));
+        return Ok((StatusCode::ACCEPTED, Json(response)));
     } else if outcome == Outcome::Done {
-        answer.state = LockState::Released;
+        response.state = LockState::Released;
     } else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     }
-    Ok((StatusCode::OK, Json(answer)))
+    Ok((StatusCode::OK, Json(response)))
 }
 
 /// Returns the holder of a lock and the number of waiters.

@@ -165,7 +165,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>) -> Router {
     let description = openapi::document(description);
     let described = move || {
         let description = description.clone();
-        async move { openapi::answer(description) }
+        async move { openapi::respond(description) }
     };
     let watched: Router<Arc<Api>> = Router::new()
         .route("/healthz", get(health::healthz))

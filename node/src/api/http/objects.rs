@@ -101,7 +101,7 @@ pub(super) async fn put(
     let object = documents::written(&name, &written, &description, caller.user());
     let details = api::ObjectDetails { object, metadata: metadata.into() };
     // Reading the status would make every upload wait until this peer has applied the write.
-    Ok(answered(status, api::ObjectInfo { details, status: api::ObjectStatus::default() }))
+    Ok(object_response(status, api::ObjectInfo { details, status: api::ObjectStatus::default() }))
 }
 
 /// Overwrites part of an object or appends to it.
@@ -156,7 +156,7 @@ pub(super) async fn read(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let meta = params.flag("meta")?.unwrap_or(false);
-    let Some((found, info)) = look(&api, &caller, &name, version, GUARDED).await? else {
+    let Some((found, info)) = find_version(&api, &caller, &name, version, GUARDED).await? else {
         return Err(missing::object(&api, &caller, &name, version).await);
     };
     let subject = format!("{bucket}/{key}");
@@ -165,7 +165,7 @@ pub(super) async fn read(
         Validators { cid, version: Some(found.version), modified: Some(found.modified) };
     if meta {
         let is_not_modified = validators.is_not_modified(&headers, &subject)?;
-        return Ok(answered(
+        return Ok(object_response(
             if is_not_modified { StatusCode::NOT_MODIFIED } else { StatusCode::OK },
             info,
         ));
@@ -216,7 +216,7 @@ pub(super) async fn delete(
         }
     };
     let Outcome::Deleted { version } = proposed(&api, &caller, &headers, op).await? else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     };
     let existed = version.is_some();
     let version = version.map(|version| version.to_string());
@@ -240,7 +240,7 @@ pub(super) async fn act(
     let precondition = params::precondition(&headers)?;
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;
-    let told = told_of(&op);
+    let requested = description_of(&op);
     let op = user_metadata::attach(op, metadata)?;
     let source = if let Op::Copy { from, .. } | Op::Move { from, .. } = &op { from } else { &name };
     let source_bucket = source.bucket.clone();
@@ -257,20 +257,20 @@ pub(super) async fn act(
         && matches!(&outcome, Err(Failure(fault)) if fault.kind == Kind::NotFound)
         && let Some(marker) = acl::revoke_deleted(&api, &caller, &name, &headers).await?
     {
-        return Ok(answered(StatusCode::OK, marker));
+        return Ok(object_response(StatusCode::OK, marker));
     }
     let Outcome::Written(written) =
         missing::check_bucket(&api, &caller, &source_bucket, outcome).await?
     else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     };
     if unpublishes {
         acl::revoke_versions(&api, &caller, &name).await?;
-    } else if told.public && written.replaced.is_none() && !refers {
+    } else if requested.public && written.replaced.is_none() && !refers {
         // A locked version is published in place, so its number does not identify the change.
         api.node.meta().read(Freshness::Latest, |_| Ok(())).await?;
     }
-    object_at(&api, &caller, name, written, &told).await
+    object_at(&api, &caller, name, written, &requested).await
 }
 
 fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<Op, Failure> {
@@ -325,7 +325,7 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
 }
 
 /// Returns the given or the current version of an object, and its document.
-async fn look(
+async fn find_version(
     api: &Api,
     caller: &Caller,
     name: &ObjectName,
@@ -353,28 +353,29 @@ async fn look(
 }
 
 /// Responds with a version that was just written. Its number is a log index, so the read waits for
-/// that entry. If later writes have already trimmed the version, it is described from `told`, the
-/// metadata in the request.
+/// that entry. If later writes have already trimmed the version, it is described from `requested`,
+/// the metadata in the request.
 async fn object_at(
     api: &Api,
     caller: &Caller,
     name: ObjectName,
     written: Written,
-    told: &Description,
+    requested: &Description,
 ) -> Result<Response, Failure> {
     let version = written.version;
-    let object = match look(api, caller, &name, Some(version), Freshness::Since(version)).await? {
-        Some((_, info)) => info,
-        None => {
-            let object = documents::written(&name, &written, told, caller.user());
-            info::without_status(api::Object { current: false, ..object })
-        }
-    };
-    Ok(answered(StatusCode::OK, object))
+    let object =
+        match find_version(api, caller, &name, Some(version), Freshness::Since(version)).await? {
+            Some((_, info)) => info,
+            None => {
+                let object = documents::written(&name, &written, requested, caller.user());
+                info::without_status(api::Object { current: false, ..object })
+            }
+        };
+    Ok(object_response(StatusCode::OK, object))
 }
 
 /// Returns the content type, tags and visibility that a command sets.
-fn told_of(op: &Op) -> Description {
+fn description_of(op: &Op) -> Description {
     let (tags, content_type, public) = if let Op::Put { tags, content, public, .. } = op {
         (Some(tags), Some(&content.content_type), Some(*public))
     } else if let Op::Copy { tags, content_type, .. } = op {
@@ -391,7 +392,7 @@ fn told_of(op: &Op) -> Description {
     }
 }
 
-fn answered(status: StatusCode, info: api::ObjectInfo) -> Response {
+fn object_response(status: StatusCode, info: api::ObjectInfo) -> Response {
     let object = &info.details.object;
     let etag = object.cid.as_ref().map(|cid| format!("\"{cid}\""));
     let version = object.version.clone();

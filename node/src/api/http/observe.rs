@@ -18,6 +18,7 @@ use protocol::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
 use super::headers;
+use crate::api::common::headers::insert;
 use crate::api::common::{Api, Services};
 use crate::api::monitor::{RouteLabels, is_failure};
 use crate::api::s3::{OperationName, RequestId};
@@ -94,7 +95,7 @@ async fn measure(
         debug!(method, path, status, ?elapsed, err, "request served");
     }
     metrics.record(labels, status, elapsed);
-    headers::insert(&mut response, REQUEST_ID, &id);
+    insert(&mut response, REQUEST_ID, &id);
     response.map(|body| CountedBody::wrap(body, &metrics.sent_bytes))
 }
 

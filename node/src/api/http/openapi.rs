@@ -61,7 +61,7 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
 /// and the health and metrics routes.
 fn complete(document: &mut Value) {
     let Some(paths) = document.get_mut("paths").and_then(Value::as_object_mut) else { return };
-    for (path, answers) in [
+    for (path, summary) in [
         ("/healthz", "Liveness probe: succeeds while the process is running."),
         (
             "/readyz",
@@ -79,7 +79,7 @@ fn complete(document: &mut Value) {
         }
         paths.insert(
             path.to_owned(),
-            json!({ "get": { "summary": answers, "responses": responses, "security": [] } }),
+            json!({ "get": { "summary": summary, "responses": responses, "security": [] } }),
         );
     }
     let described = std::mem::take(paths);
@@ -141,7 +141,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
         }
     }
     if let Some(body) = operation.get_mut("requestBody") {
-        tell_bytes(body);
+        mark_binary(body);
     }
     let mut responses = operation.get_mut("responses").and_then(Value::as_object_mut);
     if let Some(responses) = &mut responses
@@ -154,7 +154,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
         responses.entry("default").or_insert(refused);
     }
     for (status, response) in responses.into_iter().flatten() {
-        tell_bytes(response);
+        mark_binary(response);
         let meaning = status.parse().ok().and_then(|status| StatusCode::from_u16(status).ok());
         let meaning = meaning.and_then(|status| status.canonical_reason()).unwrap_or("Response");
         if response.get("description").is_none_or(|text| text == "") {
@@ -164,7 +164,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
 }
 
 /// Marks an octet-stream body as binary. The annotations can only describe it as an array.
-fn tell_bytes(body: &mut Value) {
+fn mark_binary(body: &mut Value) {
     let contents = body.get_mut("content").and_then(Value::as_object_mut);
     for (kind, content) in contents.into_iter().flatten() {
         if kind == "application/octet-stream" {
@@ -193,11 +193,11 @@ fn head_of(mut get: Value) -> Value {
     get
 }
 
-fn parameter(name: &str, place: &str) -> Value {
-    json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": "string" } })
+fn parameter(name: &str, location: &str) -> Value {
+    json!({ "name": name, "in": location, "required": location == "path", "schema": { "type": "string" } })
 }
 
-pub(super) fn answer(document: Bytes) -> Response {
+pub(super) fn respond(document: Bytes) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], document).into_response()
 }
 
@@ -210,7 +210,7 @@ mod tests {
     use super::complete;
 
     #[test]
-    fn every_operation_has_a_name_of_its_own_and_every_parameter_of_its_path() {
+    fn operations_have_unique_ids_and_all_path_parameters() {
         let bare = json!({ "responses": { "200": {}, "404": { "description": "" } } });
         let mut document = json!({ "paths": {
             "/api/v1/objects/{bucket}/{*key}": { "get": bare, "put": bare },
@@ -219,9 +219,9 @@ mod tests {
         complete(&mut document);
         let paths = document["paths"].as_object().unwrap();
         let object = &paths["/api/v1/objects/{bucket}/{key}"];
-        let named = |operation: &Value, place: &str| -> BTreeSet<String> {
+        let named = |operation: &Value, location: &str| -> BTreeSet<String> {
             let all = operation["parameters"].as_array().unwrap().iter();
-            all.filter(|one| one["in"] == place)
+            all.filter(|one| one["in"] == location)
                 .map(|one| one["name"].as_str().unwrap().into())
                 .collect()
         };

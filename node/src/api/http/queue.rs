@@ -11,7 +11,7 @@ use super::id_of;
 use crate::api::common::Api;
 use crate::api::common::auth::Caller;
 use crate::api::common::problem::Failure;
-use crate::work::LetterWish;
+use crate::work::FailedJobAction;
 
 /// Returns this peer's job queue.
 ///
@@ -38,7 +38,7 @@ pub(super) async fn retry(
     caller: Caller,
     Path(number): Path<String>,
 ) -> Result<StatusCode, Failure> {
-    settle(&api, &caller, &number, LetterWish::Retry).await?;
+    settle(&api, &caller, &number, FailedJobAction::Retry).await?;
     Ok(StatusCode::ACCEPTED)
 }
 
@@ -51,11 +51,16 @@ pub(super) async fn forget(
     caller: Caller,
     Path(number): Path<String>,
 ) -> Result<StatusCode, Failure> {
-    settle(&api, &caller, &number, LetterWish::Forget).await?;
+    settle(&api, &caller, &number, FailedJobAction::Forget).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn settle(api: &Api, caller: &Caller, number: &str, wish: LetterWish) -> Result<(), Failure> {
+async fn settle(
+    api: &Api,
+    caller: &Caller,
+    number: &str,
+    action: FailedJobAction,
+) -> Result<(), Failure> {
     caller.must_be_admin()?;
-    Ok(api.node.settle_letter(id_of(number, "a job")?, wish).await?)
+    Ok(api.node.resolve_failed_job(id_of(number, "a job")?, action).await?)
 }

@@ -43,7 +43,7 @@ pub(super) async fn create(
     });
     // A client's idempotency key is not used: a replay would return a secret that was not stored.
     let Outcome::TokenCreated { id } = proposed(&api, &caller, &HeaderMap::new(), op).await? else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     };
     let read = move |state: &dyn Source| query::token_expiry(state, id);
     let expires = api.node.meta().read(Freshness::Since(id), read).await?;

@@ -8,7 +8,7 @@ use axum::extract::{Query, State};
 use protocol::catalog::Reachability;
 use protocol::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol::metadata::Source;
-use protocol::search::Query as Wish;
+use protocol::search::Query as SearchQuery;
 use protocol::{WallTime, api};
 
 use super::documents::time_text;
@@ -18,7 +18,7 @@ use crate::api::common::params::Params;
 use crate::api::common::problem::Failure;
 use crate::env::Env;
 use crate::index::Page;
-use crate::search::{Asked, FoundHit, Part, Scope, Searched};
+use crate::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
 
 /// The default page size.
 const HITS: usize = 20;
@@ -51,7 +51,7 @@ pub(super) async fn find(
     if limit == 0 {
         return Err(Failure::invalid("limit must be at least 1"));
     }
-    let wish = Wish::parse(&text).map_err(|error| Failure::invalid(error.to_string()))?;
+    let parsed = SearchQuery::parse(&text).map_err(|error| Failure::invalid(error.to_string()))?;
     let scope = match (local, cluster) {
         (false, None) => Scope::All,
         (true, None) => Scope::Local,
@@ -67,7 +67,7 @@ pub(super) async fn find(
         let read = move |state: &dyn Source| caller.principal.bucket_filter(state);
         buckets = api.node.meta().read(GUARDED, read).await?;
     }
-    let searched = api.node.search_within(buckets, wish, scope, page).await?;
+    let searched = api.node.search_within(buckets, parsed, scope, page).await?;
     let took = api.node.env().now().since(begun);
     Ok(Json(document(searched, page, millis(took))))
 }
@@ -108,14 +108,14 @@ fn document(searched: Searched, page: Page, took_ms: u64) -> api::Found {
 /// Selects the clusters to list in a response. This one and those that had hits or were queried
 /// come first. The list is capped, because anyone can create thousands of clusters.
 fn named(clusters: &[Part], with_hits: BTreeSet<usize>) -> Vec<&Part> {
-    let says_much = |at: usize, part: &Part| {
+    let is_informative = |at: usize, part: &Part| {
         part.reach.is_none()
             || with_hits.contains(&at)
-            || matches!(part.asked, Some(Asked::Answered | Asked::Late))
+            || matches!(part.asked, Some(QueryOutcome::Answered | QueryOutcome::Late))
     };
-    let (much, little): (Vec<_>, Vec<_>) =
-        clusters.iter().enumerate().partition(|(at, part)| says_much(*at, part));
-    let mut named: Vec<_> = much.into_iter().chain(little).take(SEARCH_CLUSTERS_MAX).collect();
+    let (informative, rest): (Vec<_>, Vec<_>) =
+        clusters.iter().enumerate().partition(|(at, part)| is_informative(*at, part));
+    let mut named: Vec<_> = informative.into_iter().chain(rest).take(SEARCH_CLUSTERS_MAX).collect();
     named.sort_unstable_by_key(|(at, _)| *at);
     named.into_iter().map(|(_, part)| part).collect()
 }
@@ -128,9 +128,9 @@ fn searched_of(part: &Part) -> api::Searched {
 /// Returns whether and how a cluster was searched.
 pub(super) fn state_of(part: &Part) -> api::SearchState {
     match part.asked {
-        Some(Asked::Answered) => return api::SearchState::Asked,
-        Some(Asked::Late) => return api::SearchState::Unanswered,
-        Some(Asked::PassedOver) => return api::SearchState::PassedOver,
+        Some(QueryOutcome::Answered) => return api::SearchState::Asked,
+        Some(QueryOutcome::Late) => return api::SearchState::Unanswered,
+        Some(QueryOutcome::PassedOver) => return api::SearchState::PassedOver,
         None => {}
     }
     match (part.reach, part.age) {

@@ -48,7 +48,7 @@ pub(super) async fn create(
         .map_err(|_| Failure::invalid(r#"the request body must be {"token": "TOKEN"}"#))?;
     let token = token::hash_of(token.trim());
     let credential = Credential::Token(token);
-    let caller = if api.node.meta().in_touch().is_ok() {
+    let caller = if api.node.meta().check_quorum_contact().is_ok() {
         credential.caller(&api, &services, LOCAL_FIRST).await?
     } else {
         credential.local_caller(&api, &services).await?

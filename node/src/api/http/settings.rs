@@ -119,7 +119,7 @@ async fn describe(api: &Api, freshness: Freshness) -> Settings {
 
 async fn version_of(api: &Api, member: &Member) -> api::MemberVersion {
     let view = api.node.peers().view();
-    let is_online = member.peer == view.own() || view.is_there(member.peer);
+    let is_online = member.peer == view.own() || view.is_online(member.peer);
     let build = if is_online { api.node.meta().build_of(member).await } else { None };
     api::MemberVersion {
         peer_id: member.peer.to_string(),

@@ -170,7 +170,7 @@ pub(super) async fn create_token(
     };
     let outcome = proposed(&api, &caller, &HeaderMap::new(), op).await?;
     let Outcome::TokenCreated { id } = outcome else {
-        return Err(documents::other_answer().into());
+        return Err(documents::unexpected_outcome().into());
     };
     let mut expires = None;
     if create.expires_in_ms.is_some() {

@@ -28,7 +28,7 @@ impl Monitor {
         self.requests.register(shoal);
         let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
         shoal.register("build", "Daemon version", version);
-        let has_quorum = node.meta().in_touch().is_ok().into();
+        let has_quorum = node.meta().check_quorum_contact().is_ok().into();
         gauge(shoal, "cluster_has_quorum", "1 if this peer can reach a quorum, else 0", has_quorum);
         let help = "Objects and pins that this peer knows to have lost blocks";
         gauge(shoal, "lost_objects", help, node.lost_objects());

@@ -11,7 +11,7 @@ pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn(
     let env = node.env();
     while !is_stopping() {
         if let Some(reason) = env.disk().index_corruption().filter(|_| may_stop(&node)) {
-            return node.objects().store.give_up(reason);
+            return node.objects().store.fail(reason);
         }
         env.sleep_until(env.now().after(INTERVAL)).await;
     }
@@ -21,7 +21,7 @@ pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn(
 /// if the quorum depends on this peer meanwhile.
 fn may_stop(node: &Node<RealEnv>) -> bool {
     let (status, view) = (node.meta().status(), node.peers().view());
-    let online = status.members.iter().filter(|member| view.is_there(member.peer));
+    let online = status.members.iter().filter(|member| view.is_online(member.peer));
     let online = online.map(|member| member.raft_id.0).collect();
     let voters = status.voters().iter().map(|voter| voter.0).collect();
     may_leave(status.raft_id.0, &online, &voters) || voters.is_subset(&online)

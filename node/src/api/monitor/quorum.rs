@@ -38,7 +38,7 @@ async fn is_metadata_disk_full(node: &Node<RealEnv>) -> bool {
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
 async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
-    let reason = api::quorum_error(&cluster.peers, node.meta().in_touch().is_ok())?;
+    let reason = api::quorum_error(&cluster.peers, node.meta().check_quorum_contact().is_ok())?;
     Some(with_remedy(&reason, node.env().wall()))
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> b
     }
     let (mut failed, mut threshold) = (0_u32, FAILED_CHECKS_AT_STARTUP);
     while !is_stopping() {
-        if node.meta().in_touch().is_ok() {
+        if node.meta().check_quorum_contact().is_ok() {
             if failed >= threshold {
                 info!("quorum restored");
             }

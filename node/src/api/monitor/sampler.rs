@@ -88,7 +88,7 @@ async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
     let cache = node.objects().cache.metrics();
     let (hits, misses) = (cache.hits.get(), cache.misses.get());
     let view = node.peers().view();
-    let unreachable = view.peers().keys().filter(|peer| !view.is_there(**peer));
+    let unreachable = view.peers().keys().filter(|peer| !view.is_online(**peer));
     PeerStats {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         time_ms: env.wall().as_unix_millis(),

@@ -27,7 +27,7 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     repair.is_more |= peers.iter().any(|status| status.peer.is_online() && status.repair.is_none());
     let view = node.peers().view();
     let topology = view.placement().topology();
-    let has_leader = node.meta().in_touch().is_ok();
+    let has_leader = node.meta().check_quorum_contact().is_ok();
     // Several peers can know of the same loss, so their counts cannot be added.
     let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
     let capacity = Capacity::assess(&peers, topology.copies());

@@ -43,10 +43,10 @@ pub(super) fn of(error: &S3Error, call: &Call) -> String {
         }
         (_, "NoSuchVersion") => optional("VersionId", call.params.get("versionId")),
         (_, "InvalidRange") => {
-            let asked = call.headers.get("range").and_then(|value| value.to_str().ok());
+            let requested = call.headers.get("range").and_then(|value| value.to_str().ok());
             let range = call.reply.get("content-range").and_then(|value| value.to_str().ok());
             let size = range.and_then(|range| range.strip_prefix("bytes */"));
-            optional("RangeRequested", asked) + &optional("ActualObjectSize", size)
+            optional("RangeRequested", requested) + &optional("ActualObjectSize", size)
         }
         (_, "PreconditionFailed") => {
             // With several conditions, it is not known which one failed.

@@ -120,11 +120,11 @@ mod tests {
     fn total_limit_holds_across_identities() {
         let (start, total_requests) = (Instant::now(), limits().total_requests);
         let mut rate_limiter = RateLimiter::new(limits(), start);
-        let mut ask = |now| {
+        let mut request = |now| {
             (0..5000).filter(|_| rate_limiter.admits(PeerId::random(), now).is_some()).count()
         };
-        assert_eq!(ask(start), total_requests.burst as usize);
-        assert_eq!(ask(start + 10 * total_requests.refill_interval), 10);
+        assert_eq!(request(start), total_requests.burst as usize);
+        assert_eq!(request(start + 10 * total_requests.refill_interval), 10);
         assert_eq!(rate_limiter.guests.len(), GUESTS_MAX.get());
     }
 

@@ -19,7 +19,7 @@ use tracing::{debug, error};
 
 use super::limits::THROTTLE_DELAY_MAX;
 use super::{GuestBehaviour, Limits, RateLimiter, Request, Response};
-use crate::env::GuestQuestion;
+use crate::env::GuestRequest;
 use crate::net::identity::peer_from_libp2p;
 
 /// A response and its channel, or `None` if the request was dropped.
@@ -39,12 +39,12 @@ pub(in crate::net) struct GuestServer {
     response_permits: Arc<Semaphore>,
     /// A reference count per guest. Each request holds a clone until its response is written.
     open: BTreeMap<PeerId, Arc<()>>,
-    service: mpsc::Sender<GuestQuestion>,
+    service: mpsc::Sender<GuestRequest>,
     waiting: FuturesUnordered<BoxFuture<'static, Waiting>>,
 }
 
 impl GuestServer {
-    pub(in crate::net) fn new(limits: Limits, service: mpsc::Sender<GuestQuestion>) -> Self {
+    pub(in crate::net) fn new(limits: Limits, service: mpsc::Sender<GuestRequest>) -> Self {
         let Limits { response_bytes_max, inbound_per_peer, response_permits, .. } = limits;
         Self {
             rate_limiter: RateLimiter::new(limits, Instant::now()),
@@ -81,19 +81,19 @@ impl GuestServer {
         drop(permit);
         let (service, response_permits) =
             (self.service.clone(), Arc::clone(&self.response_permits));
-        let answer = async move {
+        let response = async move {
             if !wait.is_zero() {
                 sleep(wait).await;
             }
             // Slow readers hold their permits, so bound the wait for one.
             let permit =
                 timeout(THROTTLE_DELAY_MAX, response_permits.acquire_owned()).await.ok()?.ok()?;
-            let (answer, answered) = oneshot::channel();
-            service.try_send(GuestQuestion { from: name, question, answer }).ok()?;
-            let bytes = timeout(NON_MEMBER_REQUEST_TIMEOUT, answered).await.ok()?.ok()?;
+            let (reply, responded) = oneshot::channel();
+            service.try_send(GuestRequest { from: name, question, answer: reply }).ok()?;
+            let bytes = timeout(NON_MEMBER_REQUEST_TIMEOUT, responded).await.ok()?.ok()?;
             Some((channel, Response { bytes, permit: Some(permit), open }))
         };
-        self.waiting.push(Box::pin(async move { (from, answer.await) }));
+        self.waiting.push(Box::pin(async move { (from, response.await) }));
         true
     }
 
@@ -103,24 +103,24 @@ impl GuestServer {
 
     /// Waits for the next request to finish. Cancel-safe.
     pub(in crate::net) async fn next(&mut self) -> Completed {
-        let (from, answered) = self.waiting.next().await?;
-        let (channel, answer) = answered?;
-        if answer.bytes.len() > self.response_bytes_max {
+        let (from, responded) = self.waiting.next().await?;
+        let (channel, response) = responded?;
+        if response.bytes.len() > self.response_bytes_max {
             error!(
-                bytes = answer.bytes.len(),
+                bytes = response.bytes.len(),
                 "response to a non-member peer is too large to send"
             );
             return None;
         }
-        self.rate_limiter.charge(from, answer.bytes.len(), Instant::now());
-        Some((channel, answer))
+        self.rate_limiter.charge(from, response.bytes.len(), Instant::now());
+        Some((channel, response))
     }
 }
 
 /// Sends the response, if the request produced one.
-pub(in crate::net) fn send(guests: &mut GuestBehaviour, answered: Completed) {
-    let Some((channel, answer)) = answered else { return };
-    if guests.send_response(channel, answer).is_err() {
+pub(in crate::net) fn send(guests: &mut GuestBehaviour, responded: Completed) {
+    let Some((channel, response)) = responded else { return };
+    if guests.send_response(channel, response).is_err() {
         debug!("non-member peer disconnected before the response was sent");
     }
 }

@@ -12,7 +12,7 @@ use crate::net::identity::{peer_from_libp2p, peer_to_libp2p};
 pub(in crate::net) enum Admission {
     /// This peer is not in a cluster.
     #[default]
-    Nobody,
+    Closed,
     /// The members of a cluster.
     Members(Protocols, Membership),
 }
@@ -21,7 +21,7 @@ impl Admission {
     pub(in crate::net) fn of(membership: Option<Membership>) -> Self {
         match membership {
             Some(membership) => Self::Members(Protocols::of(membership.cluster), membership),
-            None => Self::Nobody,
+            None => Self::Closed,
         }
     }
 
@@ -30,7 +30,7 @@ impl Admission {
             Self::Members(_, membership) => {
                 membership.members.iter().copied().filter_map(peer_to_libp2p).collect()
             }
-            Self::Nobody => BTreeSet::new(),
+            Self::Closed => BTreeSet::new(),
         }
     }
 
@@ -41,7 +41,7 @@ impl Admission {
                 let peer = peer_from_libp2p(peer)?;
                 membership.members.contains(&peer).then_some(protocols)
             }
-            Self::Nobody => None,
+            Self::Closed => None,
         }
     }
 
@@ -71,8 +71,8 @@ mod tests {
         assert!(!listed.admits(&id(&non_member)));
         // A random id has no Ed25519 key, so it cannot be a member.
         assert!(!listed.admits(&PeerId::random()));
-        for nobody in [Admission::default(), Admission::of(None)] {
-            assert!(!nobody.admits(&id(&member)));
+        for closed in [Admission::default(), Admission::of(None)] {
+            assert!(!closed.admits(&id(&member)));
         }
     }
 }

@@ -259,7 +259,7 @@ impl PeerSession {
         }
         let next = match self.bulk {
             Some(bulk) if self.bulk != self.control || !self.chooses => Some(bulk),
-            Some(_) | None => self.apart_from(self.control).or(self.control),
+            Some(_) | None => self.other_than(self.control).or(self.control),
         };
         if self.bulk == next && self.bulk_requested {
             return;
@@ -269,7 +269,7 @@ impl PeerSession {
         opens.extend(next.into_iter().flat_map(|id| BULK_CLASSES.map(|class| (id, class))));
     }
 
-    fn apart_from(&self, other: Option<ConnectionId>) -> Option<ConnectionId> {
+    fn other_than(&self, other: Option<ConnectionId>) -> Option<ConnectionId> {
         self.fresh().map(|link| link.id).find(|id| Some(*id) != other)
     }
 
@@ -282,7 +282,7 @@ impl PeerSession {
     /// possible, and uses `id` if there is no bulk connection.
     fn replace_control(&mut self, id: ConnectionId, opens: &mut StreamsToOpen) {
         if self.control.is_none() && self.state != State::Idle {
-            let apart = self.bulk.map(|bulk| self.apart_from(Some(bulk)).unwrap_or(bulk));
+            let apart = self.bulk.map(|bulk| self.other_than(Some(bulk)).unwrap_or(bulk));
             let next = apart.unwrap_or(id);
             self.control = Some(next);
             opens.push((next, Class::Control));

@@ -102,7 +102,7 @@ impl SwarmTask {
         debug!(%peer, "connection closed: peer sent too many invalid messages");
         behaviour.kad.remove_peer(&peer);
         // The table stays consistent even if the lock is poisoned.
-        self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
+        self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
         // The peer may already have disconnected.
         let _was_connected = self.swarm.disconnect_peer_id(peer);
     }
@@ -232,12 +232,13 @@ impl SwarmTask {
         }
         let is_member = behaviour.sessions.admits(&peer);
         // The table stays consistent even if the lock is poisoned.
-        let mut strangers = self.parts.strangers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut overlay_peers =
+            self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner);
         match addresses.first() {
-            Some(address) if !is_member => strangers.insert(peer, address.clone()),
-            Some(_) | None => strangers.forget(&peer),
+            Some(address) if !is_member => overlay_peers.insert(peer, address.clone()),
+            Some(_) | None => overlay_peers.forget(&peer),
         }
-        drop(strangers);
+        drop(overlay_peers);
         if is_member && let Some(peer) = peer_from_libp2p(&peer) {
             let addresses = usable_for_member(info.listen_addrs);
             let addresses = addresses.iter().map(Multiaddr::to_string).collect();

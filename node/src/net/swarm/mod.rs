@@ -33,14 +33,14 @@ use super::members::MemberSet;
 use super::metrics::NetMetrics;
 use super::nat::{Observation, Reachability};
 use super::outboxes::{Outboxes, PerClass};
-use super::pending_connects::{PendingConnects, answer};
+use super::pending_connects::{PendingConnects, notify};
 use super::provider_queries::ProviderQueries;
 use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError};
 use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, TransportOptions};
 use crate::env::LogLimiter;
-use crate::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
+use crate::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;
@@ -66,7 +66,7 @@ pub(super) enum Command {
         protocol: GuestProtocol,
         peer: PeerId,
         address: Multiaddr,
-        question: Bytes,
+        request: Bytes,
         reply: Reply,
     },
     /// Publishes a gossip message.
@@ -86,10 +86,10 @@ pub(super) struct SwarmShared {
     pub(super) inboxes: PerClass<mpsc::Sender<Inbound>>,
     pub(super) events: mpsc::Sender<NetEvent>,
     pub(super) commands: mpsc::Receiver<Command>,
-    pub(super) guests: mpsc::Sender<GuestQuestion>,
-    pub(super) overlay: mpsc::Sender<GuestQuestion>,
+    pub(super) guests: mpsc::Sender<GuestRequest>,
+    pub(super) overlay: mpsc::Sender<GuestRequest>,
     pub(super) gossip: mpsc::Sender<Gossip>,
-    pub(super) strangers: Arc<Mutex<OverlayPeers>>,
+    pub(super) overlay_peers: Arc<Mutex<OverlayPeers>>,
     pub(super) admission: Arc<Latest<Admission>>,
     pub(super) stop: CancellationToken,
 }
@@ -128,7 +128,7 @@ struct GuestEndpoint {
 }
 
 impl GuestEndpoint {
-    fn new(limits: Limits, service: mpsc::Sender<GuestQuestion>) -> Self {
+    fn new(limits: Limits, service: mpsc::Sender<GuestRequest>) -> Self {
         let client = GuestClient::new(&limits);
         Self { server: GuestServer::new(limits, service), client }
     }
@@ -245,11 +245,11 @@ impl SwarmTask {
                     Err(_) => self.backlog.clear(),
                 },
                 _ = tick.tick() => self.on_tick(),
-                answered = self.guests.server.next(), if self.guests.server.has_pending() => {
-                    guests::send(&mut self.swarm.behaviour_mut().guests, answered);
+                responded = self.guests.server.next(), if self.guests.server.has_pending() => {
+                    guests::send(&mut self.swarm.behaviour_mut().guests, responded);
                 }
-                answered = self.overlay.server.next(), if self.overlay.server.has_pending() => {
-                    guests::send(&mut self.swarm.behaviour_mut().overlay, answered);
+                responded = self.overlay.server.next(), if self.overlay.server.has_pending() => {
+                    guests::send(&mut self.swarm.behaviour_mut().overlay, responded);
                 }
                 verdict = self.gossip_validator.next(), if self.gossip_validator.has_pending() => {
                     if let Some(verdict) = verdict {
@@ -317,7 +317,7 @@ impl SwarmTask {
         match command {
             Command::Connect { peer, done } => match peer_to_libp2p(peer) {
                 Some(id) => self.connect(id, Some(done), false),
-                None => answer(done, false),
+                None => notify(done, false),
             },
             Command::Dial { peer, addresses } => {
                 let Some(id) = peer_to_libp2p(peer) else { return };
@@ -329,9 +329,9 @@ impl SwarmTask {
                     && self.swarm.behaviour_mut().sessions.add_addresses(id, addresses);
                 self.connect(id, None, has_new_address);
             }
-            Command::GuestRequest { protocol, peer, address, question, reply } => {
+            Command::GuestRequest { protocol, peer, address, request, reply } => {
                 let (endpoint, guests) = self.endpoint(protocol);
-                endpoint.client.request(guests, peer, address, question, reply);
+                endpoint.client.request(guests, peer, address, request, reply);
             }
             Command::Gossip { bytes } => {
                 gossip::publish(&mut self.swarm.behaviour_mut().gossip, &bytes);
@@ -355,11 +355,11 @@ impl SwarmTask {
     ) {
         let is_own = peer == *self.swarm.local_peer_id();
         if is_own || self.stream_tasks.has_session(&peer) {
-            waiter.into_iter().for_each(|waiter| answer(waiter, !is_own));
+            waiter.into_iter().for_each(|waiter| notify(waiter, !is_own));
             return;
         }
         if !self.swarm.behaviour().sessions.admits(&peer) {
-            waiter.into_iter().for_each(|waiter| answer(waiter, false));
+            waiter.into_iter().for_each(|waiter| notify(waiter, false));
             self.emit(peer, NetEvent::Unreachable);
             return;
         }

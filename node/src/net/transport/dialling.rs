@@ -139,8 +139,8 @@ mod tests {
         ) -> Result<Self::Dial, TransportError<io::Error>> {
             self.dialled += 1;
             let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-            let is_there = self.dialled > self.refuses;
-            Ok(ready(if is_there { Ok(self.dialled) } else { Err(refused()) }))
+            let is_reachable = self.dialled > self.refuses;
+            Ok(ready(if is_reachable { Ok(self.dialled) } else { Err(refused()) }))
         }
 
         fn poll(

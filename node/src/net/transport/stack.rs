@@ -216,7 +216,7 @@ mod tests {
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         assert!(transport.dial(address, options).unwrap().await.is_err());
         // A busy machine may send the handshake twice, with up to two packets each time.
-        let asked = std::iter::from_fn(|| silent.recv(&mut [0; 2_000]).ok()).count();
-        assert!((1..=3).contains(&asked), "{asked} packets");
+        let packets = std::iter::from_fn(|| silent.recv(&mut [0; 2_000]).ok()).count();
+        assert!((1..=3).contains(&packets), "{packets} packets");
     }
 }

@@ -125,8 +125,8 @@ impl Tls {
     where
         C: AsyncRead + AsyncWrite + Unpin,
     {
-        let nobody = ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into());
-        identified(self.connector.connect(nobody, buffered(socket)).await?.into())
+        let unspecified = ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into());
+        identified(self.connector.connect(unspecified, buffered(socket)).await?.into())
     }
 }
 
@@ -268,9 +268,9 @@ mod tests {
             assert_eq!((we, they), (ours.public().to_peer_id(), theirs.public().to_peer_id()));
             our_end.write_all(b"hello").await.unwrap();
             our_end.flush().await.unwrap();
-            let mut heard = [0; 5];
-            their_end.read_exact(&mut heard).await.unwrap();
-            assert_eq!(&heard, b"hello");
+            let mut received = [0; 5];
+            their_end.read_exact(&mut received).await.unwrap();
+            assert_eq!(&received, b"hello");
         }
     }
 }

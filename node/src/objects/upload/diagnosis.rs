@@ -16,7 +16,7 @@ impl<E: Env> UploadTask<E> {
     /// Rewrites the state machine's error if full or offline peers explain it.
     pub(super) fn diagnose(&self, fault: Fault) -> Fault {
         let view = self.context.peers.view();
-        let offline = self.touched.iter().copied().filter(|peer| !view.is_there(*peer)).collect();
+        let offline = self.touched.iter().copied().filter(|peer| !view.is_online(*peer)).collect();
         let needed = requirement(self.replicas);
         let detail = match (describe(&view, &self.full), describe(&view, &offline)) {
             (Some(full), Some(offline)) if fault.kind == Kind::Full => format!(
@@ -40,7 +40,8 @@ impl<E: Env> UploadTask<E> {
     /// Returns what else would help, if too few storage peers are online.
     fn alternatives(&self, view: &View) -> String {
         let peers = view.placement().topology().peers().iter();
-        let online = peers.filter(|peer| peer.capacity_bytes > 0 && view.is_there(peer.id)).count();
+        let online =
+            peers.filter(|peer| peer.capacity_bytes > 0 && view.is_online(peer.id)).count();
         if online == 0 || online >= self.replicas.write_quorum() {
             return String::new();
         }

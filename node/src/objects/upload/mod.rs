@@ -404,11 +404,11 @@ impl<E: Env> UploadTask<E> {
     fn queue_missing_replicas(&self, cid: Cid, bytes_len: u32, stored: Vec<PeerId>) {
         let view = self.context.peers.view();
         let holders = view.placement().replica_set(Partition::of(&cid));
-        let lacking = holders.filter(|peer| view.is_there(*peer) && !stored.contains(peer));
+        let lacking = holders.filter(|peer| view.is_online(*peer) && !stored.contains(peer));
         let copies = u8::try_from(stored.len()).unwrap_or(u8::MAX);
         for target in lacking {
             let restore = Restore { owner: self.owner, target, sources: stored.clone() };
-            self.context.work.leave(restore.job(JobKind::Repair, cid, bytes_len, copies));
+            self.context.work.try_submit(restore.job(JobKind::Repair, cid, bytes_len, copies));
         }
     }
 

@@ -158,7 +158,7 @@ pub(super) async fn forward<E: Env>(
     let end = started.after(timeouts.lock().for_brought());
     let relayed = tokio::select! {
         biased; // prefer events to the deadline
-        relayed = copy.context.work.do_now(job) => relayed,
+        relayed = copy.context.work.submit_and_wait(job) => relayed,
         () = env.sleep_until(end) => {
             timeouts.lock().ran_out(env.now(), holder);
             debug!(%holder, %peer, cid = %copy.cid, "replica relay timed out");

@@ -40,18 +40,18 @@ impl<E: Env> PeerComparison<'_, E> {
         let peer = self.peer;
         let (snapshot, env) = (self.snapshot.clone(), &self.context.env);
         let started = env.compute(move || Comparison::new(&snapshot.view(), peer)).await;
-        let (mut comparison, mut question) = started;
+        let (mut comparison, mut request) = started;
         loop {
-            let answer = self.send(question).await?;
+            let response = self.send(request).await?;
             let snapshot = self.snapshot.clone();
             let step = env.compute(move || {
-                let step = comparison.answered(&snapshot.view(), &answer);
+                let step = comparison.answered(&snapshot.view(), &response);
                 (comparison, step)
             });
             let (again, step) = step.await;
             comparison = again;
             match step {
-                Step::Ask(next) => question = next,
+                Step::Ask(next) => request = next,
                 Step::Done(differing) => return Ok(differing),
                 Step::OtherEpoch(epoch) => return Err(epoch_mismatch(peer, epoch)),
                 Step::Nonsense => return Err(mismatched_response(peer)),
@@ -64,8 +64,8 @@ impl<E: Env> PeerComparison<'_, E> {
     /// # Errors
     /// See [`Self::differing`].
     pub(super) async fn checked(&self, partitions: &[Partition]) -> Result<Vec<Partition>, Fault> {
-        let question = check(&self.snapshot.view(), partitions);
-        match self.send(question).await? {
+        let request = check(&self.snapshot.view(), partitions);
+        match self.send(request).await? {
             InventoryResponse::Differing(differing)
                 if differing.iter().all(|one| partitions.binary_search(one).is_ok()) =>
             {
@@ -90,7 +90,7 @@ impl<E: Env> PeerComparison<'_, E> {
         partitions: &[Partition],
         findings: &mut Findings,
     ) -> Result<BTreeSet<Partition>, Fault> {
-        let epoch = self.snapshot.desired.epoch();
+        let epoch = self.snapshot.assignment.epoch();
         let mut lacking = BTreeSet::new();
         for part in partitions.chunks(INVENTORY_PARTITIONS_MAX) {
             let mut comparison = RowComparison::new(epoch, part.to_vec());
@@ -109,7 +109,7 @@ impl<E: Env> PeerComparison<'_, E> {
                         let page = page(&self.context.store, partitions, after).await?;
                         comparison.page(Side::Here, page)
                     }
-                    RowStep::Ask(question) => match self.send(question).await? {
+                    RowStep::Ask(request) => match self.send(request).await? {
                         InventoryResponse::Rows(page) => comparison.page(Side::There, page),
                         InventoryResponse::Epoch(epoch) => {
                             return Err(epoch_mismatch(self.peer, epoch));
@@ -140,8 +140,8 @@ impl<E: Env> PeerComparison<'_, E> {
         Ok(missing)
     }
 
-    async fn send(&self, question: InventoryRequest) -> Result<InventoryResponse, Fault> {
-        let request = Request::Inventory { body: question.encode() };
+    async fn send(&self, request: InventoryRequest) -> Result<InventoryResponse, Fault> {
+        let request = Request::Inventory { body: request.encode() };
         let call = self.context.rpc.call(self.peer, Class::Background, request, REQUEST_TIMEOUT);
         let Reply::Inventory { body } = call.await? else {
             return Err(mismatched_response(self.peer));

@@ -18,7 +18,7 @@ use crate::env::Env;
 use crate::meta::Freshness;
 use crate::peers::View;
 use crate::repair::{RepairContext, recovered};
-use crate::store::{Departed, Proviso};
+use crate::store::{DeletedPartitions, DeletionGuard};
 
 #[derive(Clone, Debug)]
 pub(super) struct EvictionContext {
@@ -47,7 +47,7 @@ pub(super) struct SurplusPartitions<'a> {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EvictionOutcome {
-    pub(super) departed: Departed,
+    pub(super) deleted: DeletedPartitions,
     /// Whether more can be evicted after further confirmations or a delay.
     pub(super) is_open: bool,
 }
@@ -69,16 +69,16 @@ impl<'a> SurplusPartitions<'a> {
     /// incarnation are those at the start of the request.
     pub(super) fn confirm(
         &mut self,
-        asked: Instant,
+        requested_at: Instant,
         (peer, incarnation): (PeerId, Option<u64>),
         shared: &[Partition],
         lacking: &BTreeSet<Partition>,
     ) {
         self.incarnations.extend(incarnation.map(|incarnation| (peer, incarnation)));
-        let InventorySnapshot { desired, summary, .. } = self.snapshot;
+        let InventorySnapshot { assignment, summary, .. } = self.snapshot;
         for partition in shared.iter().filter(|partition| !lacking.contains(partition)) {
             let state = (*partition, summary.stamp(*partition));
-            self.confirmations.confirm(asked, desired.epoch(), state, peer);
+            self.confirmations.confirm(requested_at, assignment.epoch(), state, peer);
         }
     }
 
@@ -107,17 +107,18 @@ impl<'a> SurplusPartitions<'a> {
         let Some(pause) = eviction.gate.pause().await else { return Ok(outcome) };
         let (evictable, evidence) = self.evictable(context.env.now(), &mut outcome);
         let count = evictable.len() as u64;
-        let proviso = proviso(context, evidence, self.corrupt_before, self.incarnations.clone());
-        let departed = context.store.depart(evictable, proviso).await;
+        let deletion_guard =
+            deletion_guard(context, evidence, self.corrupt_before, self.incarnations.clone());
+        let deleted = context.store.delete_partitions(evictable, deletion_guard).await;
         // Invalidate after an error too, since it does not say what was deleted.
         eviction.inventory.invalidate();
         drop(pause);
-        outcome.departed = departed?;
-        outcome.is_open |= outcome.departed.partitions < count;
+        outcome.deleted = deleted?;
+        outcome.is_open |= outcome.deleted.partitions < count;
         debug!(
-            epoch = self.snapshot.desired.epoch().0,
-            partitions = outcome.departed.partitions,
-            bytes = outcome.departed.bytes,
+            epoch = self.snapshot.assignment.epoch().0,
+            partitions = outcome.deleted.partitions,
+            bytes = outcome.deleted.bytes,
             "surplus partitions deleted"
         );
         Ok(outcome)
@@ -129,7 +130,7 @@ impl<'a> SurplusPartitions<'a> {
         let committed =
             context.meta.read(Freshness::Latest, |state| query::topologies(state)).await?;
         let latest = committed.first().map(Topology::epoch);
-        Ok(latest == Some(self.snapshot.desired.epoch()))
+        Ok(latest == Some(self.snapshot.assignment.epoch()))
     }
 
     /// Returns the evictable partitions and the evidence for each.
@@ -164,24 +165,24 @@ pub(super) fn incarnation(view: &View, peer: PeerId) -> Option<u64> {
 /// Builds the condition that the store checks at the moment of deletion: the topology is unchanged,
 /// the confirming peers are online and have not restarted, the evidence has not expired, and no new
 /// corruption has hidden a reference.
-fn proviso<E: Env>(
+fn deletion_guard<E: Env>(
     context: &RepairContext<E>,
     evidence: Vec<DropEvidence>,
     CorruptBefore(corrupt_before): CorruptBefore,
     incarnations: BTreeMap<PeerId, u64>,
-) -> Proviso {
+) -> DeletionGuard {
     let until = evidence.iter().map(|one| one.until).min();
     let epochs: BTreeSet<_> = evidence.iter().map(|one| one.epoch).collect();
     let holders: BTreeSet<PeerId> = evidence.into_iter().flat_map(|one| one.holders).collect();
     let (env, peers, store) = (context.env.clone(), context.peers.clone(), context.store.clone());
-    Proviso::new(move || {
+    DeletionGuard::new(move || {
         let view = peers.view();
         let epoch = view.placement().topology().epoch();
-        epochs.iter().all(|asked| *asked == epoch)
+        epochs.iter().all(|requested_at| *requested_at == epoch)
             && until.is_some_and(|until| env.now() <= until)
             && holders.iter().all(|peer| {
                 let confirmed = incarnations.get(peer).copied();
-                view.is_there(*peer)
+                view.is_online(*peer)
                     && confirmed.is_some()
                     && incarnation(&view, *peer) == confirmed
             })

@@ -66,7 +66,7 @@ impl Heal {
     /// # Errors
     /// [`Kind::Busy`] if the queue is full, [`Kind::Invalid`] if the request is malformed, or the
     /// store's error.
-    pub async fn answer(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
+    pub async fn handle_request(&self, from: PeerId, body: Bytes) -> Result<Bytes, Fault> {
         let (reply, answer) = oneshot::channel();
         self.requests.try_send(QueuedRequest { from, body, reply }).map_err(
             |error| match error {

@@ -18,7 +18,7 @@ use super::HealMetrics;
 use super::handle::stopping;
 use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::{Rows, RowsWanted, Store, SummaryCache};
+use crate::store::{InventoryPage, InventoryQuery, Store, SummaryCache};
 
 /// Maximum age of a summary used in responses. One comparison's requests arrive within this time.
 const AGE_MAX: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const AGE_SCANS: u32 = 10;
 
 /// Cached desired placements, each at most the size of a placement table. Few are needed, because
 /// peers mostly agree on which are offline.
-const DESIRED_MAX: usize = 3;
+const ASSIGNMENTS_MAX: usize = 3;
 
 /// Queued snapshot requests.
 const WAITING_MAX: usize = 64;
@@ -37,7 +37,7 @@ const WAITING_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(super) struct InventorySnapshot {
     pub(super) own: PeerId,
-    pub(super) desired: Arc<ReplicaAssignment>,
+    pub(super) assignment: Arc<ReplicaAssignment>,
     pub(super) summary: Arc<Summary>,
     /// Duration of the last full scan, which estimates how long another peer may need for its own.
     pub(super) full_scan: Duration,
@@ -46,7 +46,7 @@ pub(super) struct InventorySnapshot {
 impl InventorySnapshot {
     /// Borrows the snapshot for `protocol::repair`.
     pub(super) fn view(&self) -> View<'_> {
-        View { own: self.own, desired: &self.desired, summary: &self.summary }
+        View { own: self.own, desired: &self.assignment, summary: &self.summary }
     }
 }
 
@@ -88,7 +88,7 @@ impl Inventory {
             latest: None,
             evictions: Arc::clone(&evictions),
             age_max: AGE_MAX,
-            desired: VecDeque::new(),
+            assignment: VecDeque::new(),
         };
         context.env.spawn("heal.inventory", task.run(inbox));
         Self { wanted, evictions }
@@ -124,7 +124,7 @@ struct InventoryTask<E: Env> {
     evictions: Arc<AtomicU64>,
     age_max: Duration,
     /// Oldest first.
-    desired: VecDeque<Arc<ReplicaAssignment>>,
+    assignment: VecDeque<Arc<ReplicaAssignment>>,
 }
 
 impl<E: Env> InventoryTask<E> {
@@ -141,14 +141,15 @@ impl<E: Env> InventoryTask<E> {
         scope: Scope,
         age: SummaryAge,
     ) -> Result<InventorySnapshot, Fault> {
-        let desired = self.desired(scope).await?;
+        let assignment = self.assignment(scope).await?;
         let summary = self.summary(age).await?;
         let own = self.context.peers.view().own();
-        Ok(InventorySnapshot { own, desired, summary, full_scan: self.full_scan })
+        Ok(InventorySnapshot { own, assignment, summary, full_scan: self.full_scan })
     }
 
-    async fn desired(&mut self, scope: Scope) -> Result<Arc<ReplicaAssignment>, Fault> {
-        if let Some(found) = self.desired.iter().find(|desired| *desired.scope() == scope) {
+    async fn assignment(&mut self, scope: Scope) -> Result<Arc<ReplicaAssignment>, Fault> {
+        if let Some(found) = self.assignment.iter().find(|assignment| *assignment.scope() == scope)
+        {
             return Ok(Arc::clone(found));
         }
         let placement = Arc::clone(self.context.peers.view().placement());
@@ -163,11 +164,11 @@ impl<E: Env> InventoryTask<E> {
             .compute(move || Arc::new(ReplicaAssignment::new(placement, scope)))
             .await;
         // Earlier epochs are no longer requested.
-        self.desired.retain(|desired| desired.epoch() == epoch);
-        if self.desired.len() >= DESIRED_MAX {
-            self.desired.pop_front();
+        self.assignment.retain(|assignment| assignment.epoch() == epoch);
+        if self.assignment.len() >= ASSIGNMENTS_MAX {
+            self.assignment.pop_front();
         }
-        self.desired.push_back(Arc::clone(&made));
+        self.assignment.push_back(Arc::clone(&made));
         Ok(made)
     }
 
@@ -209,8 +210,8 @@ pub(super) async fn page<E: Env>(
     // Read one extra row to detect whether more follow.
     while found.len() <= INVENTORY_ROWS_MAX {
         let limit = INVENTORY_ROWS_MAX + 1 - found.len();
-        let wanted = RowsWanted { partitions: Some(Arc::clone(&partitions)), after, limit };
-        let Rows { rows, next } = store.rows(wanted).await?;
+        let wanted = InventoryQuery { partitions: Some(Arc::clone(&partitions)), after, limit };
+        let InventoryPage { rows, next } = store.rows(wanted).await?;
         found.extend(rows);
         if next.is_none() {
             break;

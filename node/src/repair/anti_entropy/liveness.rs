@@ -37,9 +37,9 @@ impl LivenessSnapshot {
 }
 
 impl LivenessTracker {
-    /// Creates a tracker that replaces peers offline for longer than `away`.
-    pub(super) fn new(away: Duration) -> Self {
-        let absences = Absences::new(away);
+    /// Creates a tracker that replaces peers offline for longer than `offline_timeout`.
+    pub(super) fn new(offline_timeout: Duration) -> Self {
+        let absences = Absences::new(offline_timeout);
         Self {
             absences,
             seen: LivenessSnapshot::default(),

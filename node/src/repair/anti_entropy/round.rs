@@ -23,7 +23,7 @@ use super::evict::{
 use super::inventory::{InventorySnapshot, SummaryAge};
 use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::Departed;
+use crate::store::DeletedPartitions;
 
 /// Peers compared concurrently, so that a slow one does not delay the rest.
 const COMPARED_MAX: usize = 8;
@@ -68,13 +68,13 @@ impl<'a, E: Env> PeerTimeouts<'a, E> {
     async fn wait<T: Send>(
         &mut self,
         peer: PeerId,
-        asked: impl Future<Output = Result<T, Fault>> + Send,
+        request: impl Future<Output = Result<T, Fault>> + Send,
     ) -> Result<T, Fault> {
         let started = self.env.now();
         let taken = self.taken.entry(peer).or_default();
-        let answer = self.env.in_time(self.each.saturating_sub(*taken), asked).await;
+        let response = self.env.in_time(self.each.saturating_sub(*taken), request).await;
         *taken += self.env.now().since(started);
-        answer
+        response
     }
 }
 
@@ -82,7 +82,7 @@ impl<'a, E: Env> PeerTimeouts<'a, E> {
 #[derive(Debug)]
 pub(super) struct RoundReport {
     /// The placement that the round used.
-    pub(super) desired: Arc<ReplicaAssignment>,
+    pub(super) assignment: Arc<ReplicaAssignment>,
     /// Missing replicas in the partitions that this peer coordinates.
     pub(super) repairs: Vec<Repair>,
     /// Partitions stored here but assigned elsewhere, sorted.
@@ -102,7 +102,7 @@ pub(super) struct RoundReport {
     /// Duration of the local scan: the round's cost, excluding time spent waiting for peers.
     pub(super) scan: Duration,
     /// What was evicted.
-    pub(super) departed: Departed,
+    pub(super) deleted: DeletedPartitions,
     /// Whether more may be evicted soon.
     pub(super) is_open: bool,
 }
@@ -122,7 +122,7 @@ pub(super) async fn round<E: Env>(
     let scan = context.env.now().since(started);
     let timeout = context.rpc.timeouts().scale(timeout.beside(scan.max(snapshot.full_scan)));
     let mut round = RoundReport {
-        desired: Arc::clone(&snapshot.desired),
+        assignment: Arc::clone(&snapshot.assignment),
         repairs: Vec::new(),
         strays: Vec::new(),
         checked_surplus: BTreeSet::new(),
@@ -132,7 +132,7 @@ pub(super) async fn round<E: Env>(
         is_cut: false,
         rest: if should_survey { SurveyRemainder::new(from) } else { SurveyRemainder::all(from) },
         scan,
-        departed: Departed::default(),
+        deleted: DeletedPartitions::default(),
         is_open: false,
     };
     if should_survey {
@@ -152,27 +152,27 @@ async fn survey<E: Env>(
     (from, timeout): (Option<SurveyPosition>, Duration),
     round: &mut RoundReport,
 ) {
-    let topology = snapshot.desired.placement().topology();
+    let topology = snapshot.assignment.placement().topology();
     if topology.peer(snapshot.own).is_none() {
         return;
     }
     let others = topology.peers().iter().map(|member| member.id);
-    let others = others.filter(|peer| *peer != snapshot.own && snapshot.desired.is_live(*peer));
+    let others = others.filter(|peer| *peer != snapshot.own && snapshot.assignment.is_live(*peer));
     let compare = |peer| -> BoxFuture<'_, _> {
         Box::pin(async move {
-            let asked = context.env.now();
+            let request = context.env.now();
             let comparison = PeerComparison { context, snapshot, peer };
             let differing = context.env.in_time(timeout, comparison.differing()).await;
-            (peer, differing, context.env.now().since(asked))
+            (peer, differing, context.env.now().since(request))
         })
     };
-    let asked: Vec<_> = others.map(compare).collect();
-    let mut asked = stream::iter(asked).buffer_unordered(COMPARED_MAX);
-    let (mut agenda, mut compared) = (SurveyOrder::default(), Vec::new());
-    while let Some((peer, differing, took)) = asked.next().await {
+    let request: Vec<_> = others.map(compare).collect();
+    let mut request = stream::iter(request).buffer_unordered(COMPARED_MAX);
+    let (mut order, mut compared) = (SurveyOrder::default(), Vec::new());
+    while let Some((peer, differing, took)) = request.next().await {
         match differing {
             Ok(differing) => {
-                agenda.differs(peer, &differing);
+                order.differs(peer, &differing);
                 compared.push(peer);
             }
             Err(fault) => record_failure(round, peer, &fault, took),
@@ -184,7 +184,7 @@ async fn survey<E: Env>(
     }
     let mut timeout = PeerTimeouts::new(&context.env, timeout);
     let before = context.peers.view().earlier().first().cloned();
-    let parts = agenda.parts(&snapshot.desired, before.as_deref(), from);
+    let parts = order.parts(&snapshot.assignment, before.as_deref(), from);
     for part in parts {
         if round.repairs.len() >= REPAIR_SURVEYED_MAX {
             round.rest.pass_over(&part);
@@ -199,11 +199,11 @@ async fn survey<E: Env>(
             }
             let differing = part.differing.get(peer).map_or(&[][..], Vec::as_slice);
             let comparison = PeerComparison { context, snapshot, peer: *peer };
-            let asked = context.env.now();
+            let request = context.env.now();
             let rows = timeout.wait(*peer, comparison.rows(differing, &mut findings)).await;
             // Skip a failed peer for the rest of the survey.
             refused.extend(rows.is_err().then_some(*peer));
-            note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(asked));
+            note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(request));
         }
         compared.retain(|peer| !refused.contains(peer));
         let is_covered = |partition| findings.covers(partition);
@@ -220,9 +220,9 @@ async fn hand_off<E: Env>(
     mut timeout: PeerTimeouts<'_, E>,
     round: &mut RoundReport,
 ) {
-    let desired = &snapshot.desired;
+    let assignment = &snapshot.assignment;
     let held = snapshot.summary.partitions().map(|(partition, _)| partition);
-    let is_stray = |partition: &Partition| !desired.should_hold(*partition, snapshot.own);
+    let is_stray = |partition: &Partition| !assignment.should_hold(*partition, snapshot.own);
     let strays: Vec<Partition> = held.filter(is_stray).collect();
     // Shuffle, so that partitions stuck on a slow peer do not use up the time in every round.
     let mut parts: Vec<&[Partition]> = strays.chunks(INVENTORY_PARTITIONS_MAX).collect();
@@ -242,7 +242,7 @@ async fn hand_off<E: Env>(
             round.is_complete = false;
             break;
         }
-        let holders = part.iter().flat_map(|partition| desired.live(*partition));
+        let holders = part.iter().flat_map(|partition| assignment.live(*partition));
         let holders: BTreeSet<PeerId> =
             holders.filter(|peer| !round.silent.contains(peer)).collect();
         let mut findings = Findings::default();
@@ -252,10 +252,10 @@ async fn hand_off<E: Env>(
                 round.is_complete = false;
                 continue;
             }
-            let shared = part.iter().filter(|partition| desired.should_hold(**partition, peer));
+            let shared = part.iter().filter(|partition| assignment.should_hold(**partition, peer));
             let shared: Vec<Partition> = shared.copied().collect();
             let comparison = PeerComparison { context, snapshot, peer };
-            let asked = context.env.now();
+            let request = context.env.now();
             let incarnation = incarnation(&context.peers.view(), peer);
             let compared = timeout.wait(peer, async {
                 let differing = comparison.checked(&shared).await?;
@@ -263,18 +263,18 @@ async fn hand_off<E: Env>(
             });
             let compared = compared.await;
             if let Ok(lacking) = &compared {
-                surplus.confirm(asked, (peer, incarnation), &shared, lacking);
+                surplus.confirm(request, (peer, incarnation), &shared, lacking);
             }
-            note(round, &mut findings, peer, compared.map(drop), context.env.now().since(asked));
+            note(round, &mut findings, peer, compared.map(drop), context.env.now().since(request));
         }
         round.is_cut |= findings.is_cut();
         round.hand_overs.extend(findings.hand_overs(&snapshot.view()));
         round.checked_surplus.extend(part);
         match surplus.evict(context, eviction).await {
-            Ok(EvictionOutcome { departed, is_open }) => {
-                round.departed.partitions += departed.partitions;
-                round.departed.blocks += departed.blocks;
-                round.departed.bytes += departed.bytes;
+            Ok(EvictionOutcome { deleted, is_open }) => {
+                round.deleted.partitions += deleted.partitions;
+                round.deleted.blocks += deleted.blocks;
+                round.deleted.bytes += deleted.bytes;
                 round.is_open |= is_open;
             }
             Err(fault) => {
@@ -289,7 +289,7 @@ async fn hand_off<E: Env>(
 /// Returns whether the topology has changed. Peers reject requests for the old epoch, and waiting
 /// for unresponsive ones would only delay the next round.
 fn is_outdated<E: Env>(context: &RepairContext<E>, snapshot: &InventorySnapshot) -> bool {
-    context.peers.view().placement().topology().epoch() != snapshot.desired.epoch()
+    context.peers.view().placement().topology().epoch() != snapshot.assignment.epoch()
 }
 
 fn note(

@@ -43,26 +43,26 @@ pub(super) async fn serve<E: Env>(
     context: RepairContext<E>,
     inventory: Inventory,
     gate: ResponseGate,
-    mut asked: mpsc::Receiver<QueuedRequest>,
+    mut requests: mpsc::Receiver<QueuedRequest>,
 ) {
-    while let Some(QueuedRequest { from, body, reply }) = asked.recv().await {
-        let Ok(place) = Arc::clone(&gate.0).acquire_owned().await else { return };
+    while let Some(QueuedRequest { from, body, reply }) = requests.recv().await {
+        let Ok(permit) = Arc::clone(&gate.0).acquire_owned().await else { return };
         let (context, inventory) = (context.clone(), inventory.clone());
         context.env.clone().spawn("heal.answer", async move {
             // The requester may have timed out.
-            drop(reply.send(answer(&context, &inventory, from, &body).await));
-            drop(place);
+            drop(reply.send(handle_request(&context, &inventory, from, &body).await));
+            drop(permit);
         });
     }
 }
 
-async fn answer<E: Env>(
+async fn handle_request<E: Env>(
     context: &RepairContext<E>,
     inventory: &Inventory,
     from: PeerId,
     body: &[u8],
 ) -> Result<Bytes, Fault> {
-    let question = InventoryRequest::decode(body).map_err(|error| {
+    let request = InventoryRequest::decode(body).map_err(|error| {
         Fault::new(Kind::Invalid, format!("invalid inventory request: {error}"))
     })?;
     let (own, placement) = {
@@ -73,11 +73,11 @@ async fn answer<E: Env>(
     let plain = Scope { epoch, absent: BTreeMap::new() };
     let partial = |summary: Summary| InventorySnapshot {
         own,
-        desired: Arc::new(ReplicaAssignment::new(placement, plain)),
+        assignment: Arc::new(ReplicaAssignment::new(placement, plain)),
         summary: Arc::new(summary),
         full_scan: Duration::ZERO,
     };
-    let snapshot = match &question {
+    let snapshot = match &request {
         InventoryRequest::All { scope, .. } | InventoryRequest::Groups { scope, .. }
             if scope.epoch == epoch =>
         {
@@ -85,7 +85,7 @@ async fn answer<E: Env>(
         }
         // The requester deletes its replicas on this response, so it must come from the index and
         // not from the cached summary.
-        InventoryRequest::Check { epoch: asked, sums } if *asked == epoch => {
+        InventoryRequest::Check { epoch: requests, sums } if *requests == epoch => {
             let partitions = Some(sums.iter().map(|(partition, _)| *partition).collect());
             let rows_read = &context.scan_metrics.summary_rows;
             partial(context.store.summarize(partitions, context.bugs, rows_read).await?)
@@ -96,12 +96,12 @@ async fn answer<E: Env>(
         | InventoryRequest::Groups { .. }
         | InventoryRequest::Check { .. } => partial(Summary::new()),
     };
-    let answering = move || repair::answer(&snapshot.view(), from, question);
-    let answer = match context.env.compute(answering).await {
-        ResponseAction::Now(answer) => answer,
+    let respond = move || repair::answer(&snapshot.view(), from, request);
+    let handle_request = match context.env.compute(respond).await {
+        ResponseAction::Now(handle_request) => handle_request,
         ResponseAction::Read { partitions, after } => {
             InventoryResponse::Rows(page(&context.store, partitions, after).await?)
         }
     };
-    Ok(answer.encode())
+    Ok(handle_request.encode())
 }

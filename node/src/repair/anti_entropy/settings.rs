@@ -18,13 +18,13 @@ pub struct HealSettings {
 impl HealSettings {
     /// Returns the defaults with the given offline timeout, which also caps the settling time.
     #[must_use]
-    pub fn with_away(away: Duration) -> Self {
+    pub fn with_offline_timeout(away: Duration) -> Self {
         Self { away, settle: REPAIR_SETTLE.min(away), interval: REPAIR_INTERVAL }
     }
 }
 
 impl Default for HealSettings {
     fn default() -> Self {
-        Self::with_away(REPAIR_AWAY)
+        Self::with_offline_timeout(REPAIR_AWAY)
     }
 }

@@ -28,8 +28,8 @@ const FANOUT_MAX: usize = 64;
 /// [`Kind::Unavailable`] during shutdown.
 pub async fn repair_status(heal: &Heal, scrub: &Scrub, work: &Work) -> Result<RepairStatus, Fault> {
     let status = heal.status().await?;
-    let (_, letters) = work.look().await?;
-    let copies = letters.iter().filter(|letter| Restore::of(&letter.job.spec).is_some());
+    let (_, failed_jobs) = work.inspect().await?;
+    let copies = failed_jobs.iter().filter(|failed| Restore::of(&failed.job.spec).is_some());
     let copies_given_up = copies.count() as u64;
     Ok(RepairStatus { scrub: scrub.progress().await?, copies_given_up, ..status })
 }
@@ -42,7 +42,7 @@ pub(crate) async fn cluster_repair_status<E: Env>(
 ) -> RepairStatus {
     let others: Vec<PeerId> = {
         let view = context.peers.view();
-        let online = view.peers().keys().copied().filter(|peer| view.is_there(*peer));
+        let online = view.peers().keys().copied().filter(|peer| view.is_online(*peer));
         online.filter(|peer| *peer != view.own()).collect()
     };
     let requests =

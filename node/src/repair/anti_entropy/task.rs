@@ -27,7 +27,7 @@ use super::server::ResponseGate;
 use super::{HealInbox, HealMetrics, HealSettings, server};
 use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::work::LetterWish;
+use crate::work::FailedJobAction;
 
 /// How often peer liveness is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -172,7 +172,7 @@ impl<E: Env> AntiEntropyTask<E> {
         };
         self.unreadable = 0;
         let RoundReport {
-            desired,
+            assignment,
             repairs,
             strays,
             checked_surplus,
@@ -180,28 +180,32 @@ impl<E: Env> AntiEntropyTask<E> {
             is_complete,
             is_cut,
             rest,
-            departed,
+            deleted,
             is_open,
             scan,
             silent: _,
         } = round;
-        self.metrics.dropped_partitions.inc_by(departed.partitions);
-        self.metrics.dropped_blocks.inc_by(departed.blocks);
-        self.metrics.dropped_bytes.inc_by(departed.bytes);
+        self.metrics.dropped_partitions.inc_by(deleted.partitions);
+        self.metrics.dropped_blocks.inc_by(deleted.blocks);
+        self.metrics.dropped_bytes.inc_by(deleted.bytes);
         let found = repairs.len() + hand_overs.len();
         if found > 0 {
-            info!(epoch = desired.epoch().0, references = found, "found under-replicated blocks");
+            info!(
+                epoch = assignment.epoch().0,
+                references = found,
+                "found under-replicated blocks"
+            );
         }
         let own = self.context.peers.view().own();
-        let is_own = |partition| desired.steward(partition) == Some(own);
+        let is_own = |partition| assignment.steward(partition) == Some(own);
         // After an incomplete round, earlier findings may still be valid.
         let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
         let lacking = self.plan.update(now, is_own, repairs);
-        let was_asked = |partition| is_complete && checked_surplus.contains(&partition);
-        let handoffs = self.plan.update(now, was_asked, hand_overs);
-        let is_anothers = |partition| desired.is_up_to_another(partition, own);
+        let was_checked = |partition| is_complete && checked_surplus.contains(&partition);
+        let handoffs = self.plan.update(now, was_checked, hand_overs);
+        let is_delegated = |partition| assignment.is_up_to_another(partition, own);
         let left =
-            PlanUpdate { bytes_brought: 0, ..self.plan.update(now, is_anothers, Vec::new()) };
+            PlanUpdate { bytes_brought: 0, ..self.plan.update(now, is_delegated, Vec::new()) };
         for PlanUpdate { stopped, bytes_brought } in [lacking, handoffs, left] {
             // After a truncated round, a repair missing from the findings may not have completed.
             self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
@@ -211,31 +215,31 @@ impl<E: Env> AntiEntropyTask<E> {
         }
         self.strays = strays;
         self.is_cut = is_cut;
-        self.resume_at = rest.goes_on().map(|place| (desired.scope().clone(), place));
+        self.resume_at = rest.goes_on().map(|position| (assignment.scope().clone(), position));
         let progress =
             if is_complete { &self.metrics.rounds } else { &self.metrics.rounds_incomplete };
         progress.inc();
         // Finding repairs is not progress, because they may turn out to be impossible.
         let has_advanced =
-            (is_complete && found == 0 && !is_cut && !is_open) || departed.partitions > 0;
+            (is_complete && found == 0 && !is_cut && !is_open) || deleted.partitions > 0;
         let is_unfinished = !is_complete || is_open;
         self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
         self.needs_verification |= is_cut;
         if is_complete {
-            self.discard_dead_letters(desired);
+            self.discard_dead_letters(assignment);
         }
     }
 
     /// Discards dead-letter copy jobs that another peer now coordinates.
-    fn discard_dead_letters(&self, desired: Arc<ReplicaAssignment>) {
+    fn discard_dead_letters(&self, assignment: Arc<ReplicaAssignment>) {
         let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
         self.context.env.spawn("heal.letters", async move {
             // The peer may be shutting down.
-            let Ok((_, letters)) = work.look().await else { return };
-            for job in letters.iter().map(|letter| &letter.job) {
-                if Restore::is_left_to_another(&job.spec, &desired, own) {
+            let Ok((_, failed_jobs)) = work.inspect().await else { return };
+            for job in failed_jobs.iter().map(|failed| &failed.job) {
+                if Restore::is_left_to_another(&job.spec, &assignment, own) {
                     // The job may already have been retried or discarded.
-                    work.settle_letter(job.id.number, LetterWish::Forget).await.ok();
+                    work.resolve_failed_job(job.id.number, FailedJobAction::Forget).await.ok();
                 }
             }
         });
@@ -246,7 +250,7 @@ impl<E: Env> AntiEntropyTask<E> {
     fn note_unreadable(&mut self, fault: &Fault) {
         self.unreadable = if fault.kind == Kind::Corrupt { self.unreadable + 1 } else { 0 };
         if self.unreadable >= UNREADABLE_MAX && self.context.cluster().can_stop_safely() {
-            self.context.store.give_up(format!("this peer cannot repair: {fault}"));
+            self.context.store.fail(format!("this peer cannot repair: {fault}"));
         }
     }
 
@@ -258,7 +262,8 @@ impl<E: Env> AntiEntropyTask<E> {
             let (id, row) = (repair.id(), repair.row);
             let spec = Restore::from(&repair).job(kind, row.cid, row.bytes, repair.copies);
             let work = self.context.work.clone();
-            let job: BoxFuture<'static, _> = Box::pin(async move { (id, work.do_now(spec).await) });
+            let job: BoxFuture<'static, _> =
+                Box::pin(async move { (id, work.submit_and_wait(spec).await) });
             let (job, abort) = futures::future::abortable(job);
             self.jobs.push(job);
             self.aborts.insert(id, abort);

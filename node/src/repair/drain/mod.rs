@@ -49,7 +49,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
             if is_leaving && !has_started && member.state == MemberState::Draining {
                 context.env.sleep_until(context.env.now().after(UPLOAD_GRACE)).await;
             }
-            if let Err(err) = context.store.take_new(!is_leaving).await {
+            if let Err(err) = context.store.set_accepting(!is_leaving).await {
                 debug!(%err, "not drained yet");
                 continue;
             }

@@ -161,7 +161,7 @@ impl<E: Env> DrainPass<'_, E> {
         while self.jobs.len() < JOBS_MAX
             && let Some((peer, spec)) = self.missing.pop()
         {
-            let job = self.context.work.do_now(spec.clone());
+            let job = self.context.work.submit_and_wait(spec.clone());
             self.jobs.push(Box::pin(async move { FinishedJob { peer, spec, ended: job.await } }));
         }
         tokio::select! {

@@ -83,7 +83,7 @@ pub(super) async fn restore_batch<E: Env>(
 fn best_source<E: Env>(context: &RepairContext<E>, sources: &[PeerId]) -> Option<PeerId> {
     let view = context.peers.view();
     let own = sources.iter().find(|source| **source == view.own());
-    own.or_else(|| sources.iter().find(|source| view.is_there(**source))).copied()
+    own.or_else(|| sources.iter().find(|source| view.is_online(**source))).copied()
 }
 
 fn is_local<E: Env>(context: &RepairContext<E>, peer: PeerId) -> bool {

@@ -20,7 +20,7 @@ use tracing::error;
 use super::RepairContext;
 use crate::env::{DiskError, Env};
 use crate::meta::Freshness;
-use crate::work::{Inbox, Suiting, run};
+use crate::work::{Inbox, SuitabilityFn, run};
 
 pub(crate) use executor::run_executor;
 pub(super) use restore::{RestoreOutcome, restore};
@@ -55,14 +55,14 @@ impl Default for WorkSettings {
 /// Runs the job queue. Without `steals`, it takes only those remote jobs that are addressed to it.
 pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, steals: bool) {
     let peers = context.peers.clone();
-    let suiting: Suiting = Arc::new(move |peer, spec| suits(&peers, peer, spec));
+    let suitability: SuitabilityFn = Arc::new(move |peer, spec| affinity(&peers, peer, spec));
     let mut policy =
         Policy { slots: SLOTS, background_slots: BACKGROUND_SLOTS, ..Policy::default() };
     if !steals {
         (policy.asked, policy.wait_after, policy.comparisons) = (0, 0, 0);
     }
     context.env.spawn("work.level", enable_batches(context.clone()));
-    match run(context.env.clone(), policy, inbox, suiting).await {
+    match run(context.env.clone(), policy, inbox, suitability).await {
         Ok(()) => {}
         // This peer can no longer repair its partitions, but other peers would keep relying on it.
         Err(err @ DiskError::Corrupt { .. }) => {
@@ -72,7 +72,7 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
             while !context.cluster().can_stop_safely() {
                 context.env.sleep_until(context.env.now().after(PEER_POLL_INTERVAL)).await;
             }
-            context.store.give_up(format!("cannot read the job queue: {err}"));
+            context.store.fail(format!("cannot read the job queue: {err}"));
         }
         Err(err) => error!(%err, "job queue stopped"),
     }
@@ -89,7 +89,7 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
     }
 }
 
-fn suits(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
+fn affinity(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
     match (spec.kind, spec.subject) {
         (JobKind::Repair | JobKind::Rebalance | JobKind::Scrub, _) => {
             Restore::of(spec).map_or(Affinity::Not, |(_, restore)| restore.suits(peer))
@@ -112,14 +112,14 @@ pub(crate) async fn follow_peers<E: Env>(context: RepairContext<E>) {
         let online: BTreeMap<PeerId, u64> = {
             let view = context.peers.view();
             let others = view.peers().iter().filter(|(peer, _)| **peer != view.own());
-            let online = others.filter(|(peer, _)| view.is_there(**peer));
+            let online = others.filter(|(peer, _)| view.is_online(**peer));
             online.map(|(peer, info)| (*peer, info.incarnation)).collect()
         };
         if online != reported {
             context.work.set_peers(online.keys().copied().collect()).await;
             for (peer, start) in &reported {
                 if online.get(peer) != Some(start) {
-                    context.work.gone(*peer).await;
+                    context.work.peer_gone(*peer).await;
                 }
             }
             reported = online;

@@ -166,8 +166,8 @@ async fn fetch<E: Env>(
     let mut sources = sources.to_vec();
     let last_online = {
         let view = context.peers.view();
-        sources.sort_by_key(|source| (*source != view.own(), !view.is_there(*source)));
-        sources.iter().rfind(|source| view.is_there(**source)).copied()
+        sources.sort_by_key(|source| (*source != view.own(), !view.is_online(*source)));
+        sources.iter().rfind(|source| view.is_online(**source)).copied()
     };
     let mut last = None;
     for source in sources {

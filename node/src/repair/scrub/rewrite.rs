@@ -72,14 +72,16 @@ async fn rewrite_one<E: Env>(context: &RepairContext<E>, cid: Cid) -> Result<boo
         let holders = view.holders(&cid).into_iter().map(|holder| holder.peer);
         (
             own,
-            view.other_copies(&cid),
+            view.other_online_replicas(&cid),
             holders.filter(|holder| *holder != own).collect::<Vec<PeerId>>(),
         )
     };
     let copies = u8::try_from(copies).unwrap_or(u8::MAX);
     let restore = Restore { owner: OwnerId::REPAIR, target: own, sources };
     // The block's size is unknown, so the budget is charged afterwards.
-    if let Err(fault) = context.work.do_now(restore.job(JobKind::Scrub, cid, 0, copies)).await {
+    if let Err(fault) =
+        context.work.submit_and_wait(restore.job(JobKind::Scrub, cid, 0, copies)).await
+    {
         lost::record_if_lost(context, cid).await?;
         return Err(fault);
     }

@@ -12,7 +12,7 @@ use super::handle::{ScrubInbox, ScrubRequest};
 use super::metrics::ScrubMetrics;
 use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::{Indexed, StoreError};
+use crate::store::{IndexedBlock, StoreError};
 
 /// How often client load is sampled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -35,7 +35,7 @@ pub(crate) async fn scrub<E: Env>(
 ) {
     let ScrubInbox { mut incoming, metrics } = inbox;
     let now = context.env.now();
-    let machine = match context.store.scrub_place().await {
+    let machine = match context.store.scrub_position().await {
         Ok(Some(cursor)) => Machine::resume(now, settings, &cursor),
         // Losing the cursor only restarts the pass.
         Ok(None) | Err(_) => Machine::new(now, settings),
@@ -77,7 +77,7 @@ struct Scrubber<E: Env> {
     budget: Budget,
     metrics: ScrubMetrics,
     /// The next blocks to verify.
-    ahead: VecDeque<Indexed>,
+    ahead: VecDeque<IndexedBlock>,
     /// End of the pause after a store error.
     pause: Instant,
     checkpoint_at: Instant,
@@ -98,7 +98,7 @@ impl<E: Env> Scrubber<E> {
     }
 
     async fn save_cursor(&self) {
-        if let Err(error) = self.context.store.keep_scrub_place(self.machine.encode()).await {
+        if let Err(error) = self.context.store.save_scrub_position(self.machine.encode()).await {
             debug!(err = %error, "cannot save the scrub cursor");
         }
     }
@@ -152,11 +152,11 @@ impl<E: Env> Scrubber<E> {
 
     /// Returns whether a block matches its CID, and marks it corrupt if not. A block freed in the
     /// meantime passes.
-    async fn is_intact(&self, next: Indexed) -> Result<bool, StoreError> {
+    async fn is_intact(&self, next: IndexedBlock) -> Result<bool, StoreError> {
         let (store, cid) = (&self.context.store, next.cid);
         if next.bytes.is_none() {
             // Already known to be corrupt. Retry the rewrite.
-            store.tell_corrupt(cid).await?;
+            store.report_corrupt(cid).await?;
             return Ok(true);
         }
         let bytes = match store.get_uncached(cid).await {

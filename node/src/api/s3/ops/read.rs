@@ -142,8 +142,8 @@ async fn select(call: &mut Call, wanted: Wanted) -> Result<(Version, Cid, std::o
         (Some(_), Some(_), _) => {
             return Err(error!(InvalidRequest, "Range and partNumber cannot be combined"));
         }
-        (Some(asked), None, _) => {
-            let Some(found) = asked.check(content.size).ok().filter(|found| !found.is_empty())
+        (Some(requested), None, _) => {
+            let Some(found) = requested.check(content.size).ok().filter(|found| !found.is_empty())
             else {
                 call.set_header("content-range", &format!("bytes */{}", content.size))?;
                 return Err(error!(InvalidRange, "the object has {} bytes", content.size));

@@ -9,7 +9,7 @@ use protocol::repair::{Bucket, Summary};
 use protocol::{Cid, Codec, OwnerId};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Proviso, RowsWanted, Store, StoreSettings, start};
+use super::{DeletionGuard, InventoryQuery, Store, StoreSettings, start};
 
 type TestStore = Store<TestEnv<MemoryDisk>>;
 
@@ -39,14 +39,14 @@ async fn fill(store: &TestStore, count: u8) -> Vec<Cid> {
 
 /// Returns the digest of each non-empty partition.
 async fn buckets(store: &TestStore) -> Vec<(Partition, Bucket)> {
-    let wanted = RowsWanted { partitions: None, after: None, limit: 5_000 };
+    let wanted = InventoryQuery { partitions: None, after: None, limit: 5_000 };
     let mut summary = Summary::new();
     store.rows(wanted).await.unwrap().rows.iter().for_each(|row| summary.insert(row));
     summary.partitions().collect()
 }
 
-fn always() -> Proviso {
-    Proviso::new(|| true)
+fn always() -> DeletionGuard {
+    DeletionGuard::new(|| true)
 }
 
 #[tokio::test]
@@ -54,11 +54,12 @@ async fn deletes_only_the_confirmed_partitions() {
     let store = store().await;
     let cids = fill(&store, 100).await;
     let all = buckets(&store).await;
-    let going: Vec<_> = all.iter().step_by(2).copied().collect();
-    let departed = store.depart(going.clone(), always()).await.unwrap();
-    let is_going = |cid: &Cid| going.iter().any(|(partition, _)| *partition == Partition::of(cid));
+    let surplus: Vec<_> = all.iter().step_by(2).copied().collect();
+    let deleted = store.delete_partitions(surplus.clone(), always()).await.unwrap();
+    let is_going =
+        |cid: &Cid| surplus.iter().any(|(partition, _)| *partition == Partition::of(cid));
     let gone = cids.iter().filter(|cid| is_going(cid)).count() as u64;
-    assert_eq!((departed.partitions, departed.blocks), (going.len() as u64, gone));
+    assert_eq!((deleted.partitions, deleted.blocks), (surplus.len() as u64, gone));
     assert_eq!(store.usage().blocks, 100 - gone);
     for (cid, held) in cids.iter().zip(store.has(cids.clone()).await.unwrap()) {
         assert_eq!(held, !is_going(cid));
@@ -84,8 +85,8 @@ async fn keeps_partitions_that_changed_since_confirmation() {
     store.release(A).await.unwrap();
     store.claim(vec![cids[3]], A, false).await.unwrap();
     let changed = [cids[2], cids[5], cids[8], cids[3]].map(|cid| Partition::of(&cid));
-    let departed = store.depart(all.clone(), always()).await.unwrap();
-    assert_eq!(departed.partitions, 6);
+    let deleted = store.delete_partitions(all.clone(), always()).await.unwrap();
+    assert_eq!(deleted.partitions, 6);
     let left: Vec<Partition> =
         buckets(&store).await.into_iter().map(|(partition, _)| partition).collect();
     let mut changed = changed.to_vec();
@@ -99,13 +100,13 @@ async fn deletes_nothing_unless_the_condition_holds() {
     fill(&store, 10).await;
     let all = buckets(&store).await;
     let may = Arc::new(AtomicBool::new(false));
-    let asked = Arc::clone(&may);
-    let proviso = Proviso::new(move || asked.load(Ordering::Relaxed));
-    let departed = store.depart(all.clone(), proviso.clone()).await.unwrap();
-    assert_eq!((departed.partitions, store.usage().blocks), (0, 10));
+    let flag = Arc::clone(&may);
+    let guard = DeletionGuard::new(move || flag.load(Ordering::Relaxed));
+    let deleted = store.delete_partitions(all.clone(), guard.clone()).await.unwrap();
+    assert_eq!((deleted.partitions, store.usage().blocks), (0, 10));
     assert_eq!(buckets(&store).await, all);
     may.store(true, Ordering::Relaxed);
-    assert_eq!(store.depart(all, proviso).await.unwrap().partitions, 10);
+    assert_eq!(store.delete_partitions(all, guard).await.unwrap().partitions, 10);
 }
 
 #[tokio::test]
@@ -119,7 +120,7 @@ async fn keeps_the_references_of_corrupt_blocks() {
     store.mark_corrupt(wrong).await;
     let mut confirmed = all.clone();
     confirmed.extend(all.iter().map(|(partition, _)| (*partition, Bucket::default())));
-    assert_eq!(store.depart(confirmed, always()).await.unwrap().partitions, 4);
+    assert_eq!(store.delete_partitions(confirmed, always()).await.unwrap().partitions, 4);
     assert_eq!(store.has(cids).await.unwrap(), [false; 4]);
     store.put(wrong, Bytes::from_static(b"right"), OwnerId::REPAIR, false).await.unwrap();
     assert_eq!(buckets(&store).await.len(), 1, "the reference was kept");

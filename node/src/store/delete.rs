@@ -29,9 +29,9 @@ const RANGES_MAX: usize = 256;
 
 /// A condition that the writer checks again just before it deletes.
 #[derive(Clone)]
-pub struct Proviso(Arc<dyn Fn() -> bool + Send + Sync>);
+pub struct DeletionGuard(Arc<dyn Fn() -> bool + Send + Sync>);
 
-impl Proviso {
+impl DeletionGuard {
     /// `holds` must not block.
     pub fn new(holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self(Arc::new(holds))
@@ -42,15 +42,15 @@ impl Proviso {
     }
 }
 
-impl fmt::Debug for Proviso {
+impl fmt::Debug for DeletionGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Proviso").finish_non_exhaustive()
     }
 }
 
-/// Counts of what [`Store::depart`] deleted.
+/// Counts of what [`Store::delete_partitions`] deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Departed {
+pub struct DeletedPartitions {
     /// Partitions that were deleted completely.
     pub partitions: u64,
     /// Blocks that lost their last reference.
@@ -74,7 +74,7 @@ pub(super) struct ConfirmedRange {
 #[derive(Debug, Default)]
 pub(super) struct DeletionStep {
     /// Here `partitions` counts ranges.
-    departed: Departed,
+    deleted: DeletedPartitions,
     /// How many ranges, from the first, were examined.
     examined: usize,
     /// Ranges that were kept because they exceed [`STORE_DROP_ROWS_MAX`].
@@ -90,7 +90,7 @@ struct ReferencePage {
     next: Option<Bytes>,
 }
 
-impl Departed {
+impl DeletedPartitions {
     const fn include(&mut self, other: Self) {
         self.partitions += other.partitions;
         self.blocks += other.blocks;
@@ -100,7 +100,7 @@ impl Departed {
 
 impl<E: Env> Store<E> {
     /// Deletes the references of these partitions, and the blocks left without any, for as long as
-    /// `proviso` holds. A partition is kept if its inventory differs from its bucket or one of its
+    /// `guard` holds. A partition is kept if its inventory differs from its bucket or one of its
     /// blocks is corrupt.
     ///
     /// A partition of up to [`STORE_DROP_ROWS_MAX`] references is deleted atomically. A larger one
@@ -108,41 +108,42 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
-    pub async fn depart(
+    pub async fn delete_partitions(
         &self,
         partitions: Vec<(Partition, Bucket)>,
-        proviso: Proviso,
-    ) -> Result<Departed, StoreError> {
+        guard: DeletionGuard,
+    ) -> Result<DeletedPartitions, StoreError> {
         let whole = partitions.into_iter().map(|(partition, bucket)| {
             let (from, until) = index::references_within(partition);
             ConfirmedRange { partition, from, until, bucket }
         });
         let whole: Vec<ConfirmedRange> = whole.collect();
-        let DeletionStep { mut departed, oversized, .. } =
-            self.depart_ranges(&whole, &proviso).await?;
+        let DeletionStep { mut deleted, oversized, .. } =
+            self.delete_ranges(&whole, &guard).await?;
         for partition in oversized {
-            if !proviso.holds() {
+            if !guard.holds() {
                 break;
             }
             let Some(ranges) = self.split(&partition).await? else { continue };
-            let part = self.depart_ranges(&ranges, &proviso).await?.departed;
+            let part = self.delete_ranges(&ranges, &guard).await?.deleted;
             let is_whole = part.partitions == ranges.len() as u64;
-            departed.include(Departed { partitions: is_whole.into(), ..part });
+            deleted.include(DeletedPartitions { partitions: is_whole.into(), ..part });
         }
-        Ok(departed)
+        Ok(deleted)
     }
 
-    async fn depart_ranges(
+    async fn delete_ranges(
         &self,
         ranges: &[ConfirmedRange],
-        proviso: &Proviso,
+        guard: &DeletionGuard,
     ) -> Result<DeletionStep, StoreError> {
         let mut total = DeletionStep::default();
         while total.examined < ranges.len() {
             let wanted = ranges[total.examined..].iter().take(RANGES_MAX).cloned().collect();
-            let proviso = proviso.clone();
-            let step = self.call_writer(|reply| Command::Depart { wanted, proviso, reply }).await?;
-            total.departed.include(step.departed);
+            let guard = guard.clone();
+            let step =
+                self.call_writer(|reply| Command::DeleteRanges { wanted, guard, reply }).await?;
+            total.deleted.include(step.deleted);
             total.examined += step.examined.max(1);
             total.oversized.extend(step.oversized);
         }
@@ -203,10 +204,10 @@ impl<E: Env> Shared<E> {
 
 impl<E: Env> Writer<E> {
     /// Deletes the first few of these ranges in one batch.
-    pub(super) async fn depart_step(
+    pub(super) async fn delete_step(
         &mut self,
         wanted: &[ConfirmedRange],
-        proviso: &Proviso,
+        guard: &DeletionGuard,
     ) -> Result<DeletionStep, StoreError> {
         self.shared.check()?;
         let mut update = IndexUpdate::new(&self.table);
@@ -245,20 +246,21 @@ impl<E: Env> Writer<E> {
                 update.drop_references(index::reference_keys(cid, owner));
                 update.drop_references(index::root_keys(cid, owner));
             }
-            for (cid, place) in blocks.iter().filter(|(cid, _)| !still_referenced.contains(cid)) {
-                update.vacate(cid, *place);
+            for (cid, location) in blocks.iter().filter(|(cid, _)| !still_referenced.contains(cid))
+            {
+                update.vacate(cid, *location);
                 update.delete_block(cid);
-                step.departed.blocks += 1;
-                step.departed.bytes += place.block_bytes();
-                if let BlockLocation::Small { bytes, .. } = place {
+                step.deleted.blocks += 1;
+                step.deleted.bytes += location.block_bytes();
+                if let BlockLocation::Small { bytes, .. } = location {
                     freed_small_bytes += u64::from(*bytes);
                 }
             }
-            step.departed.partitions += 1;
+            step.deleted.partitions += 1;
         }
         // Check the proviso last, with no wait between it and the write.
-        if update.is_empty() || !proviso.holds() {
-            return Ok(DeletionStep { departed: Departed::default(), ..step });
+        if update.is_empty() || !guard.holds() {
+            return Ok(DeletionStep { deleted: DeletedPartitions::default(), ..step });
         }
         let changes = update.finish();
         self.commit(changes, Durability::Synced).await?;
@@ -275,11 +277,11 @@ impl<E: Env> Writer<E> {
         let mut cids: Vec<Cid> = references.iter().map(|reference| reference.cid).collect();
         cids.dedup();
         let keys: Vec<Bytes> = cids.iter().map(index::block_key).collect();
-        let places = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let places = places.map_err(|error| self.shared.disk_error(error))?;
-        let blocks = cids.into_iter().zip(places).map(|(cid, value)| {
-            let place = BlockLocation::decode(&value?).filter(|place| place.is_held())?;
-            Some((cid, place))
+        let locations = self.shared.env.disk().get_many(Map::Blocks, keys).await;
+        let locations = locations.map_err(|error| self.shared.disk_error(error))?;
+        let blocks = cids.into_iter().zip(locations).map(|(cid, value)| {
+            let location = BlockLocation::decode(&value?).filter(|location| location.is_held())?;
+            Some((cid, location))
         });
         Ok(blocks.collect())
     }
