@@ -1,4 +1,7 @@
 //! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
+//!
+//! A module imports only those listed after it: `commands`, `transfer`, `client`, `args`, `output`,
+//! `failure`.
 
 mod args;
 mod client;

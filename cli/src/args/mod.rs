@@ -5,6 +5,7 @@ mod admin;
 mod car;
 mod object;
 pub(crate) mod parse;
+mod pattern;
 #[cfg(test)]
 mod reference;
 pub(crate) mod sync;
@@ -23,7 +24,11 @@ pub(crate) use object::{
     Append, Cat, ChunkerName, Copy, Download, Labels, List, Move, Preconditions, Publish, Remove,
     Restore, Search, Stat, Storage, Tags, Update, Upload, Versions, Write,
 };
+pub(crate) use pattern::Pattern;
 pub(crate) use value::{Match, Range, Tag};
+
+/// Files transferred concurrently unless `--jobs` is given.
+pub(crate) const JOBS_DEFAULT: u8 = 8;
 
 /// Store, retrieve and search files in a Shoal cluster
 #[derive(Debug, Parser)]

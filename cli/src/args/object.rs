@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use protocol::limits::REPLICAS_MAX;
 
+use super::Pattern;
 use super::value::{Match, Range, Tag};
 use crate::args::target::{Destination, Name, Place, Target};
-use crate::transfer::filter::Pattern;
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {

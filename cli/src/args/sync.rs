@@ -7,8 +7,7 @@ use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 
 use super::target::{Place, SCHEME};
-use crate::transfer::JOBS_DEFAULT;
-use crate::transfer::filter::Pattern;
+use super::{JOBS_DEFAULT, Pattern};
 
 #[derive(Debug, Args)]
 pub(crate) struct SyncArgs {

@@ -2,6 +2,8 @@
 
 pub(crate) mod address;
 pub(crate) mod endpoint;
+pub(crate) mod listing;
+pub(crate) mod metadata;
 pub(crate) mod origin;
 pub(crate) mod profile;
 pub(crate) mod refusal;

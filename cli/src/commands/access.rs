@@ -11,8 +11,8 @@ use serde_json::json;
 use crate::args::target::segment;
 use crate::args::{KeyCommand, UserCommand};
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::Pages;
 use crate::client::request::Question;
-use crate::commands::list::Pages;
 use crate::failure::Failure;
 use crate::output;
 

@@ -4,8 +4,8 @@ use protocol::api::{AuditLog, AuditRecord};
 
 use crate::args::AuditArgs;
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::Pages;
 use crate::client::request::Question;
-use crate::commands::list::Pages;
 use crate::failure::Failure;
 use crate::output;
 

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::args::target::segment;
 use crate::args::{BucketCommand, BucketSettings};
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::read_bucket;
 use crate::client::request::Question;
 use crate::commands::list;
 use crate::failure::Failure;
@@ -37,7 +38,7 @@ pub(crate) async fn run(
         }
         BucketCommand::Ls => list::buckets(endpoints, None, None, json).await,
         BucketCommand::Show { name } => {
-            let info = read(endpoints, name).await?;
+            let info = read_bucket(endpoints, name).await?;
             if json { output::json(&info) } else { describe(&info) }
         }
         BucketCommand::Rm { name } => {
@@ -48,11 +49,6 @@ pub(crate) async fn run(
             output::line(&output::plain(&format!("removed bucket {name}")))
         }
     }
-}
-
-pub(crate) async fn read(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
-    let path = format!("buckets/{}", segment(name));
-    Question::get(path, format!("read bucket {name}")).ask(endpoints).await
 }
 
 fn question(method: Method, name: &str, verb: &str) -> Question {

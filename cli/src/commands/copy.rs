@@ -7,6 +7,7 @@ use protocol::{Fault, Kind};
 use crate::args::target::{Destination, Name, Place};
 use crate::args::{Copy, Move, Preconditions};
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::look;
 use crate::client::request::Question;
 use crate::commands::object;
 use crate::failure::Failure;
@@ -114,7 +115,7 @@ impl Operation<'_> {
         destination.probe(self.endpoints).await?;
         let mut plan = Vec::new();
         if let Some(name) = exact {
-            match object::look(self.endpoints, &name, None).await {
+            match look(self.endpoints, &name, None).await {
                 Ok(_) => plan.push((name, Name::new(&to.bucket, &to.prefix).map_err(invalid)?)),
                 Err(fault) if fault.kind == Kind::NotFound => {}
                 Err(fault) => return Err(fault),

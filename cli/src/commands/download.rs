@@ -9,27 +9,26 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use protocol::api::{FileAttributes, Object};
 use protocol::dag::{ByteRange, Content};
 use protocol::limits::DOWNLOAD_WINDOW_BYTES;
 use protocol::{Cid, Fault, Kind};
 
-use protocol::api::{FileAttributes, Object};
-
 use crate::args::target::{Place, Target};
-use crate::args::{Cat, Download, Range};
+use crate::args::{Cat, Download, JOBS_DEFAULT, Range};
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::{cid_of, look};
 use crate::client::origin::Origin;
-use crate::commands::import;
-use crate::commands::object;
-use crate::commands::stat::dag_fault;
+use crate::commands::{import, object};
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::{self, ObjectRow, Progress};
+use crate::transfer::dag::dag_fault;
 use crate::transfer::fetch::{Fetch, FetchError, Written};
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
 use crate::transfer::target::FileTarget;
-use crate::transfer::{JOBS_DEFAULT, SyncContext, preserve, pull, tree_download};
+use crate::transfer::{SyncContext, preserve, pull, tree_download};
 
 const PRESERVE_NEEDS: &str =
     "--preserve needs a named file as the source and a regular file as the output";
@@ -145,8 +144,8 @@ pub(super) async fn subject(
 ) -> Result<(Cid, Option<Object>), Fault> {
     match target {
         Target::Name(name) => {
-            let object = object::look(endpoints, name, version).await?;
-            Ok((object::cid_of(name, &object)?, Some(object)))
+            let object = look(endpoints, name, version).await?;
+            Ok((cid_of(name, &object)?, Some(object)))
         }
         Target::Content(cid) => {
             object::no_version(*cid, version)?;

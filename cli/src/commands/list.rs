@@ -3,22 +3,16 @@
 //! Each page is printed before the next is requested, so a large bucket needs little memory.
 
 use protocol::api::{
-    AuditLog, Bucket, BucketInfo, BucketInfoList, Listing, ObjectInfo, ObjectInfoList, ObjectList,
-    TokenList, UserList, VersionInfoList, Versions as VersionsPage,
+    Bucket, BucketInfo, BucketInfoList, ObjectInfo, ObjectInfoList, VersionInfoList,
 };
 use protocol::{Fault, Kind};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use crate::args::target::{Place, segment};
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::{Pages, in_bucket};
 use crate::client::request::Question;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows, visibility};
-
-/// The largest page that a peer returns.
-pub(crate) const PAGE_ROWS_MAX: u64 = 1000;
 
 /// Lists buckets, objects or pins.
 ///
@@ -63,14 +57,6 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
         Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.rest())]),
         None => pages.tell_rest(),
     }
-}
-
-/// Builds the request that lists `place`.
-pub(crate) fn in_bucket(place: &Place, is_delimited: bool) -> Question {
-    let question =
-        Question::get(format!("objects/{}", segment(&place.bucket)), format!("list {place}"))
-            .parameter("prefix", &place.prefix);
-    if is_delimited { question.parameter("delimiter", "/") } else { question }
 }
 
 /// Lists the buckets. Errors as [`run()`].
@@ -191,163 +177,4 @@ fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> Stri
         lines.sort_by(|a, b| a.0.cmp(b.0));
     }
     lines.into_iter().map(|(_, line)| line).collect()
-}
-
-/// One page of a paginated response.
-pub(crate) trait Page: DeserializeOwned {
-    fn row_count(&self) -> usize;
-    fn next(&self) -> Option<&String>;
-}
-
-impl Page for Listing {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for ObjectList {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for ObjectInfoList {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for VersionInfoList {
-    fn row_count(&self) -> usize {
-        self.versions.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for BucketInfoList {
-    fn row_count(&self) -> usize {
-        self.buckets.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for VersionsPage {
-    fn row_count(&self) -> usize {
-        self.versions.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for AuditLog {
-    fn row_count(&self) -> usize {
-        self.entries.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for UserList {
-    fn row_count(&self) -> usize {
-        self.users.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for TokenList {
-    fn row_count(&self) -> usize {
-        self.tokens.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-/// Fetches the pages of a listing, up to an optional number of rows.
-#[derive(Debug)]
-pub(crate) struct Pages<'a> {
-    endpoints: &'a Endpoints,
-    question: Question,
-    rows_left: Option<u64>,
-    after: Option<String>,
-    has_ended: bool,
-}
-
-impl<'a> Pages<'a> {
-    /// Starts after the cursor `after`, and stops after `limit` rows.
-    pub(crate) fn new(
-        endpoints: &'a Endpoints,
-        question: Question,
-        limit: Option<u64>,
-        after: Option<String>,
-    ) -> Self {
-        Self { endpoints, question, rows_left: limit, after, has_ended: false }
-    }
-
-    /// Returns the next page, or `None` at the end of the listing or the limit.
-    ///
-    /// # Errors
-    /// The most specific error from the endpoints.
-    pub(crate) async fn next<T: Page>(&mut self) -> Result<Option<T>, Fault> {
-        if self.has_ended || self.rows_left == Some(0) {
-            return Ok(None);
-        }
-        let rows = self.rows_left.map_or(PAGE_ROWS_MAX, |left| left.min(PAGE_ROWS_MAX));
-        let question = self.question.clone().parameter("limit", rows);
-        let question = question.parameter_if("after", self.after.as_ref());
-        let page: T = question.ask(self.endpoints).await?;
-        let row_count = page.row_count() as u64;
-        let next = page.next().cloned();
-        // A page may be short or even empty, but the cursor must advance.
-        if next.is_some() && next == self.after {
-            let detail =
-                format!("cannot {}: the peer returned the same page twice", question.doing);
-            return Err(Fault::new(Kind::Internal, detail));
-        }
-        self.rows_left = self.rows_left.map(|left| left.saturating_sub(row_count));
-        self.has_ended = next.is_none();
-        self.after = next;
-        Ok(Some(page))
-    }
-
-    /// Returns the cursor for continuing the listing, or null at its end.
-    pub(crate) fn rest(&self) -> Value {
-        if self.has_ended { Value::Null } else { self.after.clone().into() }
-    }
-
-    /// Prints the cursor on standard error if `--limit` cut the listing short.
-    pub(crate) fn tell_rest(&self) -> Result<(), Failure> {
-        if let (false, Some(after)) = (self.has_ended, &self.after) {
-            output::warning(&format!(
-                "more results are available; continue with --after {after:?}"
-            ));
-        }
-        Ok(())
-    }
 }

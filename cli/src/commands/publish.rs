@@ -13,9 +13,9 @@ use serde::Serialize;
 use crate::args::Publish;
 use crate::args::target::{Name, Place, Target, segment};
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::{Pages, in_bucket};
+use crate::client::metadata::read_bucket;
 use crate::client::request::Question;
-use crate::commands::bucket;
-use crate::commands::list::{Pages, in_bucket};
 use crate::failure::Failure;
 use crate::output;
 use crate::transfer::report::Report;
@@ -125,7 +125,7 @@ impl PublishCommand<'_> {
             self.folder(&place).await?;
             let name = &place.bucket;
             if !self.is_public
-                && bucket::read(self.endpoints, name).await.is_ok_and(|info| info.public_read)
+                && read_bucket(self.endpoints, name).await.is_ok_and(|info| info.public_read)
             {
                 self.report.warn(&format!(
                     "anyone can still list bucket {name} over S3; stop that with `shoal unpublish --bucket {name}`"

@@ -6,19 +6,20 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use protocol::api::{ContentInfo, Object, ObjectInfo, Versions};
-use protocol::dag::pb::Node;
 use protocol::dag::{Content, DagError, LeafStep, Leaves};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol::{Cid, Fault, Kind};
 
 use crate::args::Stat;
 use crate::args::target::{Name, Target};
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::Pages;
+use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
 use crate::client::request::Question;
-use crate::commands::list::Pages;
 use crate::commands::{bucket, object};
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
+use crate::transfer::dag::{dag_fault, links_of};
 
 /// The most blocks to count for one file: 1 TiB of fixed chunks, in about 60 MiB of memory. Larger
 /// files are shown without a count.
@@ -33,7 +34,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     let row = match &args.target {
         Target::Content(cid) => {
             object::no_version(*cid, version)?;
-            let mut row = look(endpoints, Origin::Cid, *cid).await?.0;
+            let mut row = describe_content(endpoints, Origin::Cid, *cid).await?.0;
             row.status.public_cid = is_cid_public(endpoints, *cid).await?;
             row
         }
@@ -50,7 +51,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
 }
 
 async fn is_bucket_public(endpoints: &Endpoints, name: &str) -> Result<bool, Fault> {
-    match bucket::read(endpoints, name).await {
+    match read_bucket(endpoints, name).await {
         Err(fault) if fault.kind == Kind::NotFound => Ok(false),
         info => Ok(info?.details.public),
     }
@@ -75,7 +76,7 @@ async fn look_at_object(
         return Ok(ObjectRow::of(object));
     }
     let origin = Origin::Object(name, object.version.as_deref());
-    let (seen, blocks) = look(endpoints, origin, object::cid_of(name, &object)?).await?;
+    let (seen, blocks) = describe_content(endpoints, origin, cid_of(name, &object)?).await?;
     let mut row = ObjectRow {
         kind: seen.kind,
         dag_bytes: seen.dag_bytes,
@@ -87,7 +88,8 @@ async fn look_at_object(
     let before = version_before(endpoints, name, row.version.as_deref()).await?;
     if let (Some(blocks), Some(before)) = (blocks, before) {
         let origin = Origin::Object(name, before.version.as_deref());
-        let (_, blocks_before) = look(endpoints, origin, object::cid_of(name, &before)?).await?;
+        let (_, blocks_before) =
+            describe_content(endpoints, origin, cid_of(name, &before)?).await?;
         if let Some(before) = blocks_before {
             let (count, bytes) = blocks.count_without(&before);
             (row.new_blocks, row.new_block_bytes) = (Some(count), Some(bytes));
@@ -163,7 +165,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
 }
 
 /// Describes `cid`, and returns its blocks if it is a file that is not too large.
-async fn look(
+async fn describe_content(
     endpoints: &Endpoints,
     origin: Origin<'_>,
     cid: Cid,
@@ -231,23 +233,4 @@ impl Blocks {
         let own = self.0.difference(&others.0);
         own.fold((0, 0), |(count, sum), (_, bytes)| (count + 1, u64::saturating_add(sum, *bytes)))
     }
-}
-
-/// Returns a block's number of links, and the size of its DAG according to those links.
-///
-/// # Errors
-/// [`DagError`] if a DAG-PB block cannot be decoded.
-pub(crate) fn links_of(cid: Cid, block: &Bytes) -> Result<(u64, u64), DagError> {
-    let links = match cid.codec() {
-        Codec::Raw => Vec::new(),
-        Codec::DagPb => Node::decode(block, usize::MAX)?.links,
-    };
-    // The sizes are untrusted and may overflow.
-    let below = links.iter().fold(0_u64, |sum, link| sum.saturating_add(link.dag_bytes));
-    Ok((links.len() as u64, below.saturating_add(block.len() as u64)))
-}
-
-/// Returns the error for a malformed DAG whose blocks match their CIDs.
-pub(crate) fn dag_fault(cid: Cid, error: &DagError) -> Fault {
-    Fault::new(error.kind(), format!("cannot read {cid}: {error}"))
 }

@@ -8,18 +8,19 @@ use protocol::metadata::DIRECTORY_TYPE;
 use protocol::{Codec, Fault, Kind};
 
 use crate::args::target::{Destination, Name, Place};
-use crate::args::{Labels, Preconditions, Update, Upload};
+use crate::args::{JOBS_DEFAULT, Labels, Preconditions, Update, Upload};
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::{cid_of, look_to_change};
 use crate::commands::object::{self, CHANGE_ATTEMPTS_MAX};
 use crate::failure::{Failure, io_fault};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::filter::Filter;
+use crate::transfer::preserve;
 use crate::transfer::report::Report;
 use crate::transfer::scan::{Scan, VANISHED};
 use crate::transfer::source::Source;
 use crate::transfer::store::{Uploader, with_live_file};
-use crate::transfer::tree::TreeObject;
-use crate::transfer::{JOBS_DEFAULT, preserve, tree};
+use crate::transfer::tree::{self, TreeObject};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
@@ -245,10 +246,8 @@ pub(crate) async fn update(
     let source = Source::open(path).await?;
     let mut attempt = 1;
     loop {
-        let (before, version) = object::look_to_change(endpoints, name, if_match.as_ref()).await?;
-        if before.content_type == DIRECTORY_TYPE
-            && object::cid_of(name, &before)?.codec() == Codec::DagPb
-        {
+        let (before, version) = look_to_change(endpoints, name, if_match.as_ref()).await?;
+        if before.content_type == DIRECTORY_TYPE && cid_of(name, &before)?.codec() == Codec::DagPb {
             let detail =
                 format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
             return Err(Fault::new(Kind::Invalid, detail).into());

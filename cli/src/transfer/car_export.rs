@@ -13,12 +13,12 @@ use tokio::fs::File;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
 use super::blocking;
+use super::dag::dag_fault;
 use super::fetch::FetchError;
 use super::part::Part;
 use super::target::FileTarget;
 use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
-use crate::commands::stat::dag_fault;
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::Progress;
 

@@ -22,11 +22,11 @@ use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
+use super::dag::dag_fault;
 use super::part::Part;
 use super::{blocking, is_transient};
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::origin::Origin;
-use crate::commands::stat::dag_fault;
 use crate::failure::io_fault;
 use crate::output::Progress;
 

@@ -4,6 +4,7 @@ mod baseline;
 pub(crate) mod car_export;
 pub(crate) mod car_import;
 pub(crate) mod compare;
+pub(crate) mod dag;
 pub(crate) mod fetch;
 pub(crate) mod filter;
 mod guard;
@@ -28,8 +29,6 @@ use protocol::{Fault, Kind};
 
 use crate::client::endpoint::Endpoints;
 
-/// Files transferred concurrently unless `--jobs` is given.
-pub(crate) const JOBS_DEFAULT: u8 = 8;
 /// Attempts for a file of a tree that changes while it is read, or meets a peer failure.
 const FILE_ATTEMPTS_MAX: u32 = 3;
 

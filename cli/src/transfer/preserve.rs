@@ -15,8 +15,8 @@ use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
 use crate::args::Match;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::cid_of;
 use crate::client::request::Question;
-use crate::commands::object::cid_of;
 
 /// Fails unless the cluster can store user metadata.
 pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {

@@ -13,10 +13,9 @@ use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::target::{Name, Place};
 use crate::client::endpoint::Endpoints;
+use crate::client::listing::{Pages, in_bucket};
+use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
-use crate::commands::bucket;
-use crate::commands::list::{Pages, in_bucket};
-use crate::commands::object::cid_of;
 
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
 #[derive(Clone, Debug)]
@@ -115,7 +114,7 @@ impl Folder {
 
     /// Returns when the bucket was created, if that can be read.
     pub(super) async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
-        bucket::read(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
+        read_bucket(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
     }
 
     /// Fails unless the bucket can be listed.

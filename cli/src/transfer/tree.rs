@@ -14,13 +14,13 @@ use protocol::metadata::DIRECTORY_TYPE;
 use protocol::{Cid, Codec, Fault, Kind};
 
 use super::lease::{Lease, commit_timeout};
+use super::parents;
 use super::report::Report;
 use super::resumable::{self, StagedFile};
 use super::scan::{EntryKind, Scan, VANISHED};
 use super::store::{Uploader, with_live_file};
-use super::{JOBS_DEFAULT, parents};
 use crate::args::target::Name;
-use crate::args::{Labels, Preconditions};
+use crate::args::{JOBS_DEFAULT, Labels, Preconditions};
 use crate::client::endpoint::BLOCK_REQUESTS_MAX;
 use crate::client::request::Question;
 use crate::failure::io_fault;

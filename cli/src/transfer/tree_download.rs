@@ -17,12 +17,12 @@ use protocol::dag::{ByteRange, Content, Ways, symlink};
 use protocol::limits::BLOCK_BYTES_MAX;
 use protocol::{Cid, Fault, Kind};
 
+use super::dag::{dag_fault, links_of};
+use crate::args::JOBS_DEFAULT;
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::origin::Origin;
-use crate::commands::stat::{dag_fault, links_of};
 use crate::failure::io_fault;
 use crate::output::Progress;
-use crate::transfer::JOBS_DEFAULT;
 use crate::transfer::fetch::{Fetch, FetchError};
 use crate::transfer::part::{parent_of, rename_new, sync_parent};
 use crate::transfer::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};

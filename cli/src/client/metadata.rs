@@ -1,0 +1,71 @@
+//! Reads the metadata of an object or a bucket.
+
+use protocol::api::{BucketInfo, Object};
+use protocol::{Cid, Fault, Kind};
+
+use crate::args::Match;
+use crate::args::target::{Name, segment};
+use crate::client::endpoint::Endpoints;
+use crate::client::request::Question;
+
+/// Fetches the metadata of an object or one of its versions.
+///
+/// # Errors
+/// [`Kind::NotFound`] if there is none.
+pub(crate) async fn look(
+    endpoints: &Endpoints,
+    name: &Name,
+    version: Option<&str>,
+) -> Result<Object, Fault> {
+    Question::about(name, version).ask(endpoints).await
+}
+
+/// Fetches an object's metadata, checks `if_match`, and returns a precondition on that version.
+///
+/// A write with that precondition cannot undo a concurrent change.
+///
+/// # Errors
+/// [`Kind::NotFound`] if the object is missing, or [`Kind::Precondition`] if `if_match` fails.
+pub(crate) async fn look_to_change(
+    endpoints: &Endpoints,
+    name: &Name,
+    if_match: Option<&Match>,
+) -> Result<(Object, Match), Fault> {
+    let object = look(endpoints, name, None).await?;
+    let Some(version) = object.version.as_deref() else {
+        let detail = format!("invalid response for {name}: it has no version");
+        return Err(Fault::new(Kind::Internal, detail));
+    };
+    let cid = object.cid.as_deref();
+    if if_match.is_some_and(|wanted| !wanted.holds_of(version, cid)) {
+        let detail = format!(
+            "cannot change {name}: it is at version {version} with content {}, which does not satisfy --if-match",
+            cid.unwrap_or("-")
+        );
+        return Err(Fault::new(Kind::Precondition, detail));
+    }
+    let condition = Match::version(version);
+    Ok((object, condition))
+}
+
+/// Returns the root of an object.
+///
+/// # Errors
+/// [`Kind::NotFound`] for a delete marker.
+pub(crate) fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
+    let Some(cid) = &object.cid else {
+        let detail =
+            format!("{name} was deleted; `shoal versions {name}` lists its earlier versions");
+        return Err(Fault::new(Kind::NotFound, detail));
+    };
+    cid.parse().map_err(|error| {
+        let detail = format!("invalid response for {name}: {cid:?} is not a CID: {error}");
+        Fault::new(Kind::Internal, detail)
+    })
+}
+
+/// Fetches the settings and usage of a bucket.
+pub(crate) async fn read_bucket(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
+    let path = format!("buckets/{}", segment(name));
+    Question::get(path, format!("read bucket {name}")).ask(endpoints).await
+}
