@@ -1,9 +1,12 @@
 //! Validation and normalisation of endpoint addresses.
+//!
+//! It takes only `Url` from its parent, so that a fuzz target can include it without the HTTP client.
 
 use std::net::IpAddr;
 
 use protocol::{Fault, Kind};
-use reqwest::Url;
+
+use super::Url;
 
 /// Where `shoald` listens by default.
 pub(crate) const DEFAULT: &str = "http://127.0.0.1:4780";

@@ -12,3 +12,5 @@ pub(crate) mod response;
 pub(crate) mod status;
 mod tls;
 pub(crate) mod token;
+
+use reqwest::Url;

@@ -1,0 +1,209 @@
+//! The configured endpoints and their shared HTTP client. The local daemon's token is sent only to
+//! loopback addresses.
+
+mod blocks;
+mod failover;
+
+use std::fmt::Display;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use protocol::{Fault, Kind};
+use reqwest::header::HeaderValue;
+use reqwest::{Method, RequestBuilder, Url};
+use tokio::sync::Semaphore;
+
+use crate::client::refusal::Refusal;
+use crate::client::response::{answer, innermost};
+use crate::client::token::Token;
+use crate::client::{address, tls};
+use crate::output;
+
+pub(crate) use blocks::BLOCK_REQUESTS_MAX;
+pub(crate) use failover::{First, UNAVAILABLE_PATIENCE};
+
+/// Idle time before TCP keepalive probes start.
+const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// The connect timeout. It is short, because another endpoint may be faster.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Replaces the connect and probe timeouts for HTTPS, to leave time for the handshake.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a request without a large body. It exceeds the time that a peer waits for a
+/// leader.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout for probing an endpoint when there are others. It detects a hung or stopped process,
+/// which accepts connections but never responds.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a transfer may make no progress.
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most endpoints. A longer list is a mistake, and each costs an attempt during an outage.
+const ENDPOINTS_MAX: usize = 64;
+
+/// The addresses of `localhost`. The port comes from the URL.
+const LOOPBACK: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), 0),
+];
+
+/// One peer's HTTP interface.
+#[derive(Debug)]
+pub(crate) struct Endpoint {
+    url: Url,
+    /// The `Authorization` header, marked sensitive so that `Debug` hides it.
+    token: Option<HeaderValue>,
+    /// The message for a 401 response.
+    pub(super) rejection: &'static str,
+    /// Whether it has responded to a probe, and so needs no further one.
+    is_known: AtomicBool,
+    has_failed: AtomicBool,
+}
+
+/// The configured endpoints and their shared HTTP client.
+#[derive(Debug)]
+pub(crate) struct Endpoints {
+    http: reqwest::Client,
+    peers: Vec<Endpoint>,
+    turn: AtomicUsize,
+    /// The index of the endpoint that last succeeded.
+    last: AtomicUsize,
+    block_requests: Semaphore,
+}
+
+impl Endpoints {
+    #[cfg(test)]
+    pub(crate) fn new(urls: &[String], token: &Token) -> Result<Self, Fault> {
+        Self::with_ca_cert(urls, token, None)
+    }
+
+    /// Creates the client without connecting. Loads trust roots only if an endpoint uses HTTPS.
+    pub(crate) fn with_ca_cert(
+        urls: &[String],
+        token: &Token,
+        ca_cert: Option<&Path>,
+    ) -> Result<Self, Fault> {
+        let peers: Vec<_> =
+            address::parse_all(urls)?.into_iter().map(|url| Endpoint::new(url, token)).collect();
+        if peers.is_empty() || peers.len() > ENDPOINTS_MAX {
+            let count = peers.len();
+            let detail = format!(
+                "--endpoint or SHOAL_ENDPOINT lists {count} endpoints; expected 1 to {ENDPOINTS_MAX}"
+            );
+            return Err(Fault::new(Kind::Invalid, detail));
+        }
+        let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT);
+        if peers.iter().any(Endpoint::is_https) {
+            builder = builder
+                .use_preconfigured_tls(tls::config(ca_cert)?)
+                .connect_timeout(TLS_CONNECT_TIMEOUT);
+        } else if ca_cert.is_some() {
+            output::warning("--ca-cert has no effect because no endpoint starts with https://");
+        }
+        let http = builder
+            // Detects a dead machine during a long wait.
+            .tcp_keepalive(KEEPALIVE)
+            .tcp_nodelay(true)
+            // Proxy variables are meant for the web, not for cluster endpoints.
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            // `localhost` receives the local admin token, so DNS must not be able to redirect it.
+            .resolve_to_addrs("localhost", &LOOPBACK)
+            .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION")))
+            .build()
+            .map_err(|error| {
+                Fault::new(Kind::Internal, format!("cannot set up the HTTP client: {error}"))
+            })?;
+        let block_requests = Semaphore::new(BLOCK_REQUESTS_MAX);
+        let (turn, last) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        Ok(Self { http, peers, turn, last, block_requests })
+    }
+
+    pub(crate) fn all(&self) -> &[Endpoint] {
+        &self.peers
+    }
+
+    /// Returns the endpoint of the latest successful request.
+    pub(crate) fn last_used(&self) -> &Endpoint {
+        &self.peers[self.last.load(Ordering::Relaxed)]
+    }
+
+    /// Builds a request with the token for `peer`. `url` must belong to that peer.
+    pub(crate) fn request(&self, peer: &Endpoint, method: Method, url: Url) -> RequestBuilder {
+        let request = self.http.request(method, url);
+        match &peer.token {
+            Some(token) => request.header(reqwest::header::AUTHORIZATION, token),
+            None => request,
+        }
+    }
+
+    /// Fails unless `peer` reports that it is ready.
+    pub(crate) async fn is_ready(&self, peer: &Endpoint) -> Result<(), Refusal> {
+        let request = self.http.get(peer.url_of("readyz"));
+        answer(peer, "connect", request, ANSWER_TIMEOUT).await.map(drop)
+    }
+
+    /// Returns whether `peer` promptly reports that it is ready. This tells a peer that is waiting
+    /// for a slow link to its replicas from one that hangs.
+    pub(crate) async fn is_responsive(&self, peer: &Endpoint) -> bool {
+        let request = self.http.get(peer.url_of("readyz"));
+        answer(peer, "connect", request, peer.probe_timeout()).await.is_ok()
+    }
+}
+
+impl Endpoint {
+    fn new(url: Url, token: &Token) -> Self {
+        Self {
+            token: token.of(&url),
+            rejection: token.rejection(&url),
+            url,
+            is_known: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
+        }
+    }
+
+    fn probe_timeout(&self) -> Duration {
+        if self.is_https() { TLS_CONNECT_TIMEOUT } else { PROBE_TIMEOUT }
+    }
+
+    fn is_https(&self) -> bool {
+        self.url.scheme() == "https"
+    }
+
+    /// Appends a percent-encoded `path` to the endpoint's base URL.
+    pub(crate) fn url_of(&self, path: &str) -> Url {
+        let mut url = self.url.clone();
+        url.set_path(&format!("{}{path}", self.url.path()));
+        url
+    }
+
+    /// Classifies a request that got no response. TLS errors are `Denied`: a retry cannot fix them.
+    pub(crate) fn request_failed(&self, doing: &str, error: &reqwest::Error) -> Refusal {
+        if let Some(why) = tls::handshake_failure(error) {
+            let detail = format!("cannot {doing}: {self}: {why}");
+            return Refusal::Unreachable(Fault::new(Kind::Denied, detail));
+        }
+        let why = innermost(error);
+        let hint = if error.is_connect() && self.url.port().is_none() {
+            " (the URL has no port; shoald listens on 4780 by default)"
+        } else if !self.is_https() && why.contains("invalid HTTP") {
+            " (if the peer uses TLS, use https://)"
+        } else {
+            ""
+        };
+        self.broken(doing, &format!("{why}{hint}"))
+    }
+
+    /// Returns the refusal for a failed connection. `doing` describes the operation.
+    pub(crate) fn broken(&self, doing: &str, why: &dyn Display) -> Refusal {
+        let detail = format!("cannot {doing}: {self}: {why}");
+        Refusal::Unreachable(Fault::new(Kind::Unavailable, detail))
+    }
+}
+
+impl Display for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.url.as_str().trim_end_matches('/'))
+    }
+}
