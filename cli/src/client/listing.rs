@@ -31,94 +31,31 @@ pub(crate) trait Page: DeserializeOwned {
     fn next(&self) -> Option<&String>;
 }
 
-impl Page for Listing {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
+/// Implements [`Page`] for responses with a `next` cursor, given the fields that hold their rows.
+macro_rules! impl_page {
+    ($($page:ty => $($rows:ident),+;)+) => {$(
+        impl Page for $page {
+            fn row_count(&self) -> usize {
+                [$(self.$rows.len()),+].iter().sum()
+            }
 
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
+            fn next(&self) -> Option<&String> {
+                self.next.as_ref()
+            }
+        }
+    )+};
 }
 
-impl Page for ObjectList {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for ObjectInfoList {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for VersionInfoList {
-    fn row_count(&self) -> usize {
-        self.versions.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for BucketInfoList {
-    fn row_count(&self) -> usize {
-        self.buckets.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for VersionsPage {
-    fn row_count(&self) -> usize {
-        self.versions.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for AuditLog {
-    fn row_count(&self) -> usize {
-        self.entries.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for UserList {
-    fn row_count(&self) -> usize {
-        self.users.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
-
-impl Page for TokenList {
-    fn row_count(&self) -> usize {
-        self.tokens.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
+impl_page! {
+    AuditLog => entries;
+    BucketInfoList => buckets;
+    Listing => objects, prefixes;
+    ObjectInfoList => objects, prefixes;
+    ObjectList => objects, prefixes;
+    TokenList => tokens;
+    UserList => users;
+    VersionInfoList => versions;
+    VersionsPage => versions;
 }
 
 /// Fetches the pages of a listing, up to an optional number of rows.

@@ -221,6 +221,11 @@ impl Question {
     }
 }
 
+/// Converts a duration to the milliseconds that the API expects.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Returns 32 random hexadecimal digits. The operating system seeds `RandomState`.
 pub(crate) fn random_hex() -> String {
     let random = RandomState::new();

@@ -12,7 +12,7 @@ use crate::args::target::segment;
 use crate::args::{KeyCommand, UserCommand};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::Pages;
-use crate::client::request::Question;
+use crate::client::request::{Question, millis};
 use crate::failure::Failure;
 use crate::output;
 
@@ -93,8 +93,7 @@ pub(crate) async fn keys(
 ) -> Result<(), Failure> {
     match what {
         KeyCommand::Create { user, label, expires, s3 } => {
-            let expires_in_ms =
-                expires.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+            let expires_in_ms = expires.map(millis);
             let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
             if *s3 {
                 return super::s3_key::create(endpoints, &body, json).await;

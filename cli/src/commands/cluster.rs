@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::args::target::segment;
 use crate::args::{ClusterCommand, Invite, PeerChange};
 use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoints};
-use crate::client::request::Question;
+use crate::client::request::{Question, millis};
 use crate::client::status;
 use crate::commands::{backup, settings};
 use crate::failure::Failure;
@@ -242,10 +242,6 @@ fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
 
 fn path_of(peer: &Peer) -> String {
     format!("cluster/peers/{}", segment(&peer.peer_id))
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn summary(cluster: &Cluster) -> String {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::{Question, random_hex};
+use crate::client::request::{Question, millis, random_hex};
 
 /// Bounds on the timeout for a renewal or release, which needs a durable Raft commit.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
@@ -142,8 +142,4 @@ impl<'a> Lease<'a> {
     fn path(&self) -> String {
         format!("locks/{}", segment(self.name))
     }
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
