@@ -206,10 +206,9 @@ pub(crate) enum Command {
     /// Rename an object atomically, or a folder object by object
     #[command(
         after_help = "Examples:\n  shoal mv photos/oslo.jpg photos/2024/\n  shoal mv -r photos/new photos/2025\n\n\
-                      From feature level 3, an object's whole version history moves with it. If the destination cannot \
+                      An object's whole version history moves with it. If the destination cannot \
                       keep that history, the move is refused. In a bucket with S3 versioning enabled, such a history, or \
-                      one with a locked version, stays under the old name instead. At lower levels only the current \
-                      version moves, and the older ones are treated as those of a removed object."
+                      one with a locked version, stays under the old name instead."
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
