@@ -9,7 +9,7 @@ use protocol::{Fault, Kind};
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// An error. It is printed on standard error, and its kind sets the exit status.
-    Told(Fault),
+    Error(Fault),
     /// The reader closed standard output, as `head` does. This is not an error.
     OutputClosed,
     /// Exit with this status and print nothing further.
@@ -18,14 +18,14 @@ pub(crate) enum Failure {
 
 impl From<Fault> for Failure {
     fn from(fault: Fault) -> Self {
-        Self::Told(fault)
+        Self::Error(fault)
     }
 }
 
 impl Failure {
     pub(crate) fn exit_status(&self) -> u8 {
         match self {
-            Self::Told(fault) => fault.kind.exit_status(),
+            Self::Error(fault) => fault.kind.exit_status(),
             Self::OutputClosed => 0,
             Self::Status(status) => *status,
         }
@@ -37,12 +37,12 @@ pub(crate) fn stdout_failure(error: &io::Error) -> Failure {
     if error.kind() == io::ErrorKind::BrokenPipe {
         return Failure::OutputClosed;
     }
-    Failure::Told(Fault::new(io_kind(error), format!("cannot write to standard output: {error}")))
+    Failure::Error(Fault::new(io_kind(error), format!("cannot write to standard output: {error}")))
 }
 
-/// Converts a file error. `doing` starts the message, as in `"cannot read"`.
-pub(crate) fn io_fault(doing: &str, path: &Path, error: &io::Error) -> Fault {
-    Fault::new(io_kind(error), format!("{doing} {}: {error}", path.display()))
+/// Converts a file error. `operation` starts the message, as in `"cannot read"`.
+pub(crate) fn io_fault(operation: &str, path: &Path, error: &io::Error) -> Fault {
+    Fault::new(io_kind(error), format!("{operation} {}: {error}", path.display()))
 }
 
 #[expect(

@@ -28,13 +28,13 @@ const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcomman
 const INTERRUPTED: u8 = 130;
 
 fn main() -> ExitCode {
-    let words: Vec<_> = std::env::args_os().collect();
-    let cli = match parse::parse(&words) {
+    let argv: Vec<_> = std::env::args_os().collect();
+    let cli = match parse::parse(&argv) {
         Ok(cli) => cli,
         // Help and version are printed as they are.
         Err(error) if error.exit_code() == 0 || error.kind() == SHOWS_HELP => error.exit(),
         Err(error) => {
-            output::fault(&Fault::new(Kind::Invalid, parse::usage_message(&error, &words)));
+            output::fault(&Fault::new(Kind::Invalid, parse::usage_message(&error, &argv)));
             return ExitCode::from(Kind::Invalid.exit_status());
         }
     };
@@ -56,10 +56,10 @@ fn main() -> ExitCode {
             return ExitCode::from(Kind::Internal.exit_status());
         }
     };
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         tokio::select! {
             biased; // a finished command beats a simultaneous Ctrl-C
-            ended = commands::run(&cli) => Some(ended),
+            result = commands::run(&cli) => Some(result),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
             // handles the signal itself and forwards it to its child.
             _ = tokio::signal::ctrl_c(), if !is_lock => None,
@@ -67,10 +67,10 @@ fn main() -> ExitCode {
     });
     // Do not wait for a thread that is blocked on standard input.
     runtime.shutdown_background();
-    match ended {
+    match result {
         Some(Ok(())) => ExitCode::SUCCESS,
         Some(Err(failure)) => {
-            if let Failure::Told(fault) = &failure {
+            if let Failure::Error(fault) = &failure {
                 output::fault(fault);
             }
             ExitCode::from(failure.exit_status())

@@ -346,7 +346,7 @@ pub(crate) enum Command {
                       Each peer has its own queue. Select the peer with --endpoint.")]
     Queue {
         #[command(subcommand)]
-        what: Option<QueueCommand>,
+        subcommand: Option<QueueCommand>,
     },
 }
 
@@ -356,23 +356,23 @@ mod tests {
 
     use super::{Action, Cli, Command};
 
-    fn is_read(line: &str) -> bool {
+    fn parses(line: &str) -> bool {
         Cli::try_parse_from(line.split(' ')).is_ok()
     }
 
     #[test]
-    fn the_command_line_is_consistent_and_every_command_has_an_example() {
+    fn every_command_is_valid_and_has_an_example() {
         Cli::command().debug_assert();
-        let mut waiting = vec![Cli::command()];
-        while let Some(command) = waiting.pop() {
+        let mut pending = vec![Cli::command()];
+        while let Some(command) = pending.pop() {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             assert!(help.contains("Example"), "{}", command.get_name());
-            waiting.extend(command.get_subcommands().cloned());
+            pending.extend(command.get_subcommands().cloned());
         }
     }
 
     #[test]
-    fn the_lines_of_the_contract_are_read() {
+    fn accepts_documented_command_lines() {
         for line in [
             "shoal upload a b - --to b/p/ --tag k=v --tag l=w --public --replicas 2 --chunker fastcdc",
             "shoal upload a --to b/k --if-match 7 --content-type text/plain",
@@ -440,12 +440,12 @@ mod tests {
             "shoal cluster remove p",
             "shoal cluster set p --zone z --capacity 500GB",
         ] {
-            assert!(is_read(line), "{line}");
+            assert!(parses(line), "{line}");
         }
     }
 
     #[test]
-    fn what_has_no_meaning_is_refused() {
+    fn rejects_invalid_command_lines() {
         for line in [
             "shoal upload",
             "shoal upload a --tag k=v",
@@ -489,12 +489,12 @@ mod tests {
             "shoal queue retry --all 7",
             "shoal queue forget x",
         ] {
-            assert!(!is_read(line), "{line}");
+            assert!(!parses(line), "{line}");
         }
     }
 
     #[test]
-    fn everything_behind_the_dashes_is_the_commands() {
+    fn passes_arguments_after_double_dash_to_the_child() {
         let cli = Cli::try_parse_from(["shoal", "lock", "n", "--", "x", "--json", "--ttl", "9"]);
         let cli = cli.unwrap();
         let Action::Remote(command) = cli.action else { panic!("not a lock") };

@@ -7,7 +7,7 @@ use protocol::limits::REPLICAS_MAX;
 
 use super::Pattern;
 use super::value::{Match, Range, Tag};
-use crate::args::target::{Destination, Name, Place, Target};
+use crate::args::target::{BucketPrefix, Destination, Name, Target};
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {
@@ -71,7 +71,7 @@ pub(crate) struct Preconditions {
 impl Preconditions {
     /// Whether a version or CID is named, which cannot hold for several objects.
     pub(crate) fn names_one_version(&self) -> bool {
-        self.if_match.iter().chain(&self.if_none_match).any(Match::is_one)
+        self.if_match.iter().chain(&self.if_none_match).any(Match::is_specific)
     }
 }
 
@@ -118,7 +118,7 @@ pub(crate) struct Download {
     #[arg(long, conflicts_with_all = ["range", "import"])]
     pub(crate) preserve: bool,
     /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID
-    #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::read_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
+    #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::parse_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,
 }
 
@@ -149,7 +149,7 @@ pub(crate) struct Stat {
 pub(crate) struct List {
     /// Bucket and key prefix to list [default: list the buckets]
     #[arg(value_name = "BUCKET[/PREFIX]")]
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<BucketPrefix>,
     /// List only objects written by this user, in all buckets unless one is given
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,

@@ -26,10 +26,10 @@ const SYNONYMS: [(&str, &[&str]); 13] = [
 ];
 
 /// Parses `words`, the program name first.
-pub(crate) fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = match Cli::command().try_get_matches_from(words) {
+pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
+    let matches = match Cli::command().try_get_matches_from(argv) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => {
-            Cli::command().try_get_matches_from(join_negative_values(words))
+            Cli::command().try_get_matches_from(join_negative_values(argv))
         }
         parsed => parsed,
     }?;
@@ -57,7 +57,7 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
         }
     }
     let mut endpoints = login_urls.cloned().unwrap_or_default();
-    endpoints.extend(endpoint_flags(words));
+    endpoints.extend(endpoint_flags(argv));
     if !endpoints.is_empty() || ignore_variables {
         common.endpoints = endpoints;
     }
@@ -65,10 +65,10 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
 }
 
 /// Rewrites `--ttl -5s` as `--ttl=-5s`, so that the error names the option.
-fn join_negative_values(words: &[OsString]) -> Vec<OsString> {
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+fn join_negative_values(argv: &[OsString]) -> Vec<OsString> {
+    let end = argv.iter().position(|word| word == "--").unwrap_or(argv.len());
     let mut joined: Vec<OsString> = Vec::new();
-    for word in &words[..end] {
+    for word in &argv[..end] {
         let is_negative = matches!(word.as_encoded_bytes(), [b'-', b'0'..=b'9', ..]);
         let is_option = |word: &str| word.starts_with("--") && !word.contains('=');
         match joined.last_mut() {
@@ -79,17 +79,17 @@ fn join_negative_values(words: &[OsString]) -> Vec<OsString> {
             _ => joined.push(word.clone()),
         }
     }
-    joined.extend_from_slice(&words[end..]);
+    joined.extend_from_slice(&argv[end..]);
     joined
 }
 
 /// Collects every `--endpoint`. clap drops those before a subcommand if more follow it.
-fn endpoint_flags(words: &[OsString]) -> Vec<String> {
-    let mut words = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
+fn endpoint_flags(argv: &[OsString]) -> Vec<String> {
+    let mut argv = argv.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     let mut values = Vec::new();
-    while let Some(word) = words.next() {
+    while let Some(word) = argv.next() {
         values.extend(if word == "--endpoint" {
-            words.next()
+            argv.next()
         } else {
             word.strip_prefix("--endpoint=")
         });
@@ -98,12 +98,12 @@ fn endpoint_flags(words: &[OsString]) -> Vec<String> {
 }
 
 /// Condenses a usage error to one line, with a suggestion if there is one.
-pub(crate) fn usage_message(error: &clap::Error, words: &[OsString]) -> String {
+pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
     let text = error.to_string();
     let problem = text.split("\n\n").next().unwrap_or(&text).trim_start_matches("error: ");
     let problem = problem.split_whitespace().collect::<Vec<_>>().join(" ");
     let suggestion = match error.get(ContextKind::InvalidSubcommand) {
-        Some(ContextValue::String(typed)) => similar_command(typed, words),
+        Some(ContextValue::String(typed)) => similar_command(typed, argv),
         _ => None,
     };
     let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
@@ -115,10 +115,10 @@ pub(crate) fn usage_message(error: &clap::Error, words: &[OsString]) -> String {
 }
 
 /// Looks for a synonym, then for a nested command of that name, then for a one-letter typo.
-fn similar_command(typed: &str, words: &[OsString]) -> Option<String> {
+fn similar_command(typed: &str, argv: &[OsString]) -> Option<String> {
     let root = Cli::command();
     let (mut parent, mut path) = (&root, "shoal".to_owned());
-    for word in words.iter().skip(1).take_while(|word| *word != typed) {
+    for word in argv.iter().skip(1).take_while(|word| *word != typed) {
         if let Some(command) = parent.find_subcommand(word) {
             parent = command;
             path = format!("{path} {command}");

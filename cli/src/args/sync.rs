@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 
-use super::target::{Place, SCHEME};
+use super::target::{BucketPrefix, SCHEME};
 use super::{JOBS_DEFAULT, Pattern};
 
 #[derive(Debug, Args)]
@@ -50,7 +50,7 @@ pub(crate) struct SyncArgs {
 #[derive(Clone, Debug)]
 pub(crate) enum Location {
     Local(PathBuf),
-    Remote(Place),
+    Remote(BucketPrefix),
 }
 
 impl Location {

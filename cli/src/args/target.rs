@@ -29,8 +29,8 @@ impl Name {
     /// # Errors
     /// What is wrong with it.
     pub(crate) fn new(bucket: &str, key: &str) -> Result<Self, String> {
-        let name = Self::new_in_body(bucket, key)?;
-        if is_step(key) {
+        let name = Self::new_for_body(bucket, key)?;
+        if is_dot_segment(key) {
             return Err(format!(
                 "no URL can name the key {key:?}; choose another key, or rename an existing object with `shoal mv`"
             ));
@@ -42,7 +42,7 @@ impl Name {
     ///
     /// # Errors
     /// What is wrong with it.
-    fn new_in_body(bucket: &str, key: &str) -> Result<Self, String> {
+    fn new_for_body(bucket: &str, key: &str) -> Result<Self, String> {
         check_bucket(bucket)?;
         if key.is_empty() {
             return Err(format!("expected a key after the slash, such as {bucket}/photo.jpg"));
@@ -51,23 +51,23 @@ impl Name {
     }
 
     /// Returns the object's API path under a collection such as `objects`.
-    pub(crate) fn path(&self, below: &str) -> String {
-        format!("{below}/{}/{}", segment(&self.bucket), segments(&self.key))
+    pub(crate) fn path(&self, collection: &str) -> String {
+        format!("{collection}/{}/{}", segment(&self.bucket), segments(&self.key))
     }
 
     /// Parses a name that is sent only in a request body, where any key is allowed.
     ///
     /// # Errors
     /// What is wrong with it.
-    pub(crate) fn read_for_body(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse_for_body(text: &str) -> Result<Self, String> {
         let (bucket, key) = split(text)?;
-        Self::new_in_body(bucket, key)
+        Self::new_for_body(bucket, key)
     }
 
     /// Returns the key's last segment, if that is a valid file name.
     pub(crate) fn file_name(&self) -> Option<&str> {
         let last = self.key.rsplit('/').next().unwrap_or(&self.key);
-        (!last.is_empty() && !last.contains('\0') && !is_step(last)).then_some(last)
+        (!last.is_empty() && !last.contains('\0') && !is_dot_segment(last)).then_some(last)
     }
 
     /// Returns the name as the source of a copy or move.
@@ -132,19 +132,19 @@ impl fmt::Display for Target {
 
 /// A bucket and an optional key prefix: `BUCKET[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct BucketPrefix {
     pub(crate) bucket: String,
     pub(crate) prefix: String,
 }
 
-impl Place {
+impl BucketPrefix {
     /// Appends `name` to the prefix, with a slash in between.
     ///
     /// # Errors
     /// A usage message if the result is not a valid name.
     pub(crate) fn join(&self, name: &str) -> Result<Name, String> {
-        let between = if self.prefix.is_empty() || self.prefix.ends_with('/') { "" } else { "/" };
-        Name::new(&self.bucket, &format!("{}{between}{name}", self.prefix))
+        let separator = if self.prefix.is_empty() || self.prefix.ends_with('/') { "" } else { "/" };
+        Name::new(&self.bucket, &format!("{}{separator}{name}", self.prefix))
     }
 
     /// Returns the object that the prefix names exactly, if it can name one, and the folder below
@@ -152,17 +152,17 @@ impl Place {
     ///
     /// # Errors
     /// A usage message if the prefix is not a valid name.
-    pub(crate) fn at_and_below(&self) -> Result<(Option<Name>, Self), String> {
-        let mut below = self.clone();
+    pub(crate) fn exact_and_folder(&self) -> Result<(Option<Name>, Self), String> {
+        let mut folder = self.clone();
         if self.prefix.is_empty() || self.prefix.ends_with('/') {
-            return Ok((None, below));
+            return Ok((None, folder));
         }
-        below.prefix.push('/');
-        Ok((Some(Name::new(&self.bucket, &self.prefix)?), below))
+        folder.prefix.push('/');
+        Ok((Some(Name::new(&self.bucket, &self.prefix)?), folder))
     }
 }
 
-impl FromStr for Place {
+impl FromStr for BucketPrefix {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -173,7 +173,7 @@ impl FromStr for Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for BucketPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.bucket, self.prefix)
     }
@@ -183,7 +183,7 @@ impl fmt::Display for Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Destination {
     Name(Name),
-    Place(Place),
+    Prefix(BucketPrefix),
 }
 
 impl FromStr for Destination {
@@ -191,14 +191,14 @@ impl FromStr for Destination {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.contains('/') && text.ends_with('/') {
-            return text.parse().map(Self::Place);
+            return text.parse().map(Self::Prefix);
         }
         match text.parse() {
             Ok(name) => Ok(Self::Name(name)),
             Err(_) if !text.contains('/') => Err(format!(
                 "expected BUCKET/KEY, or BUCKET/PREFIX/ to keep the file's name, such as {text}/"
             )),
-            Err(wrong) => Err(wrong),
+            Err(invalid) => Err(invalid),
         }
     }
 }
@@ -212,14 +212,14 @@ pub(crate) fn segment(text: &str) -> String {
 fn segments(key: &str) -> String {
     // URL parsers remove dot segments, even as `%2E`. Encoding the slashes makes the key one
     // segment.
-    if key.split('/').any(is_step) {
+    if key.split('/').any(is_dot_segment) {
         return segment(key);
     }
     key.split('/').map(segment).collect::<Vec<_>>().join("/")
 }
 
 /// Returns whether a path segment is `.` or `..`.
-fn is_step(part: &str) -> bool {
+fn is_dot_segment(part: &str) -> bool {
     matches!(part, "." | "..")
 }
 
@@ -237,28 +237,29 @@ fn check_bucket(bucket: &str) -> Result<(), String> {
 mod tests {
     use protocol::{Cid, Codec};
 
-    use super::{Destination, Name, Place, Target, segment};
+    use super::{BucketPrefix, Destination, Name, Target, segment};
 
     #[test]
-    fn a_cid_is_content_and_anything_with_a_slash_a_name() {
+    fn parses_targets_as_cids_or_names() {
         let cid = Cid::of(Codec::Raw, b"");
         assert_eq!(cid.to_string().parse(), Ok(Target::Content(cid)));
         let name = |bucket: &str, key: &str| Name { bucket: bucket.into(), key: key.into() };
         assert_eq!("b/k".parse(), Ok(Target::Name(name("b", "k"))));
         assert_eq!("b/a//k/".parse(), Ok(Target::Name(name("b", "a//k/"))));
         assert_eq!(format!("{cid}/k").parse(), Ok(Target::Name(name(&cid.to_string(), "k"))));
-        let said = "photo.jpg".parse::<Target>().unwrap_err();
-        assert!(said.contains("BUCKET/KEY") && said.contains("CID"), "{said}");
-        for wrong in ["", "b", "b/", "/k", "./k", "../k", "b/.", "b/.."] {
-            assert!(wrong.parse::<Target>().is_err(), "{wrong}");
+        let message = "photo.jpg".parse::<Target>().unwrap_err();
+        assert!(message.contains("BUCKET/KEY") && message.contains("CID"), "{message}");
+        for invalid in ["", "b", "b/", "/k", "./k", "../k", "b/.", "b/.."] {
+            assert!(invalid.parse::<Target>().is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn every_key_comes_back_from_its_path() {
+    fn keys_round_trip_through_url_paths() {
         let plain = ["a b", "a/b/c", "ä/日本", "%2F", "?x#y", "a+b&c=d", "a//b/", "..a", "\u{1}\\"];
-        let with_steps = ["../k", "a/./k", "a/..", "./.", "/..", "a/../%2E%2e/ä b/", "..//."];
-        for key in plain.into_iter().chain(with_steps) {
+        let with_dot_segments =
+            ["../k", "a/./k", "a/..", "./.", "/..", "a/../%2E%2e/ä b/", "..//."];
+        for key in plain.into_iter().chain(with_dot_segments) {
             let name = Name::new("b", key).unwrap();
             let mut url: reqwest::Url = "http://h/".parse().unwrap();
             url.set_path(&format!("/api/v1/{}", name.path("objects")));
@@ -273,24 +274,24 @@ mod tests {
     }
 
     #[test]
-    fn a_slash_at_the_end_makes_a_destination_a_place() {
-        let place: Destination = "b/p/".parse().unwrap();
-        let Destination::Place(place) = place else { panic!("{place:?}") };
-        assert_eq!(place.join("f").unwrap().to_string(), "b/p/f");
-        assert_eq!("b".parse::<Place>().unwrap().join("f").unwrap().to_string(), "b/f");
-        assert_eq!("b/p".parse::<Place>().unwrap().join("f").unwrap().to_string(), "b/p/f");
+    fn trailing_slash_makes_the_destination_a_prefix() {
+        let location: Destination = "b/p/".parse().unwrap();
+        let Destination::Prefix(location) = location else { panic!("{location:?}") };
+        assert_eq!(location.join("f").unwrap().to_string(), "b/p/f");
+        assert_eq!("b".parse::<BucketPrefix>().unwrap().join("f").unwrap().to_string(), "b/f");
+        assert_eq!("b/p".parse::<BucketPrefix>().unwrap().join("f").unwrap().to_string(), "b/p/f");
         assert!(matches!("b/k".parse(), Ok(Destination::Name(_))));
         assert!("b".parse::<Destination>().unwrap_err().contains("b/"));
-        let below = "b/../".parse::<Place>().unwrap();
-        assert_eq!(below.join("f").unwrap().to_string(), "b/../f");
-        assert!("b".parse::<Place>().unwrap().join("..").is_err());
+        let folder = "b/../".parse::<BucketPrefix>().unwrap();
+        assert_eq!(folder.join("f").unwrap().to_string(), "b/../f");
+        assert!("b".parse::<BucketPrefix>().unwrap().join("..").is_err());
     }
 
     #[test]
-    fn what_is_below_a_name_is_not_what_begins_like_it() {
+    fn folder_prefix_ends_in_a_slash() {
         let parts = |text: &str| {
-            let (at, below) = text.parse::<Place>().unwrap().at_and_below().unwrap();
-            (at.map(|name| name.to_string()), below.to_string())
+            let (at, folder) = text.parse::<BucketPrefix>().unwrap().exact_and_folder().unwrap();
+            (at.map(|name| name.to_string()), folder.to_string())
         };
         assert_eq!(parts("b/ann"), (Some("b/ann".to_owned()), "b/ann/".to_owned()));
         assert_eq!(parts("b/ann/"), (None, "b/ann/".to_owned()));

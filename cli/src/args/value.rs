@@ -20,12 +20,12 @@ impl FromStr for Range {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || "expected A-B with A not greater than B, or A-, in bytes".to_owned();
-        let (first, last) = text.split_once('-').ok_or_else(wrong)?;
-        let first = number(first).ok_or_else(wrong)?;
+        let invalid = || "expected A-B with A not greater than B, or A-, in bytes".to_owned();
+        let (first, last) = text.split_once('-').ok_or_else(invalid)?;
+        let first = number(first).ok_or_else(invalid)?;
         let last = match last {
             "" => None,
-            digits => Some(number(digits).filter(|last| *last >= first).ok_or_else(wrong)?),
+            digits => Some(number(digits).filter(|last| *last >= first).ok_or_else(invalid)?),
         };
         Ok(Self { first, last })
     }
@@ -62,17 +62,17 @@ impl Match {
     }
 
     /// Returns whether it is a version or CID rather than `*`, and so applies to a single object.
-    pub(crate) fn is_one(&self) -> bool {
+    pub(crate) fn is_specific(&self) -> bool {
         self.0 != "*"
     }
 
     /// Evaluates it against an object's version and CID, as a peer would.
-    pub(crate) fn holds_of(&self, version: &str, cid: Option<&str>) -> bool {
+    pub(crate) fn matches(&self, version: &str, cid: Option<&str>) -> bool {
         match self.0.parse::<u64>() {
-            Ok(wanted) => version.parse() == Ok(wanted),
-            Err(_) if self.is_one() => {
+            Ok(expected) => version.parse() == Ok(expected),
+            Err(_) if self.is_specific() => {
                 let cid_of = |text: &str| text.parse::<Cid>().ok();
-                cid_of(&self.0).is_some_and(|wanted| cid.and_then(cid_of) == Some(wanted))
+                cid_of(&self.0).is_some_and(|expected| cid.and_then(cid_of) == Some(expected))
             }
             Err(_) => true,
         }
@@ -80,7 +80,7 @@ impl Match {
 
     /// Returns the value of the header.
     pub(crate) fn header(&self) -> String {
-        if self.is_one() { format!("\"{}\"", self.0) } else { self.0.clone() }
+        if self.is_specific() { format!("\"{}\"", self.0) } else { self.0.clone() }
     }
 }
 
@@ -166,7 +166,7 @@ mod tests {
     use super::{Match, Range, Tag, bytes, duration};
 
     #[test]
-    fn ranges_are_read_as_http_reads_them() {
+    fn parses_http_style_ranges() {
         assert_eq!("0-0".parse(), Ok(Range { first: 0, last: Some(0) }));
         assert_eq!("5-".parse(), Ok(Range { first: 5, last: None }));
         for wrong in
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_have_a_name_and_keep_everything_after_the_first_sign() {
+    fn splits_tags_at_the_first_equals_sign() {
         let tag = |name: &str, value: &str| Tag { name: name.to_owned(), value: value.to_owned() };
         assert_eq!("a=b=c".parse(), Ok(tag("a", "b=c")));
         assert_eq!("a=".parse(), Ok(tag("a", "")));
@@ -196,12 +196,12 @@ mod tests {
     }
 
     #[test]
-    fn preconditions_hold_of_a_version_a_content_or_whatever_there_is() {
+    fn preconditions_match_a_version_a_cid_or_any() {
         let cid = |bytes: &[u8]| Cid::of(Codec::Raw, bytes).to_string();
         let (one, other) = (cid(b"1"), cid(b"2"));
-        let holds = |text: &str| text.parse::<Match>().unwrap().holds_of("17", Some(&one));
-        assert!(holds("17") && holds("017") && holds(&one) && holds("*"));
-        assert!(!holds("7") && !holds(&other) && !holds("bafy"));
+        let matches = |text: &str| text.parse::<Match>().unwrap().matches("17", Some(&one));
+        assert!(matches("17") && matches("017") && matches(&one) && matches("*"));
+        assert!(!matches("7") && !matches(&other) && !matches("bafy"));
     }
 
     #[test]

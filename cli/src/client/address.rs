@@ -18,10 +18,11 @@ pub(crate) fn parse_all(texts: &[String]) -> Result<Vec<Url>, Fault> {
 
 /// Returns the base URL of a peer, ending in a slash. The scheme defaults to `http`.
 fn parse(text: &str) -> Result<Url, Fault> {
-    let invalid = |why: &str| {
+    let invalid = |reason: &str| {
         // Credentials and query strings may hold secrets.
         let shown = text.rsplit('@').next().and_then(|rest| rest.split('?').next()).unwrap_or(text);
-        let detail = format!("invalid endpoint {shown:?}: {why}; expected a URL such as {DEFAULT}");
+        let detail =
+            format!("invalid endpoint {shown:?}: {reason}; expected a URL such as {DEFAULT}");
         Fault::new(Kind::Invalid, detail)
     };
     // URL parsing would drop line breaks, and read a bare port as an IPv4 address.
@@ -62,7 +63,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn spellings_of_one_address_are_equal() {
+    fn normalises_equivalent_addresses() {
         for text in
             ["HTTPS://Peer", "https://peer:443/", "https://peer/api/v1/", "https://peer/#/files"]
         {
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_would_be_misread_is_refused() {
+    fn rejects_ambiguous_addresses() {
         for text in [
             "4780",
             ":4780",

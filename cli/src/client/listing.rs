@@ -8,21 +8,23 @@ use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::args::target::{Place, segment};
+use crate::args::target::{BucketPrefix, segment};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
 /// The largest page that a peer returns.
 const PAGE_ROWS_MAX: u64 = 1000;
 
-/// Builds the request that lists `place`.
-pub(crate) fn in_bucket(place: &Place, is_delimited: bool) -> Question {
-    let question =
-        Question::get(format!("objects/{}", segment(&place.bucket)), format!("list {place}"))
-            .parameter("prefix", &place.prefix);
-    if is_delimited { question.parameter("delimiter", "/") } else { question }
+/// Builds the request that lists `location`.
+pub(crate) fn list_request(location: &BucketPrefix, is_delimited: bool) -> ApiRequest {
+    let request = ApiRequest::get(
+        format!("objects/{}", segment(&location.bucket)),
+        format!("list {location}"),
+    )
+    .parameter("prefix", &location.prefix);
+    if is_delimited { request.parameter("delimiter", "/") } else { request }
 }
 
 /// One page of a paginated response.
@@ -62,7 +64,7 @@ impl_page! {
 #[derive(Debug)]
 pub(crate) struct Pages<'a> {
     endpoints: &'a Endpoints,
-    question: Question,
+    request: ApiRequest,
     rows_left: Option<u64>,
     after: Option<String>,
     has_ended: bool,
@@ -72,11 +74,11 @@ impl<'a> Pages<'a> {
     /// Starts after the cursor `after`, and stops after `limit` rows.
     pub(crate) fn new(
         endpoints: &'a Endpoints,
-        question: Question,
+        request: ApiRequest,
         limit: Option<u64>,
         after: Option<String>,
     ) -> Self {
-        Self { endpoints, question, rows_left: limit, after, has_ended: false }
+        Self { endpoints, request, rows_left: limit, after, has_ended: false }
     }
 
     /// Returns the next page, or `None` at the end of the listing or the limit.
@@ -88,15 +90,15 @@ impl<'a> Pages<'a> {
             return Ok(None);
         }
         let rows = self.rows_left.map_or(PAGE_ROWS_MAX, |left| left.min(PAGE_ROWS_MAX));
-        let question = self.question.clone().parameter("limit", rows);
-        let question = question.parameter_if("after", self.after.as_ref());
-        let page: T = question.ask(self.endpoints).await?;
+        let request = self.request.clone().parameter("limit", rows);
+        let request = request.parameter_if("after", self.after.as_ref());
+        let page: T = request.send(self.endpoints).await?;
         let row_count = page.row_count() as u64;
         let next = page.next().cloned();
         // A page may be short or even empty, but the cursor must advance.
         if next.is_some() && next == self.after {
             let detail =
-                format!("cannot {}: the peer returned the same page twice", question.doing);
+                format!("cannot {}: the peer returned the same page twice", request.operation);
             return Err(Fault::new(Kind::Internal, detail));
         }
         self.rows_left = self.rows_left.map(|left| left.saturating_sub(row_count));
@@ -106,12 +108,12 @@ impl<'a> Pages<'a> {
     }
 
     /// Returns the cursor for continuing the listing, or null at its end.
-    pub(crate) fn rest(&self) -> Value {
+    pub(crate) fn cursor(&self) -> Value {
         if self.has_ended { Value::Null } else { self.after.clone().into() }
     }
 
     /// Prints the cursor on standard error if `--limit` cut the listing short.
-    pub(crate) fn tell_rest(&self) -> Result<(), Failure> {
+    pub(crate) fn print_cursor(&self) -> Result<(), Failure> {
         if let (false, Some(after)) = (self.has_ended, &self.after) {
             output::warning(&format!(
                 "more results are available; continue with --after {after:?}"

@@ -6,18 +6,18 @@ use protocol::{Cid, Fault, Kind};
 use crate::args::Match;
 use crate::args::target::{Name, segment};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 
 /// Fetches the metadata of an object or one of its versions.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is none.
-pub(crate) async fn look(
+pub(crate) async fn read_object(
     endpoints: &Endpoints,
     name: &Name,
     version: Option<&str>,
 ) -> Result<Object, Fault> {
-    Question::about(name, version).ask(endpoints).await
+    ApiRequest::object_metadata(name, version).send(endpoints).await
 }
 
 /// Fetches an object's metadata, checks `if_match`, and returns a precondition on that version.
@@ -26,18 +26,18 @@ pub(crate) async fn look(
 ///
 /// # Errors
 /// [`Kind::NotFound`] if the object is missing, or [`Kind::Precondition`] if `if_match` fails.
-pub(crate) async fn look_to_change(
+pub(crate) async fn read_for_update(
     endpoints: &Endpoints,
     name: &Name,
     if_match: Option<&Match>,
 ) -> Result<(Object, Match), Fault> {
-    let object = look(endpoints, name, None).await?;
+    let object = read_object(endpoints, name, None).await?;
     let Some(version) = object.version.as_deref() else {
         let detail = format!("invalid response for {name}: it has no version");
         return Err(Fault::new(Kind::Internal, detail));
     };
     let cid = object.cid.as_deref();
-    if if_match.is_some_and(|wanted| !wanted.holds_of(version, cid)) {
+    if if_match.is_some_and(|wanted| !wanted.matches(version, cid)) {
         let detail = format!(
             "cannot change {name}: it is at version {version} with content {}, which does not satisfy --if-match",
             cid.unwrap_or("-")
@@ -67,5 +67,5 @@ pub(crate) fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
 /// Fetches the settings and usage of a bucket.
 pub(crate) async fn read_bucket(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
     let path = format!("buckets/{}", segment(name));
-    Question::get(path, format!("read bucket {name}")).ask(endpoints).await
+    ApiRequest::get(path, format!("read bucket {name}")).send(endpoints).await
 }

@@ -2,11 +2,11 @@
 
 pub(crate) mod address;
 pub(crate) mod endpoint;
+pub(crate) mod error;
 pub(crate) mod listing;
 pub(crate) mod metadata;
 pub(crate) mod origin;
 pub(crate) mod profile;
-pub(crate) mod refusal;
 pub(crate) mod request;
 pub(crate) mod response;
 pub(crate) mod status;

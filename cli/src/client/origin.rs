@@ -5,7 +5,7 @@
 use protocol::api::{OBJECT_HEADER, VERSION_HEADER};
 
 use crate::args::target::{Name, segment};
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 
 /// How the client came to know a root CID.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +17,7 @@ pub(crate) enum Origin<'a> {
 }
 
 impl Origin<'_> {
-    pub(super) fn apply(self, request: Question) -> Question {
+    pub(super) fn apply(self, request: ApiRequest) -> ApiRequest {
         let Self::Object(name, version) = self else { return request };
         let object = format!("{}/{}", segment(&name.bucket), segment(&name.key));
         let request = request.header(OBJECT_HEADER, object);

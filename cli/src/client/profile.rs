@@ -55,9 +55,9 @@ impl Profiles {
         if !path.exists() {
             return Ok(Self { path, ..Self::default() });
         }
-        let invalid = |why: &str| {
+        let invalid = |reason: &str| {
             let detail =
-                format!("cannot read {}: {why}; correct or remove the file", path.display());
+                format!("cannot read {}: {reason}; correct or remove the file", path.display());
             Fault::new(Kind::Invalid, detail)
         };
         let bytes = fs::read(&path).map_err(|error| io_fault("cannot read", &path, &error))?;
@@ -143,8 +143,8 @@ pub(crate) fn endpoints(options: &Common) -> Result<Endpoints, Fault> {
         let name = options.profile.as_deref().unwrap_or(DEFAULT);
         if is_named || profiles.by_name.contains_key(name) {
             let profile = profiles.require(name)?;
-            let invalid = |why: &str| {
-                let detail = format!("profile {name:?} in {}: {why}", profiles.path.display());
+            let invalid = |reason: &str| {
+                let detail = format!("profile {name:?} in {}: {reason}", profiles.path.display());
                 Fault::new(Kind::Invalid, detail)
             };
             let saved =

@@ -15,67 +15,67 @@ use serde::de::DeserializeOwned;
 
 use crate::args::target::Name;
 use crate::args::{Match, Preconditions};
-use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoint, Endpoints, First, UNAVAILABLE_PATIENCE};
-use crate::client::refusal::Refusal;
-use crate::client::response::{answer, json_body};
+use crate::client::endpoint::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing, UNAVAILABLE_TIMEOUT};
+use crate::client::error::EndpointError;
+use crate::client::response::{json_body, send_request};
 
 /// The idempotency key of a write.
 const REQUEST_HEADER: &str = "x-shoal-request";
 
 /// A request below `/api/v1/`.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+pub(crate) struct ApiRequest {
     method: Method,
     path: String,
     query: Vec<(&'static str, Option<String>)>,
     headers: Vec<(&'static str, String)>,
     body: Bytes,
-    within: Duration,
+    timeout: Duration,
     /// How long to retry `Unavailable` errors without a `Retry-After`.
-    patience: Duration,
+    unavailable_timeout: Duration,
     /// The operation, for error messages: `read photos/oslo.jpg`.
-    pub(crate) doing: String,
+    pub(crate) operation: String,
 }
 
-impl Question {
+impl ApiRequest {
     /// Builds a `GET` request. `path` must be percent-encoded.
-    pub(crate) fn get(path: impl Into<String>, doing: impl Into<String>) -> Self {
+    pub(crate) fn get(path: impl Into<String>, operation: impl Into<String>) -> Self {
         Self {
             method: Method::GET,
             path: path.into(),
             query: Vec::new(),
             headers: Vec::new(),
             body: Bytes::new(),
-            within: ANSWER_TIMEOUT,
-            patience: UNAVAILABLE_PATIENCE,
-            doing: doing.into(),
+            timeout: REQUEST_TIMEOUT,
+            unavailable_timeout: UNAVAILABLE_TIMEOUT,
+            operation: operation.into(),
         }
     }
 
     /// Builds a write request with a new request id.
-    pub(crate) fn change(
+    pub(crate) fn write(
         method: Method,
         path: impl Into<String>,
-        doing: impl Into<String>,
+        operation: impl Into<String>,
     ) -> Self {
-        let question = Self { method, ..Self::get(path, doing) };
-        question.header(REQUEST_HEADER, random_hex())
+        let request = Self { method, ..Self::get(path, operation) };
+        request.header(REQUEST_HEADER, random_hex())
     }
 
     /// Builds a request for an object's metadata.
-    pub(crate) fn about(name: &Name, version: Option<&str>) -> Self {
-        let doing = match version {
+    pub(crate) fn object_metadata(name: &Name, version: Option<&str>) -> Self {
+        let operation = match version {
             Some(version) => format!("read version {version} of {name}"),
             None => format!("read {name}"),
         };
-        Self::get(name.path("objects"), doing)
+        Self::get(name.path("objects"), operation)
             .flag("meta")
             .parameter_if("version", version.map(str::to_owned))
     }
 
     /// Builds a request that applies `op` to an object.
-    pub(crate) fn on_object(name: &Name, op: &ObjectOp, doing: impl Into<String>) -> Self {
-        Self::change(Method::POST, name.path("objects"), doing).json(op)
+    pub(crate) fn on_object(name: &Name, op: &ObjectOp, operation: impl Into<String>) -> Self {
+        Self::write(Method::POST, name.path("objects"), operation).json(op)
     }
 
     pub(crate) fn parameter(mut self, name: &'static str, value: impl ToString) -> Self {
@@ -102,10 +102,10 @@ impl Question {
     }
 
     pub(crate) fn conditions(self, conditions: &Preconditions) -> Self {
-        let question = self.if_match(conditions.if_match.as_ref());
+        let request = self.if_match(conditions.if_match.as_ref());
         match &conditions.if_none_match {
-            Some(value) => question.header("if-none-match", value.header()),
-            None => question,
+            Some(value) => request.header("if-none-match", value.header()),
+            None => request,
         }
     }
 
@@ -127,19 +127,19 @@ impl Question {
     }
 
     /// Sets the timeout for each endpoint.
-    pub(crate) fn within(mut self, within: Duration) -> Self {
-        self.within = within;
+    pub(crate) fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
         self
     }
 
     /// Leaves the retrying of `Unavailable` errors without a `Retry-After` to the caller.
-    pub(crate) const fn impatient(mut self) -> Self {
-        self.patience = Duration::ZERO;
+    pub(crate) const fn no_unavailable_retries(mut self) -> Self {
+        self.unavailable_timeout = Duration::ZERO;
         self
     }
 
     /// Returns the request to `peer`, without a body.
-    pub(crate) fn request(&self, endpoints: &Endpoints, peer: &Endpoint) -> RequestBuilder {
+    pub(crate) fn build(&self, endpoints: &Endpoints, peer: &Endpoint) -> RequestBuilder {
         let mut url = peer.url_of(&format!("api/v1/{}", self.path));
         if !self.query.is_empty() {
             let mut pairs = url.query_pairs_mut();
@@ -150,42 +150,42 @@ impl Question {
                 };
             }
         }
-        let mut request = endpoints.request(peer, self.method.clone(), url);
+        let mut builder = endpoints.request(peer, self.method.clone(), url);
         for (name, value) in &self.headers {
-            request = request.header(*name, value);
+            builder = builder.header(*name, value);
         }
-        request
+        builder
     }
 
     /// Sends the request to one endpoint, without retries.
     ///
     /// # Errors
     /// A connection failure or an error response.
-    pub(crate) async fn ask_peer(
+    pub(crate) async fn send_to(
         &self,
         endpoints: &Endpoints,
         peer: &Endpoint,
-    ) -> Result<Response, Refusal> {
-        let mut request = self.request(endpoints, peer);
+    ) -> Result<Response, EndpointError> {
+        let mut request = self.build(endpoints, peer);
         if self.method != Method::GET {
             request = request.body(self.body.clone());
         }
-        answer(peer, &self.doing, request, self.within).await
+        send_request(peer, &self.operation, request, self.timeout).await
     }
 
     /// Sends the request with failover, and returns the status and the JSON body.
     ///
     /// # Errors
     /// The most specific error from the endpoints.
-    pub(crate) async fn ask_status<T: DeserializeOwned>(
+    pub(crate) async fn send_with_status<T: DeserializeOwned>(
         &self,
         endpoints: &Endpoints,
     ) -> Result<(StatusCode, T), Fault> {
         endpoints
-            .ask_for(First::Named, self.patience, async |peer| {
-                let response = self.ask_peer(endpoints, peer).await?;
+            .with_failover_within(Routing::InOrder, self.unavailable_timeout, async |peer| {
+                let response = self.send_to(endpoints, peer).await?;
                 let status = response.status();
-                Ok((status, json_body(peer, &self.doing, response).await?))
+                Ok((status, json_body(peer, &self.operation, response).await?))
             })
             .await
     }
@@ -194,29 +194,34 @@ impl Question {
     ///
     /// # Errors
     /// The most specific error from the endpoints.
-    pub(crate) async fn ask<T: DeserializeOwned>(&self, endpoints: &Endpoints) -> Result<T, Fault> {
-        self.ask_status(endpoints).await.map(|(_, answer)| answer)
+    pub(crate) async fn send<T: DeserializeOwned>(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<T, Fault> {
+        self.send_with_status(endpoints).await.map(|(_, response)| response)
     }
 
     /// Sends the request with failover, and ignores the response body.
     ///
     /// # Errors
     /// The most specific error from the endpoints.
-    pub(crate) async fn tell(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+    pub(crate) async fn execute(&self, endpoints: &Endpoints) -> Result<(), Fault> {
         endpoints
-            .ask_for(First::Named, self.patience, async |peer| {
-                self.ask_peer(endpoints, peer).await.map(drop)
+            .with_failover_within(Routing::InOrder, self.unavailable_timeout, async |peer| {
+                self.send_to(endpoints, peer).await.map(drop)
             })
             .await
     }
 
-    /// Like [`Self::tell`], but uses only the endpoint that last succeeded.
+    /// Like [`Self::execute`], but uses only the endpoint that last succeeded.
     ///
     /// # Errors
     /// That endpoint's error.
-    pub(crate) async fn tell_it(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+    pub(crate) async fn execute_on_last_used(&self, endpoints: &Endpoints) -> Result<(), Fault> {
         endpoints
-            .ask(First::Same, async |peer| self.ask_peer(endpoints, peer).await.map(drop))
+            .with_failover(Routing::LastUsed, async |peer| {
+                self.send_to(endpoints, peer).await.map(drop)
+            })
             .await
     }
 }
@@ -236,37 +241,37 @@ pub(crate) fn random_hex() -> String {
 mod tests {
     use reqwest::Method;
 
-    use super::Question;
+    use super::ApiRequest;
     use crate::client::endpoint::Endpoints;
     use crate::client::token::Token;
 
-    fn built(question: &Question) -> reqwest::Request {
+    fn built(request: &ApiRequest) -> reqwest::Request {
         let endpoints = Endpoints::new(&["http://h/below".to_owned()], &Token::default()).unwrap();
-        question.request(&endpoints, &endpoints.all()[0]).build().unwrap()
+        request.build(&endpoints, &endpoints.all()[0]).build().unwrap()
     }
 
     #[test]
     fn parameters_and_headers_reach_the_request() {
-        let question = Question::change(Method::PATCH, "objects/b/a%20b", "x")
+        let request = ApiRequest::write(Method::PATCH, "objects/b/a%20b", "x")
             .flag("append")
             .parameter("tag", "a=b&c d")
             .if_match(Some(&"7".parse().unwrap()));
-        let request = built(&question);
+        let http = built(&request);
         let expected = "http://h/below/api/v1/objects/b/a%20b?append&tag=a%3Db%26c+d";
-        assert_eq!(request.url().as_str(), expected);
-        assert_eq!(request.headers()["if-match"], "\"7\"");
+        assert_eq!(http.url().as_str(), expected);
+        assert_eq!(http.headers()["if-match"], "\"7\"");
     }
 
     #[test]
-    fn a_change_keeps_its_id_and_two_changes_have_two() {
-        let id = |question: &Question| built(question).headers()["x-shoal-request"].clone();
-        let one = Question::change(Method::POST, "x", "x");
-        let other = Question::change(Method::POST, "x", "x");
+    fn each_write_has_a_stable_unique_request_id() {
+        let id = |request: &ApiRequest| built(request).headers()["x-shoal-request"].clone();
+        let one = ApiRequest::write(Method::POST, "x", "x");
+        let other = ApiRequest::write(Method::POST, "x", "x");
         assert_eq!(id(&one), id(&one));
         assert_ne!(id(&one), id(&other));
         let digits = id(&one);
         let is_hex = digits.as_bytes().iter().all(u8::is_ascii_hexdigit);
         assert!(is_hex && digits.len() == 32, "{digits:?}");
-        assert!(!built(&Question::get("x", "x")).headers().contains_key("x-shoal-request"));
+        assert!(!built(&ApiRequest::get("x", "x")).headers().contains_key("x-shoal-request"));
     }
 }

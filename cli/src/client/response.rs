@@ -14,38 +14,39 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::client::endpoint::{Endpoint, IDLE_TIMEOUT};
-use crate::client::refusal::Refusal;
+use crate::client::error::EndpointError;
 
 /// The largest response other than a block. It fits a list of 10,000 peers with their addresses.
-const ANSWER_BYTES_MAX: usize = 32 << 20;
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// The longest error detail to show from a peer.
 const DETAIL_CHARS_MAX: usize = 500;
 
-/// Sends a request without a large body, and waits up to `within` for a successful response.
-pub(crate) async fn answer(
+/// Sends a request without a large body, and waits up to `time_limit` for a successful response.
+pub(crate) async fn send_request(
     peer: &Endpoint,
-    doing: &str,
+    operation: &str,
     request: RequestBuilder,
-    within: Duration,
-) -> Result<Response, Refusal> {
-    match timeout(within, request.send()).await {
-        Ok(Ok(response)) => accepted(peer, doing, response).await,
-        Ok(Err(error)) => Err(peer.request_failed(doing, &error)),
-        Err(_) => {
-            Err(peer.broken(doing, &format!("no response within {} s", within.as_secs_f32())))
-        }
+    time_limit: Duration,
+) -> Result<Response, EndpointError> {
+    match timeout(time_limit, request.send()).await {
+        Ok(Ok(response)) => check_status(peer, operation, response).await,
+        Ok(Err(error)) => Err(peer.request_failed(operation, &error)),
+        Err(_) => Err(peer.connection_error(
+            operation,
+            &format!("no response within {} s", time_limit.as_secs_f32()),
+        )),
     }
 }
 
 /// Returns `response` if its status is a success.
 ///
 /// # Errors
-/// The peer's error, with `doing` as its context.
-pub(crate) async fn accepted(
+/// The peer's error, with `operation` as its context.
+pub(crate) async fn check_status(
     peer: &Endpoint,
-    doing: &str,
+    operation: &str,
     response: Response,
-) -> Result<Response, Refusal> {
+) -> Result<Response, EndpointError> {
     if response.headers().contains_key(protocol::api::STALE_HEADER) {
         static WARNED: std::sync::Once = std::sync::Once::new();
         WARNED.call_once(|| {
@@ -65,17 +66,17 @@ pub(crate) async fn accepted(
         format!(" (redirect to {location:.200}); redirects are not followed, so correct --endpoint")
     });
     // If the body is lost, the status alone is enough.
-    let document = body(peer, response, ANSWER_BYTES_MAX).await.unwrap_or_default();
+    let document = body(peer, response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
     let mut fault = fault_of(status, &document);
     fault.retry_after = fault.retry_after.or(seconds.map(Duration::from_secs));
-    fault.detail = format!("cannot {doing}: {peer}: {}", fault.detail);
+    fault.detail = format!("cannot {operation}: {peer}: {}", fault.detail);
     fault.detail.extend(redirect);
     if status == StatusCode::UNAUTHORIZED {
         fault.detail = format!("{}; {}", fault.detail, peer.rejection);
         // Fail over, because the token may be valid for another endpoint.
-        return Err(Refusal::Answered(fault));
+        return Err(EndpointError::Response(fault));
     }
-    Err(Refusal::of_answer(fault))
+    Err(EndpointError::from_response(fault))
 }
 
 /// The fields of a problem document that the client uses.
@@ -103,8 +104,8 @@ fn fault_of(status: StatusCode, document: &[u8]) -> Fault {
         400..500 => Kind::Invalid,
         _ => Kind::Internal,
     });
-    let said = problem.detail.or(problem.title).unwrap_or_else(|| status.to_string());
-    let detail: String = said.chars().take(DETAIL_CHARS_MAX).collect();
+    let message = problem.detail.or(problem.title).unwrap_or_else(|| status.to_string());
+    let detail: String = message.chars().take(DETAIL_CHARS_MAX).collect();
     Fault { kind, detail, retry_after: problem.retry_after_ms.map(Duration::from_millis) }
 }
 
@@ -113,21 +114,22 @@ pub(crate) async fn body(
     peer: &Endpoint,
     mut response: Response,
     bytes_max: usize,
-) -> Result<Bytes, Refusal> {
-    let doing = "read the response";
+) -> Result<Bytes, EndpointError> {
+    let operation = "read the response";
     let expected = response.content_length().and_then(|bytes| usize::try_from(bytes).ok());
-    let mut whole = BytesMut::with_capacity(expected.unwrap_or(0).min(bytes_max));
+    let mut buffer = BytesMut::with_capacity(expected.unwrap_or(0).min(bytes_max));
     loop {
         let piece = match timeout(IDLE_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(piece))) => piece,
-            Ok(Ok(None)) => return Ok(whole.freeze()),
-            Ok(Err(error)) => return Err(peer.broken(doing, &innermost(&error))),
-            Err(_) => return Err(peer.broken(doing, &"the transfer stalled")),
+            Ok(Ok(None)) => return Ok(buffer.freeze()),
+            Ok(Err(error)) => return Err(peer.connection_error(operation, &root_cause(&error))),
+            Err(_) => return Err(peer.connection_error(operation, &"the transfer stalled")),
         };
-        if whole.len() + piece.len() > bytes_max {
-            return Err(peer.broken(doing, &format!("the response exceeds {bytes_max} bytes")));
+        if buffer.len() + piece.len() > bytes_max {
+            return Err(peer
+                .connection_error(operation, &format!("the response exceeds {bytes_max} bytes")));
         }
-        whole.extend_from_slice(&piece);
+        buffer.extend_from_slice(&piece);
     }
 }
 
@@ -137,35 +139,42 @@ pub(crate) async fn body(
 /// A refusal if the body has another format, as when the endpoint is not a Shoal peer.
 pub(crate) async fn json_body<T: serde::de::DeserializeOwned>(
     peer: &Endpoint,
-    doing: &str,
+    operation: &str,
     response: Response,
-) -> Result<T, Refusal> {
-    let bytes = body(peer, response, ANSWER_BYTES_MAX).await?;
+) -> Result<T, EndpointError> {
+    let bytes = body(peer, response, RESPONSE_BYTES_MAX).await?;
     let text: &[u8] = if bytes.is_empty() { b"null" } else { &bytes };
     serde_json::from_slice(text).map_err(|error| {
-        let detail = format!("cannot {doing}: unexpected response from {peer}: {error}; check that the endpoint is a Shoal peer");
-        Refusal::Answered(Fault::new(Kind::Internal, detail))
+        let detail = format!("cannot {operation}: unexpected response from {peer}: {error}; check that the endpoint is a Shoal peer");
+        EndpointError::Response(Fault::new(Kind::Internal, detail))
     })
 }
 
 /// Returns `bytes` if they hash to `cid`. Hashing runs on a blocking thread, so transfers continue.
-pub(crate) async fn verified(peer: &Endpoint, cid: Cid, bytes: Bytes) -> Result<Bytes, Refusal> {
+pub(crate) async fn verify_block(
+    peer: &Endpoint,
+    cid: Cid,
+    bytes: Bytes,
+) -> Result<Bytes, EndpointError> {
     let hashed = tokio::task::spawn_blocking(move || (Cid::of(cid.codec(), &bytes), bytes)).await;
     let (found, bytes) = hashed.map_err(|error| {
-        Refusal::Final(Fault::new(Kind::Internal, format!("cannot verify block {cid}: {error}")))
+        EndpointError::Final(Fault::new(
+            Kind::Internal,
+            format!("cannot verify block {cid}: {error}"),
+        ))
     })?;
     if found == cid {
         return Ok(bytes);
     }
     let detail = format!("block {cid} from {peer} is corrupt: its bytes hash to {found}");
-    Err(Refusal::Answered(Fault::new(Kind::Corrupt, detail)))
+    Err(EndpointError::Response(Fault::new(Kind::Corrupt, detail)))
 }
 
 /// Returns the root cause of an error. The outer layers add no information.
-pub(crate) fn innermost(error: &reqwest::Error) -> String {
+pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
-    while let Some(below) = cause.source() {
-        cause = below;
+    while let Some(source) = cause.source() {
+        cause = source;
     }
     if error.is_connect() && error.is_timeout() {
         return "the connection timed out".to_owned();
@@ -183,7 +192,7 @@ mod tests {
     use super::fault_of;
 
     #[test]
-    fn a_problem_document_decides_and_else_the_status() {
+    fn problem_document_overrides_the_status_code() {
         let document = br#"{"type":"x","title":"t","status":507,"detail":"no room","kind":"full"}"#;
         let fault = fault_of(StatusCode::INSUFFICIENT_STORAGE, document);
         assert_eq!((fault.kind, fault.detail.as_str()), (Kind::Full, "no room"));

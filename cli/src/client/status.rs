@@ -7,9 +7,9 @@ use protocol::topology::ReplicaCount;
 use protocol::{Fault, Kind};
 use serde::de::DeserializeOwned;
 
-use crate::client::endpoint::{Endpoint, Endpoints, First};
-use crate::client::refusal::Refusal;
-use crate::client::request::Question;
+use crate::client::endpoint::{Endpoint, Endpoints, Routing};
+use crate::client::error::EndpointError;
+use crate::client::request::ApiRequest;
 use crate::client::response::json_body;
 
 /// Shorter than the usual timeout: status requests do not wait for a leader.
@@ -29,7 +29,9 @@ pub(crate) struct Snapshot {
 /// Returns the snapshot of the first endpoint that responds.
 pub(crate) async fn fetch(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
     endpoints
-        .ask_for(First::Named, Duration::ZERO, async |peer| fetch_from(endpoints, peer).await)
+        .with_failover_within(Routing::InOrder, Duration::ZERO, async |peer| {
+            fetch_from(endpoints, peer).await
+        })
         .await
 }
 
@@ -37,9 +39,9 @@ pub(crate) async fn fetch(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
 pub(crate) async fn fetch_from(
     endpoints: &Endpoints,
     peer: &Endpoint,
-) -> Result<Snapshot, Refusal> {
+) -> Result<Snapshot, EndpointError> {
     let (status, is_legacy) = match get(endpoints, peer, "status").await {
-        Err(Refusal::Answered(fault)) if fault.kind == Kind::NotFound => {
+        Err(EndpointError::Response(fault)) if fault.kind == Kind::NotFound => {
             (assemble(endpoints, peer).await?, true)
         }
         status => (status?, false),
@@ -51,17 +53,17 @@ async fn get<T: DeserializeOwned>(
     endpoints: &Endpoints,
     peer: &Endpoint,
     path: &str,
-) -> Result<T, Refusal> {
-    let question = Question::get(path, "read the cluster status").within(STATUS_TIMEOUT);
-    json_body(peer, &question.doing, question.ask_peer(endpoints, peer).await?).await
+) -> Result<T, EndpointError> {
+    let request = ApiRequest::get(path, "read the cluster status").timeout(STATUS_TIMEOUT);
+    json_body(peer, &request.operation, request.send_to(endpoints, peer).await?).await
 }
 
 /// Builds a status from the routes that every version has.
-async fn assemble(endpoints: &Endpoints, peer: &Endpoint) -> Result<Status, Refusal> {
+async fn assemble(endpoints: &Endpoints, peer: &Endpoint) -> Result<Status, EndpointError> {
     let mut cluster: Cluster = get(endpoints, peer, "cluster").await?;
     // A peer keeps naming its last leader after losing quorum, but stops being ready.
     let is_ready = match endpoints.is_ready(peer).await {
-        Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
+        Err(failure @ EndpointError::Unreachable(_)) => return Err(failure),
         outcome => outcome.is_ok(),
     };
     let unknown = RepairStatus { is_more: true, ..RepairStatus::default() };

@@ -35,8 +35,8 @@ pub(super) fn config(ca_cert: Option<&Path>) -> Result<ClientConfig, Fault> {
 }
 
 fn file_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let invalid = |why: &str| {
-        Fault::new(Kind::Invalid, format!("cannot load --ca-cert {}: {why}", path.display()))
+    let invalid = |reason: &str| {
+        Fault::new(Kind::Invalid, format!("cannot load --ca-cert {}: {reason}", path.display()))
     };
     let pem = fs::read(path).map_err(|error| invalid(&error.to_string()))?;
     let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem);
@@ -55,9 +55,9 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>, Fault> {
     if !loaded.certs.is_empty() {
         return Ok(loaded.certs);
     }
-    let why = loaded.errors.first().map_or("none found".to_owned(), ToString::to_string);
+    let reason = loaded.errors.first().map_or("none found".to_owned(), ToString::to_string);
     let detail = format!(
-        "cannot load root certificates: {why}; check SSL_CERT_FILE and SSL_CERT_DIR, or pass --ca-cert"
+        "cannot load root certificates: {reason}; check SSL_CERT_FILE and SSL_CERT_DIR, or pass --ca-cert"
     );
     Err(Fault::new(Kind::Invalid, detail))
 }

@@ -22,16 +22,16 @@ pub(crate) enum Token {
     #[default]
     None,
     /// From the command line or the environment. Sent to every endpoint.
-    Given(HeaderValue),
+    Explicit(HeaderValue),
     /// From a profile. Sent only to that profile's endpoints.
     Saved(HeaderValue, Vec<Url>),
     /// The local daemon's admin token. Sent only to loopback endpoints.
-    Found(HeaderValue),
+    LocalAdmin(HeaderValue),
 }
 
 impl Token {
     pub(crate) fn given(token: &str) -> Result<Self, Fault> {
-        validate(token).map(Self::Given)
+        validate(token).map(Self::Explicit)
     }
 
     pub(crate) fn saved(token: &str, endpoints: Vec<Url>) -> Result<Self, Fault> {
@@ -45,23 +45,23 @@ impl Token {
         }
         let directory = etcetera::choose_base_strategy().map(|dirs| dirs.data_dir().join("shoal"));
         let found = directory.ok().and_then(|directory| read(&directory.join(FILE_NAME)));
-        Ok(found.map_or(Self::None, Self::Found))
+        Ok(found.map_or(Self::None, Self::LocalAdmin))
     }
 
     /// Returns the header for requests to `url`, if they get one.
-    pub(crate) fn of(&self, url: &Url) -> Option<HeaderValue> {
+    pub(crate) fn header_for(&self, url: &Url) -> Option<HeaderValue> {
         match self {
             Self::None => None,
-            Self::Given(header) => Some(header.clone()),
-            Self::Found(header) => is_loopback(url).then(|| header.clone()),
+            Self::Explicit(header) => Some(header.clone()),
+            Self::LocalAdmin(header) => is_loopback(url).then(|| header.clone()),
             Self::Saved(header, endpoints) => endpoints.contains(url).then(|| header.clone()),
         }
     }
 
     /// Explains a 401 response from `url`: which token was sent, and what to do.
     pub(crate) fn rejection(&self, url: &Url) -> &'static str {
-        match (self, self.of(url).is_some()) {
-            (Self::Given(_), _) => {
+        match (self, self.header_for(url).is_some()) {
+            (Self::Explicit(_), _) => {
                 "the token is invalid or revoked, or has expired; pass another with --token or SHOAL_TOKEN"
             }
             (Self::Saved(..), true) => {
@@ -70,10 +70,10 @@ impl Token {
             (Self::Saved(..), false) => {
                 "the profile's token was not sent because this endpoint is not in the profile; run `shoal login` for it, or use --token or SHOAL_TOKEN"
             }
-            (Self::Found(_), true) => {
+            (Self::LocalAdmin(_), true) => {
                 "the local daemon's admin token is not valid here; run `shoal login`, or use --token or SHOAL_TOKEN"
             }
-            (Self::Found(_) | Self::None, _) => {
+            (Self::LocalAdmin(_) | Self::None, _) => {
                 "run `shoal login`, or give it with --token or SHOAL_TOKEN"
             }
         }
@@ -111,13 +111,13 @@ mod tests {
     use super::{Token, header, read};
 
     #[test]
-    fn a_token_that_was_found_stays_on_this_machine() {
-        let goes = |token: &Token, url: &str| token.of(&url.parse().unwrap()).is_some();
-        let found = Token::Found(header("secret").unwrap());
-        let given = Token::Given(header("secret").unwrap());
+    fn sends_the_local_admin_token_only_to_loopback() {
+        let is_sent = |token: &Token, url: &str| token.header_for(&url.parse().unwrap()).is_some();
+        let found = Token::LocalAdmin(header("secret").unwrap());
+        let given = Token::Explicit(header("secret").unwrap());
         for url in ["http://127.0.0.1:1", "http://127.9.8.7", "http://[::1]:1", "http://localhost"]
         {
-            assert!(goes(&found, url) && goes(&given, url), "{url}");
+            assert!(is_sent(&found, url) && is_sent(&given, url), "{url}");
         }
         for url in [
             "http://192.168.0.1",
@@ -128,13 +128,13 @@ mod tests {
             "http://0.0.0.0",
             "http://example",
         ] {
-            assert!(!goes(&found, url) && goes(&given, url), "{url}");
+            assert!(!is_sent(&found, url) && is_sent(&given, url), "{url}");
         }
         assert!(!format!("{found:?}").contains("secret"));
     }
 
     #[test]
-    fn a_file_with_something_else_is_no_token() {
+    fn ignores_an_invalid_token_file() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("admin-token");
         assert_eq!(read(&path), None);
@@ -147,8 +147,8 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_was_given_is_checked() {
-        assert!(matches!(Token::choose(Some(" abc\n")), Ok(Token::Given(_))));
+    fn validates_an_explicit_token() {
+        assert!(matches!(Token::choose(Some(" abc\n")), Ok(Token::Explicit(_))));
         assert!(Token::choose(Some("a b")).is_err());
         assert!(Token::choose(Some("a\u{7f}")).is_err());
     }

@@ -12,7 +12,7 @@ use crate::args::target::segment;
 use crate::args::{KeyCommand, UserCommand};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::Pages;
-use crate::client::request::{Question, millis};
+use crate::client::request::{ApiRequest, millis};
 use crate::failure::Failure;
 use crate::output;
 
@@ -22,19 +22,20 @@ use crate::output;
 /// The most specific error from the endpoints.
 pub(crate) async fn users(
     endpoints: &Endpoints,
-    what: &UserCommand,
+    subcommand: &UserCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         UserCommand::Create { name, admin, restricted } => {
             let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
-            let question = Question::change(Method::POST, "users", format!("create user {name}"));
-            show(&question.json(&body).ask(endpoints).await?, json)
+            let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
+            show(&request.json(&body).send(endpoints).await?, json)
         }
         UserCommand::Set { name, restricted, .. } => {
-            let (path, doing) = (format!("users/{}", segment(name)), format!("change user {name}"));
-            let request = Question::change(Method::PATCH, path, doing);
-            show(&request.json(&SetUser { restricted: *restricted }).ask(endpoints).await?, json)
+            let (path, operation) =
+                (format!("users/{}", segment(name)), format!("change user {name}"));
+            let request = ApiRequest::write(Method::PATCH, path, operation);
+            show(&request.json(&SetUser { restricted: *restricted }).send(endpoints).await?, json)
         }
         UserCommand::Quota { name, bytes, buckets } => {
             let [quota_bytes, quota_buckets] = [bytes, buckets].map(|set| set.map(|limit| limit.0));
@@ -42,8 +43,8 @@ pub(crate) async fn users(
             super::quota::run(endpoints, name.as_deref(), change, json).await
         }
         UserCommand::Ls => {
-            let question = Question::get("users", "list users");
-            let mut pages = Pages::new(endpoints, question, None, None);
+            let request = ApiRequest::get("users", "list users");
+            let mut pages = Pages::new(endpoints, request, None, None);
             let mut users = UserList { users: Vec::new(), next: None };
             while let Some(page) = pages.next::<UserList>().await? {
                 users.users.extend(page.users);
@@ -58,16 +59,18 @@ pub(crate) async fn users(
             output::table(["USER", "ROLE", "CREATED"], &rows)
         }
         UserCommand::Rm { name } => {
-            let (path, doing) = (format!("users/{}", segment(name)), format!("remove user {name}"));
-            Question::change(Method::DELETE, path, doing).tell(endpoints).await?;
+            let (path, operation) =
+                (format!("users/{}", segment(name)), format!("remove user {name}"));
+            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
             if json {
                 return output::json(&json!({ "name": name }));
             }
             output::line(&output::plain(&format!("removed user {name}")))
         }
-        UserCommand::Whoami => {
-            show(&Question::get("whoami", "identify the current user").ask(endpoints).await?, json)
-        }
+        UserCommand::Whoami => show(
+            &ApiRequest::get("whoami", "identify the current user").send(endpoints).await?,
+            json,
+        ),
     }
 }
 
@@ -88,18 +91,18 @@ fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {
 /// The most specific error from the endpoints.
 pub(crate) async fn keys(
     endpoints: &Endpoints,
-    what: &KeyCommand,
+    subcommand: &KeyCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         KeyCommand::Create { user, label, expires, s3 } => {
             let expires_in_ms = expires.map(millis);
             let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
             if *s3 {
                 return super::s3_key::create(endpoints, &body, json).await;
             }
-            let question = Question::change(Method::POST, "tokens", "create a token");
-            let secret: SecretDetails = question.json(&body).ask(endpoints).await?;
+            let request = ApiRequest::write(Method::POST, "tokens", "create a token");
+            let secret: SecretDetails = request.json(&body).send(endpoints).await?;
             if json {
                 return output::json(&secret);
             }
@@ -107,8 +110,8 @@ pub(crate) async fn keys(
             output::line(&output::plain(&secret.secret.token))
         }
         KeyCommand::Ls => {
-            let question = Question::get("tokens", "list tokens");
-            let mut pages = Pages::new(endpoints, question, None, None);
+            let request = ApiRequest::get("tokens", "list tokens");
+            let mut pages = Pages::new(endpoints, request, None, None);
             let mut tokens = TokenList { tokens: Vec::new(), next: None };
             while let Some(page) = pages.next::<TokenList>().await? {
                 tokens.tokens.extend(page.tokens);
@@ -119,8 +122,9 @@ pub(crate) async fn keys(
             token_table(tokens.tokens)
         }
         KeyCommand::Revoke { id } => {
-            let (path, doing) = (format!("tokens/{}", segment(id)), format!("revoke token {id}"));
-            Question::change(Method::DELETE, path, doing).tell(endpoints).await?;
+            let (path, operation) =
+                (format!("tokens/{}", segment(id)), format!("revoke token {id}"));
+            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
             if json {
                 return output::json(&json!({ "id": id }));
             }

@@ -5,7 +5,7 @@ use protocol::api::{AuditLog, AuditRecord};
 use crate::args::AuditArgs;
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::Pages;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
@@ -14,7 +14,7 @@ pub(crate) async fn run(
     args: &AuditArgs,
     json: bool,
 ) -> Result<(), Failure> {
-    let request = Question::get("audit", "read the audit log");
+    let request = ApiRequest::get("audit", "read the audit log");
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let mut log = AuditLog { entries: Vec::new(), next: None };
     while let Some(page) = pages.next::<AuditLog>().await? {
@@ -30,5 +30,5 @@ pub(crate) async fn run(
     };
     let rows: Vec<_> = log.entries.into_iter().map(row).collect();
     output::table(["ID", "TIME", "USER", "TOKEN", "ACTION"], &rows)?;
-    pages.tell_rest()
+    pages.print_cursor()
 }

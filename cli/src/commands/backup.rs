@@ -12,15 +12,15 @@ use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
 use super::settings::explain_missing_route;
-use crate::client::endpoint::{Endpoint, Endpoints, First, IDLE_TIMEOUT, UNAVAILABLE_PATIENCE};
-use crate::client::refusal::Refusal;
-use crate::client::request::Question;
-use crate::client::response::innermost;
+use crate::client::endpoint::{Endpoint, Endpoints, IDLE_TIMEOUT, Routing, UNAVAILABLE_TIMEOUT};
+use crate::client::error::EndpointError;
+use crate::client::request::ApiRequest;
+use crate::client::response::root_cause;
 use crate::failure::{Failure, io_fault};
 use crate::output;
-use crate::transfer::part::{already_exists, existing};
+use crate::transfer::partial::{already_exists, existing};
 
-const DOING: &str = "back up the metadata";
+const OPERATION: &str = "back up the metadata";
 
 /// Writes the backup to `path`, which appears only once it is complete, verified and synced.
 pub(crate) async fn run(
@@ -42,7 +42,7 @@ pub(crate) async fn run(
     // Created with mode 0600, which suits the secrets in it.
     let partial = NamedTempFile::new_in(directory).map_err(failed)?;
     let fetch = async |peer: &Endpoint| download(endpoints, peer, partial.as_file(), path).await;
-    let header = endpoints.ask_for(First::Named, UNAVAILABLE_PATIENCE, fetch).await;
+    let header = endpoints.with_failover_within(Routing::InOrder, UNAVAILABLE_TIMEOUT, fetch).await;
     let header = header.map_err(explain_missing_route)?;
     partial.as_file().sync_all().map_err(failed)?;
     let saved = if force { partial.persist(path) } else { partial.persist_noclobber(path) };
@@ -67,19 +67,23 @@ async fn download(
     peer: &Endpoint,
     mut file: &File,
     path: &Path,
-) -> Result<BackupHeader, Refusal> {
-    let unwritable = |error: io::Error| Refusal::Final(io_fault("cannot write", path, &error));
+) -> Result<BackupHeader, EndpointError> {
+    let unwritable =
+        |error: io::Error| EndpointError::Final(io_fault("cannot write", path, &error));
     file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
-    let mut response = Question::get("cluster/backup", DOING).ask_peer(endpoints, peer).await?;
+    let mut response =
+        ApiRequest::get("cluster/backup", OPERATION).send_to(endpoints, peer).await?;
     let mut decoder = BackupDecoder::default();
     loop {
         let chunk = match timeout(IDLE_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(chunk))) => chunk,
-            Ok(Ok(None)) => return decoder.finish().map_err(|error| peer.broken(DOING, &error)),
-            Ok(Err(error)) => return Err(peer.broken(DOING, &innermost(&error))),
-            Err(_) => return Err(peer.broken(DOING, &"the transfer stalled")),
+            Ok(Ok(None)) => {
+                return decoder.finish().map_err(|error| peer.connection_error(OPERATION, &error));
+            }
+            Ok(Err(error)) => return Err(peer.connection_error(OPERATION, &root_cause(&error))),
+            Err(_) => return Err(peer.connection_error(OPERATION, &"the transfer stalled")),
         };
-        decoder.push(&chunk).map_err(|error| peer.broken(DOING, &error))?;
+        decoder.push(&chunk).map_err(|error| peer.connection_error(OPERATION, &error))?;
         file.write_all(&chunk).map_err(unwritable)?;
     }
 }

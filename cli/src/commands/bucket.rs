@@ -9,32 +9,32 @@ use crate::args::target::segment;
 use crate::args::{BucketCommand, BucketSettings};
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::read_bucket;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::commands::list;
 use crate::failure::Failure;
 use crate::output;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    what: &BucketCommand,
+    subcommand: &BucketCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         BucketCommand::Create { name, settings } => {
-            let question = question(Method::PUT, name, "create");
-            let bucket = question.json(&set_bucket(settings)).ask(endpoints).await?;
+            let request = request(Method::PUT, name, "create");
+            let bucket = request.json(&set_bucket(settings)).send(endpoints).await?;
             show(&bucket, json)
         }
         BucketCommand::Set { name, settings } => {
-            let wanted = set_bucket(settings);
-            if wanted == SetBucket::default() {
+            let change = set_bucket(settings);
+            if change == SetBucket::default() {
                 let detail = format!(
                     "nothing to change in bucket {name}; pass --owner, --keep-versions, --quota or --quota-objects"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
-            let question = question(Method::PATCH, name, "change");
-            show(&question.json(&wanted).ask(endpoints).await?, json)
+            let request = request(Method::PATCH, name, "change");
+            show(&request.json(&change).send(endpoints).await?, json)
         }
         BucketCommand::Ls => list::buckets(endpoints, None, None, json).await,
         BucketCommand::Show { name } => {
@@ -42,7 +42,7 @@ pub(crate) async fn run(
             if json { output::json(&info) } else { describe(&info) }
         }
         BucketCommand::Rm { name } => {
-            question(Method::DELETE, name, "remove").tell(endpoints).await?;
+            request(Method::DELETE, name, "remove").execute(endpoints).await?;
             if json {
                 return output::json(&json!({ "name": name }));
             }
@@ -51,9 +51,9 @@ pub(crate) async fn run(
     }
 }
 
-fn question(method: Method, name: &str, verb: &str) -> Question {
+fn request(method: Method, name: &str, verb: &str) -> ApiRequest {
     let path = format!("buckets/{}", segment(name));
-    Question::change(method, path, format!("{verb} bucket {name}"))
+    ApiRequest::write(method, path, format!("{verb} bucket {name}"))
 }
 
 fn set_bucket(settings: &BucketSettings) -> SetBucket {

@@ -7,7 +7,7 @@ use protocol::dag::Content;
 use protocol::{Fault, Kind};
 use serde_json::json;
 
-use super::download::{is_stdout, origin, subject};
+use super::download::{is_stdout, origin, resolve};
 use crate::args::CarCommand;
 use crate::args::target::Target;
 use crate::client::endpoint::Endpoints;
@@ -37,8 +37,9 @@ async fn export(
     force: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    let invalid = |why: &str| Fault::new(Kind::Invalid, format!("cannot export {text:?}: {why}"));
-    let target: Target = text.parse().map_err(|why: String| invalid(&why))?;
+    let invalid =
+        |reason: &str| Fault::new(Kind::Invalid, format!("cannot export {text:?}: {reason}"));
+    let target: Target = text.parse().map_err(|reason: String| invalid(&reason))?;
     let file = if !is_stdout(path) {
         Some(FileTarget::at(path, true, force)?)
     } else if json {
@@ -48,7 +49,7 @@ async fn export(
     } else {
         None
     };
-    let (cid, object) = subject(endpoints, &target, version).await?;
+    let (cid, object) = resolve(endpoints, &target, version).await?;
     let origin = origin(&target, object.as_ref().and_then(|object| object.version.as_deref()));
     let root: VersionedCid = text.parse().unwrap_or(cid.into());
     let export = CarExport { endpoints, origin, root };

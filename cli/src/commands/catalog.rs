@@ -4,7 +4,7 @@ use protocol::api::{Clusters, KnownCluster, SearchState};
 
 use crate::args::CatalogCommand;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
@@ -14,12 +14,12 @@ use crate::output;
 /// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    what: &CatalogCommand,
+    subcommand: &CatalogCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    let CatalogCommand::Clusters = what;
-    let question = Question::get("catalog/clusters", "list known clusters");
-    let found: Clusters = question.ask(endpoints).await?;
+    let CatalogCommand::Clusters = subcommand;
+    let request = ApiRequest::get("catalog/clusters", "list known clusters");
+    let found: Clusters = request.send(endpoints).await?;
     if json {
         return output::json(&found);
     }

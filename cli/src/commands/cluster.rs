@@ -17,8 +17,8 @@ use tokio::time::Instant;
 
 use crate::args::target::segment;
 use crate::args::{ClusterCommand, Invite, PeerChange};
-use crate::client::endpoint::{ANSWER_TIMEOUT, Endpoints};
-use crate::client::request::{Question, millis};
+use crate::client::endpoint::{Endpoints, REQUEST_TIMEOUT};
+use crate::client::request::{ApiRequest, millis};
 use crate::client::status;
 use crate::commands::{backup, settings};
 use crate::failure::Failure;
@@ -26,7 +26,7 @@ use crate::output::{self, Progress};
 
 /// How long one drain request waits. It must be well below the request timeout.
 const DRAIN_POLL: Duration = Duration::from_secs(5);
-const _: () = assert!(DRAIN_POLL.as_secs() * 2 < ANSWER_TIMEOUT.as_secs());
+const _: () = assert!(DRAIN_POLL.as_secs() * 2 < REQUEST_TIMEOUT.as_secs());
 
 /// Longer than a peer waits for the other members' statistics.
 const CAPACITY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,10 +37,10 @@ const CAPACITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    what: &ClusterCommand,
+    subcommand: &ClusterCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         ClusterCommand::Status if !json && output::is_terminal() => {
             output::status::print(&status::fetch(endpoints).await?.status)
         }
@@ -64,8 +64,8 @@ pub(crate) async fn run(
         }
         ClusterCommand::Invite(args) => invite(endpoints, args, json).await,
         ClusterCommand::Invites => {
-            let question = Question::get("cluster/invites", "list join tickets");
-            let invites: Invites = question.ask(endpoints).await?;
+            let request = ApiRequest::get("cluster/invites", "list join tickets");
+            let invites: Invites = request.send(endpoints).await?;
             if json {
                 return output::json(&invites);
             }
@@ -76,8 +76,8 @@ pub(crate) async fn run(
         }
         ClusterCommand::Uninvite { id } => {
             let path = format!("cluster/invites/{}", segment(id));
-            let question = Question::change(Method::DELETE, path, format!("revoke ticket {id}"));
-            question.tell(endpoints).await?;
+            let request = ApiRequest::write(Method::DELETE, path, format!("revoke ticket {id}"));
+            request.execute(endpoints).await?;
             if json {
                 return output::json(&json!({ "id": id }));
             }
@@ -86,9 +86,9 @@ pub(crate) async fn run(
         ClusterCommand::Drain { peer, wait } => drain(endpoints, peer, *wait, json).await,
         ClusterCommand::Remove { peer, force } => {
             let peer = find(endpoints, peer).await?;
-            let doing = format!("remove peer {}", peer.peer_id);
-            let question = Question::change(Method::DELETE, path_of(&peer), doing);
-            question.parameter("force", force).tell(endpoints).await?;
+            let operation = format!("remove peer {}", peer.peer_id);
+            let request = ApiRequest::write(Method::DELETE, path_of(&peer), operation);
+            request.parameter("force", force).execute(endpoints).await?;
             if json {
                 return output::json(&json!({ "peer_id": peer.peer_id, "name": peer.name }));
             }
@@ -109,19 +109,19 @@ pub(crate) async fn run(
 }
 
 async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
-    Question::get("cluster", "read the cluster status").ask(endpoints).await
+    ApiRequest::get("cluster", "read the cluster status").send(endpoints).await
 }
 
 /// Returns the usable space, unless the endpoint is too old or too slow to report it.
 async fn capacity(endpoints: &Endpoints) -> Option<Capacity> {
-    let request = Question::get("status", "read the usable space").within(CAPACITY_TIMEOUT);
-    request.impatient().ask::<Status>(endpoints).await.ok()?.capacity
+    let request = ApiRequest::get("status", "read the usable space").timeout(CAPACITY_TIMEOUT);
+    request.no_unavailable_retries().send::<Status>(endpoints).await.ok()?.capacity
 }
 
 async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), Failure> {
     let body = CreateInvite { valid_ms: args.valid_for.map(millis), label: args.label.clone() };
-    let question = Question::change(Method::POST, "cluster/invites", "create a join ticket");
-    let invited: Invited = question.json(&body).ask(endpoints).await?;
+    let request = ApiRequest::write(Method::POST, "cluster/invites", "create a join ticket");
+    let invited: Invited = request.json(&body).send(endpoints).await?;
     if json {
         return output::json(&invited);
     }
@@ -131,15 +131,15 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
 
 async fn set(
     endpoints: &Endpoints,
-    named: &str,
+    name_or_id: &str,
     change: &PeerChange,
     json: bool,
 ) -> Result<(), Failure> {
-    let peer = find(endpoints, named).await?;
+    let peer = find(endpoints, name_or_id).await?;
     let body = SetPeer { zone: change.zone.clone(), capacity: change.capacity };
-    let doing = format!("change peer {}", peer.peer_id);
-    let question = Question::change(Method::PATCH, path_of(&peer), doing).json(&body);
-    let peer = match question.ask::<Option<Peer>>(endpoints).await? {
+    let operation = format!("change peer {}", peer.peer_id);
+    let request = ApiRequest::write(Method::PATCH, path_of(&peer), operation).json(&body);
+    let peer = match request.send::<Option<Peer>>(endpoints).await? {
         Some(changed) => changed,
         None => find(endpoints, &peer.peer_id).await?,
     };
@@ -152,22 +152,22 @@ async fn set(
 /// [`Kind::Unavailable`] if it takes longer than `wait`; draining continues.
 async fn drain(
     endpoints: &Endpoints,
-    named: &str,
+    name_or_id: &str,
     wait: Option<Duration>,
     json: bool,
 ) -> Result<(), Failure> {
-    let peer = find(endpoints, named).await?;
+    let peer = find(endpoints, name_or_id).await?;
     let until = wait.map(|wait| Instant::now() + wait);
     let progress = Progress::start(&format!("draining {}", peer.peer_id), None);
     let mut is_accepted = false;
     let drained = loop {
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         let poll = left.map_or(DRAIN_POLL, |left| left.min(DRAIN_POLL));
-        let doing = format!("drain peer {}", peer.peer_id);
-        let question = Question::change(Method::POST, path_of(&peer) + "/drain", doing)
+        let operation = format!("drain peer {}", peer.peer_id);
+        let request = ApiRequest::write(Method::POST, path_of(&peer) + "/drain", operation)
             .parameter("wait_ms", millis(poll));
-        let asked = question.ask_status::<Option<Peer>>(endpoints).await;
-        let (status, answer) = asked.map_err(|mut fault| {
+        let result = request.send_with_status::<Option<Peer>>(endpoints).await;
+        let (status, response) = result.map_err(|mut fault| {
             if is_accepted {
                 fault.detail += "; draining continues, so run the command again to keep waiting";
             }
@@ -175,7 +175,7 @@ async fn drain(
         })?;
         is_accepted = true;
         if status != StatusCode::ACCEPTED {
-            break answer.unwrap_or(peer);
+            break response.unwrap_or(peer);
         }
         if left.is_some_and(|left| left.is_zero()) {
             let detail = format!(
@@ -209,34 +209,35 @@ fn offline_note(cluster: &Cluster) -> String {
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is none, [`Kind::Conflict`] if there are several.
-async fn find(endpoints: &Endpoints, named: &str) -> Result<Peer, Fault> {
-    choose(read(endpoints).await?.peers, named)
+async fn find(endpoints: &Endpoints, name_or_id: &str) -> Result<Peer, Fault> {
+    choose(read(endpoints).await?.peers, name_or_id)
 }
 
-fn choose(peers: Vec<Peer>, named: &str) -> Result<Peer, Fault> {
+fn choose(peers: Vec<Peer>, name_or_id: &str) -> Result<Peer, Fault> {
     let matches: [fn(&Peer, &str) -> bool; 3] = [
-        |peer, named| peer.peer_id == named,
-        |peer, named| peer.name == named,
-        |peer, named| peer.peer_id.starts_with(named),
+        |peer, name_or_id| peer.peer_id == name_or_id,
+        |peer, name_or_id| peer.name == name_or_id,
+        |peer, name_or_id| peer.peer_id.starts_with(name_or_id),
     ];
-    if named.is_empty() {
+    if name_or_id.is_empty() {
         return Err(Fault::new(Kind::Invalid, "the peer name is empty"));
     }
     for matches in matches {
-        let mut found = peers.iter().filter(|peer| matches(peer, named));
+        let mut found = peers.iter().filter(|peer| matches(peer, name_or_id));
         let Some(peer) = found.next() else { continue };
         let others: Vec<_> = found.map(|peer| peer.peer_id.as_str()).collect();
         if others.is_empty() {
             return Ok(peer.clone());
         }
         let detail = format!(
-            "peer {named:?} is ambiguous; use a full ID: {} or {}",
+            "peer {name_or_id:?} is ambiguous; use a full ID: {} or {}",
             peer.peer_id,
             others.join(" or ")
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
-    let detail = format!("no peer {named:?} in the cluster; list peers with `shoal cluster peers`");
+    let detail =
+        format!("no peer {name_or_id:?} in the cluster; list peers with `shoal cluster peers`");
     Err(Fault::new(Kind::NotFound, detail))
 }
 
@@ -321,19 +322,19 @@ mod tests {
 
     #[test]
     fn a_drained_peer_is_distinguished_from_a_draining_one() {
-        let shown = |state: &str, drained| {
-            let [_, _, shown, ..] =
+        let label = |state: &str, drained| {
+            let [_, _, label, ..] =
                 row(Peer { state: state.to_owned(), drained, ..peers().remove(0) });
-            shown
+            label
         };
-        assert_eq!(shown("draining", false), "draining");
-        assert_eq!(shown("draining", true), "drained");
-        assert_eq!(shown("dead", true), "dead");
+        assert_eq!(label("draining", false), "draining");
+        assert_eq!(label("draining", true), "drained");
+        assert_eq!(label("dead", true), "dead");
     }
 
     #[test]
     fn peers_are_matched_by_id_then_name_then_id_prefix() {
-        let chosen = |named: &str| choose(peers(), named).map(|peer| peer.name);
+        let chosen = |name_or_id: &str| choose(peers(), name_or_id).map(|peer| peer.name);
         assert_eq!(chosen("12D3Kab").as_deref(), Ok("attic"), "an id before a name");
         assert_eq!(chosen("12D3Kac").as_deref(), Ok("house"), "an id before what begins like it");
         assert_eq!(chosen("attic").as_deref(), Ok("attic"));

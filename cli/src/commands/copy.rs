@@ -4,11 +4,11 @@ use futures::stream::{self, StreamExt};
 use protocol::api::{Object, ObjectOp};
 use protocol::{Fault, Kind};
 
-use crate::args::target::{Destination, Name, Place};
+use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{Copy, Move, Preconditions};
 use crate::client::endpoint::Endpoints;
-use crate::client::metadata::look;
-use crate::client::request::Question;
+use crate::client::metadata::read_object;
+use crate::client::request::ApiRequest;
 use crate::commands::object;
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
@@ -49,8 +49,8 @@ impl Operation<'_> {
     async fn run(&self, recursive: bool, json: bool) -> Result<(), Failure> {
         let endpoints = self.endpoints;
         if !recursive {
-            let (from, to) = self.names().map_err(|why| self.fault(Kind::Invalid, &why))?;
-            return output::object(self.request(&from, &to).ask(endpoints).await?, json);
+            let (from, to) = self.names().map_err(|reason| self.fault(Kind::Invalid, &reason))?;
+            return output::object(self.request(&from, &to).send(endpoints).await?, json);
         }
         let (folder, plan) = &self.plan().await?;
         let (report, mut rows) = (&Report::new(true), Vec::new());
@@ -58,7 +58,7 @@ impl Operation<'_> {
         let requests = pairs.map(|(from, to)| async move {
             let request = self.request(from, to);
             folder
-                .retrying(endpoints, report, async |_| request.ask::<Object>(endpoints).await)
+                .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
                 .await
         });
         let mut responses = requests.buffered(REQUESTS_IN_FLIGHT);
@@ -72,22 +72,22 @@ impl Operation<'_> {
         report.status().and(if json { output::json(&rows) } else { Ok(()) })
     }
 
-    fn request(&self, from: &Name, to: &Name) -> Question {
-        let doing = format!("{} {from} to {to}", self.verb);
-        Question::on_object(to, &(self.op)(from), doing).conditions(self.conditions)
+    fn request(&self, from: &Name, to: &Name) -> ApiRequest {
+        let operation = format!("{} {from} to {to}", self.verb);
+        ApiRequest::on_object(to, &(self.op)(from), operation).conditions(self.conditions)
     }
 
-    fn fault(&self, kind: Kind, why: &str) -> Fault {
-        Fault::new(kind, format!("cannot {} {} to {}: {why}", self.verb, self.from, self.to))
+    fn fault(&self, kind: Kind, reason: &str) -> Fault {
+        Fault::new(kind, format!("cannot {} {} to {}: {reason}", self.verb, self.from, self.to))
     }
 
     /// Returns the source and destination of a single object.
     fn names(&self) -> Result<(Name, Name), String> {
-        let from =
-            Name::read_for_body(self.from).map_err(|why| format!("{why}; use -r for a folder"))?;
+        let from = Name::parse_for_body(self.from)
+            .map_err(|reason| format!("{reason}; use -r for a folder"))?;
         let to = match self.to.parse()? {
             Destination::Name(name) => name,
-            Destination::Place(place) => place.join(from.file_name().ok_or(
+            Destination::Prefix(location) => location.join(from.file_name().ok_or(
                 "the key does not end in a file name; write out the new name, or use -r for a folder",
             )?)?,
         };
@@ -96,13 +96,13 @@ impl Operation<'_> {
 
     /// Returns the destination folder and every pair of source and destination.
     async fn plan(&self) -> Result<(Folder, Vec<(Name, Name)>), Fault> {
-        let invalid = |why: String| self.fault(Kind::Invalid, &why);
+        let invalid = |reason: String| self.fault(Kind::Invalid, &reason);
         if self.conditions.names_one_version() {
             return Err(invalid("with -r, a precondition must be `*`".to_owned()));
         }
-        let from: Place = self.from.parse().map_err(invalid)?;
-        let mut to: Place = self.to.parse().map_err(invalid)?;
-        let (exact, _) = from.at_and_below().map_err(invalid)?;
+        let from: BucketPrefix = self.from.parse().map_err(invalid)?;
+        let mut to: BucketPrefix = self.to.parse().map_err(invalid)?;
+        let (exact, _) = from.exact_and_folder().map_err(invalid)?;
         if let Some(last) = exact.as_ref().and_then(Name::file_name)
             && (to.prefix.is_empty() || to.prefix.ends_with('/'))
         {
@@ -115,7 +115,7 @@ impl Operation<'_> {
         destination.probe(self.endpoints).await?;
         let mut plan = Vec::new();
         if let Some(name) = exact {
-            match look(self.endpoints, &name, None).await {
+            match read_object(self.endpoints, &name, None).await {
                 Ok(_) => plan.push((name, Name::new(&to.bucket, &to.prefix).map_err(invalid)?)),
                 Err(fault) if fault.kind == Kind::NotFound => {}
                 Err(fault) => return Err(fault),

@@ -14,16 +14,16 @@ use protocol::dag::{ByteRange, Content};
 use protocol::limits::DOWNLOAD_WINDOW_BYTES;
 use protocol::{Cid, Fault, Kind};
 
-use crate::args::target::{Place, Target};
+use crate::args::target::{BucketPrefix, Target};
 use crate::args::{Cat, Download, JOBS_DEFAULT, Range};
 use crate::client::endpoint::Endpoints;
-use crate::client::metadata::{cid_of, look};
+use crate::client::metadata::{cid_of, read_object};
 use crate::client::origin::Origin;
 use crate::commands::{import, object};
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::dag::dag_fault;
-use crate::transfer::fetch::{Fetch, FetchError, Written};
+use crate::transfer::fetch::{DownloadSize, Fetch, FetchError};
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
@@ -38,8 +38,11 @@ const PRESERVE_NEEDS: &str =
 /// # Errors
 /// [`Kind::Conflict`], before any transfer, if the target exists. Otherwise a fetch or write error.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> Result<(), Failure> {
-    let invalid = |why: String| {
-        Fault::new(Kind::Invalid, format!("cannot download {:?}: {why}; see --help", args.target))
+    let invalid = |reason: String| {
+        Fault::new(
+            Kind::Invalid,
+            format!("cannot download {:?}: {reason}; see --help", args.target),
+        )
     };
     if args.preserve {
         preserve::check_supported(endpoints).await?;
@@ -60,13 +63,13 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         }
         return to_stdout(endpoints, (source, args.version.as_deref()), args.range, json).await;
     }
-    let file_path = output.filter(|path| !path.is_dir() && !is_written_as_directory(path));
+    let file_path = output.filter(|path| !path.is_dir() && !has_directory_syntax(path));
     let mut target = match file_path {
         Some(path) => path.to_owned(),
-        None => output.unwrap_or(Path::new("")).join(own_name(source)?),
+        None => output.unwrap_or(Path::new("")).join(default_name(source)?),
     };
     let file_target = FileTarget::at(&target, file_path.is_some(), args.force)?;
-    let (cid, object) = subject(endpoints, source, args.version.as_deref()).await?;
+    let (cid, object) = resolve(endpoints, source, args.version.as_deref()).await?;
     let version = object.as_ref().and_then(|object| object.version.clone());
     let origin = origin(source, version.as_deref());
     let root = endpoints.block(origin, cid).await?;
@@ -108,8 +111,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
             }
             // A tree goes inside an existing directory only on request, so that a rerun fails
             // instead of nesting a second copy.
-            if let Some(path) =
-                output.filter(|path| !(path.is_dir() && is_written_as_directory(path)))
+            if let Some(path) = output.filter(|path| !(path.is_dir() && has_directory_syntax(path)))
             {
                 target = path.to_owned();
             }
@@ -120,7 +122,11 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         }
     };
     row.path = Some(target.display().to_string());
-    if json { output::json(&row) } else { output::line(&format!("{cid}  {}", shown(&target))) }
+    if json {
+        output::json(&row)
+    } else {
+        output::line(&format!("{cid}  {}", display_path(&target)))
+    }
 }
 
 /// Writes a file to standard output.
@@ -137,18 +143,18 @@ pub(crate) async fn cat(endpoints: &Endpoints, args: &Cat, json: bool) -> Result
 /// # Errors
 /// [`Kind::NotFound`] if the object is missing or deleted, or [`Kind::Invalid`] if a CID is given
 /// with a version.
-pub(super) async fn subject(
+pub(super) async fn resolve(
     endpoints: &Endpoints,
     target: &Target,
     version: Option<&str>,
 ) -> Result<(Cid, Option<Object>), Fault> {
     match target {
         Target::Name(name) => {
-            let object = look(endpoints, name, version).await?;
+            let object = read_object(endpoints, name, version).await?;
             Ok((cid_of(name, &object)?, Some(object)))
         }
         Target::Content(cid) => {
-            object::no_version(*cid, version)?;
+            object::reject_version(*cid, version)?;
             Ok((*cid, None))
         }
     }
@@ -162,7 +168,7 @@ pub(super) const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> 
 }
 
 /// Returns the default output file name.
-fn own_name(target: &Target) -> Result<PathBuf, Fault> {
+fn default_name(target: &Target) -> Result<PathBuf, Fault> {
     match target {
         Target::Content(cid) => Ok(PathBuf::from(cid.to_string())),
         Target::Name(name) => name.file_name().map(PathBuf::from).ok_or_else(|| {
@@ -184,7 +190,7 @@ async fn to_stdout(
         let detail = "no JSON can be printed when the content goes to standard output; use `shoal download -o PATH --json`";
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
-    let (cid, object) = subject(endpoints, target, version).await?;
+    let (cid, object) = resolve(endpoints, target, version).await?;
     let origin = origin(target, object.as_ref().and_then(|object| object.version.as_deref()));
     let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
@@ -212,10 +218,10 @@ async fn to_file(
     (path, target): (&Path, FileTarget),
     attributes: FileAttributes,
     args: &Download,
-) -> Result<Written, Fault> {
+) -> Result<DownloadSize, Fault> {
     let failed = |error| io_fault("cannot write", path, &error);
     let range = byte_range(cid, args.range, size)?;
-    let progress = Progress::start(&shown(path), Some(bytes_of(range, size)));
+    let progress = Progress::start(&display_path(path), Some(bytes_of(range, size)));
     let fetch = fetch(endpoints, (origin, cid), root, range, &progress);
     let written = match target {
         FileTarget::Regular(resolved) => fetch.save(&resolved, args.force, attributes).await,
@@ -234,20 +240,21 @@ async fn to_file(
 /// Downloads every object below a prefix.
 async fn folder(
     endpoints: &Endpoints,
-    place: Place,
+    location: BucketPrefix,
     args: &Download,
     json: bool,
 ) -> Result<(), Failure> {
-    let last = place.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(&place.bucket);
+    let last =
+        location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(&location.bucket);
     let default = (!matches!(last, "." | "..")).then(|| PathBuf::from(last));
     let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
-        let detail = format!("cannot download {place}: name a directory with -o");
+        let detail = format!("cannot download {location}: name a directory with -o");
         return Err(Fault::new(Kind::Invalid, detail).into());
     };
     let sync = SyncContext {
         endpoints,
         directory,
-        folder: &Folder::new(place),
+        folder: &Folder::new(location),
         filter: &Filter::default(),
         report: &Report::new(true),
         jobs: JOBS_DEFAULT.into(),
@@ -266,7 +273,7 @@ pub(super) fn is_stdout(path: &Path) -> bool {
 }
 
 /// Whether the spelling alone means a directory, as in `out/` or `.`.
-fn is_written_as_directory(path: &Path) -> bool {
+fn has_directory_syntax(path: &Path) -> bool {
     let text = path.as_os_str().as_encoded_bytes();
     path.file_name().is_none() || text.ends_with(b"/") || text.ends_with(b"/.")
 }
@@ -279,7 +286,7 @@ fn fetch<'a>(
     progress: &'a Progress,
 ) -> Fetch<'a> {
     let window_bytes = DOWNLOAD_WINDOW_BYTES.into();
-    Fetch { endpoints, origin, cid, root, above: &[], range, window_bytes, progress }
+    Fetch { endpoints, origin, cid, root, ancestors: &[], range, window_bytes, progress }
 }
 
 /// Converts `--range` and clamps its end to the file size, as HTTP does.
@@ -306,6 +313,6 @@ fn is_directory(cid: Cid, advice: &str) -> Fault {
     Fault::new(Kind::Invalid, format!("{cid} is a directory; {advice}"))
 }
 
-fn shown(path: &Path) -> String {
+fn display_path(path: &Path) -> String {
     output::plain(&path.display().to_string())
 }

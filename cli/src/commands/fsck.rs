@@ -8,7 +8,7 @@ use protocol::{Fault, Kind};
 use serde_json::json;
 
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows};
 
@@ -67,11 +67,11 @@ pub(crate) async fn run(
 async fn check(endpoints: &Endpoints, bucket: Option<&str>, json: bool) -> Result<Totals, Failure> {
     let (mut totals, mut rows, mut after) = (Totals::default(), JsonRows::open("problems"), None);
     loop {
-        let question = Question::get("fsck", "check the stored objects")
+        let request = ApiRequest::get("fsck", "check the stored objects")
             .parameter_if("bucket", bucket)
             .parameter_if("after", after)
-            .within(PAGE_TIMEOUT);
-        let page: FsckPage = question.ask(endpoints).await?;
+            .timeout(PAGE_TIMEOUT);
+        let page: FsckPage = request.send(endpoints).await?;
         totals.add(&page);
         if json {
             rows.rows(&page.problems)?;

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::args::GrantArgs;
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
@@ -22,17 +22,17 @@ pub(crate) async fn run(
     };
     let path = format!("grants/{}/{}", segment(bucket), segment(user));
     if args.revoke {
-        let doing = format!("revoke the access of {user} to {bucket}");
-        Question::change(Method::DELETE, path, doing).tell(endpoints).await?;
+        let operation = format!("revoke the access of {user} to {bucket}");
+        ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
         if json {
             return output::json(&json!({ "bucket": bucket, "user": user }));
         }
         return output::line(&output::plain(&format!("revoked the grant of {user} on {bucket}")));
     }
     let access = if args.write { GrantAccess::Write } else { GrantAccess::Read };
-    let request = Question::change(Method::PUT, path, format!("grant {user} access to {bucket}"));
+    let request = ApiRequest::write(Method::PUT, path, format!("grant {user} access to {bucket}"));
     let GrantDetails { grant, unrestricted } =
-        request.json(&SetGrant { access }).ask(endpoints).await?;
+        request.json(&SetGrant { access }).send(endpoints).await?;
     if unrestricted {
         let adds = if args.write { "write access" } else { "the right to copy from it" };
         output::warning(&format!(
@@ -47,10 +47,10 @@ pub(crate) async fn run(
 }
 
 async fn list(endpoints: &Endpoints, args: &GrantArgs, json: bool) -> Result<(), Failure> {
-    let request = Question::get("grants", "list grants")
+    let request = ApiRequest::get("grants", "list grants")
         .parameter_if("bucket", args.bucket.as_ref())
         .parameter_if("user", args.user.as_ref());
-    let grants: Grants = request.ask(endpoints).await?;
+    let grants: Grants = request.send(endpoints).await?;
     if json {
         return output::json(&grants);
     }

@@ -11,13 +11,13 @@ use reqwest::Method;
 
 use crate::args::target::{Name, Target};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
 /// The timeout, which allows for a terabyte over a slow link. Ending the command cancels the
 /// import.
-const WITHIN: Duration = Duration::from_secs(30 * 24 * 3600);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Imports content and prints the new object. On failure, the copied blocks are freed.
 ///
@@ -36,29 +36,30 @@ pub(crate) async fn run(
         );
         return Err(Fault::new(Kind::Invalid, detail).into());
     };
-    let begin = Question::change(Method::POST, "uploads", format!("import {cid}"));
-    let begun: UploadBegun = begin.ask(endpoints).await?;
-    match bring(endpoints, *cid, name, &begun.upload).await {
+    let begin = ApiRequest::write(Method::POST, "uploads", format!("import {cid}"));
+    let response: UploadBegun = begin.send(endpoints).await?;
+    match import_and_commit(endpoints, *cid, name, &response.upload).await {
         Ok(object) => output::object(object, json),
         Err(fault) => {
-            let path = format!("uploads/{}", begun.upload);
+            let path = format!("uploads/{}", response.upload);
             // If this fails, the upload's lease expires.
-            let _ends_later =
-                Question::change(Method::DELETE, path, "end the import").tell(endpoints).await;
+            let _best_effort =
+                ApiRequest::write(Method::DELETE, path, "end the import").execute(endpoints).await;
             Err(fault.into())
         }
     }
 }
 
-async fn bring(
+async fn import_and_commit(
     endpoints: &Endpoints,
     cid: Cid,
     name: &Name,
     upload: &str,
 ) -> Result<Object, Fault> {
     let path = format!("content/{cid}/import");
-    let question = Question::change(Method::POST, path, format!("import {cid}")).within(WITHIN);
-    let imported: Imported = question.parameter("upload", upload).ask(endpoints).await?;
+    let request =
+        ApiRequest::write(Method::POST, path, format!("import {cid}")).timeout(IMPORT_TIMEOUT);
+    let imported: Imported = request.parameter("upload", upload).send(endpoints).await?;
     let op = ObjectOp::Name {
         cid: imported.cid,
         upload: upload.to_owned(),
@@ -68,6 +69,6 @@ async fn bring(
         public: false,
     };
     // The commit claims every block, and a directory can have very many.
-    let commit = Question::on_object(name, &op, format!("import {cid} as {name}"));
-    commit.within(WITHIN).ask(endpoints).await
+    let commit = ApiRequest::on_object(name, &op, format!("import {cid} as {name}"));
+    commit.timeout(IMPORT_TIMEOUT).send(endpoints).await
 }

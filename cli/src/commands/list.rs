@@ -9,8 +9,8 @@ use protocol::{Fault, Kind};
 
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, in_bucket};
-use crate::client::request::Question;
+use crate::client::listing::{Pages, list_request};
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows, visibility};
 
@@ -19,13 +19,12 @@ use crate::output::{self, JsonRows, visibility};
 /// # Errors
 /// The most specific error from the endpoints. Earlier pages have already been printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
-    let question = match (&args.place, &args.owner) {
-        (Some(place), owner) => {
-            in_bucket(place, !args.recursive && !args.public).parameter_if("owner", owner.as_ref())
-        }
-        (None, Some(owner)) => Question::get("objects", format!("list the objects of {owner}"))
+    let request = match (&args.place, &args.owner) {
+        (Some(location), owner) => list_request(location, !args.recursive && !args.public)
+            .parameter_if("owner", owner.as_ref()),
+        (None, Some(owner)) => ApiRequest::get("objects", format!("list the objects of {owner}"))
             .parameter("owner", owner),
-        (None, None) if args.pinned => Question::get("content", "list content"),
+        (None, None) if args.pinned => ApiRequest::get("content", "list content"),
         (None, None) => {
             if args.public {
                 let detail = "--public needs a bucket, --owner or --pinned; `shoal ls` shows which buckets are public";
@@ -37,7 +36,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
             return buckets(endpoints, args.limit, args.after.clone(), json).await;
         }
     };
-    let mut pages = Pages::new(endpoints, question, args.limit, args.after.clone());
+    let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let has_bucket = args.place.is_some();
     let mut prefixes = Vec::new();
     let mut rows = json.then(|| JsonRows::open("objects"));
@@ -54,8 +53,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
         }
     }
     match rows {
-        Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.rest())]),
-        None => pages.tell_rest(),
+        Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.cursor())]),
+        None => pages.print_cursor(),
     }
 }
 
@@ -66,8 +65,8 @@ pub(crate) async fn buckets(
     after: Option<String>,
     json: bool,
 ) -> Result<(), Failure> {
-    let question = Question::get("buckets", "list buckets");
-    let mut pages = Pages::new(endpoints, question, limit, after);
+    let request = ApiRequest::get("buckets", "list buckets");
+    let mut pages = Pages::new(endpoints, request, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
     while let Some(page) = pages.next::<BucketInfoList>().await? {
@@ -77,10 +76,10 @@ pub(crate) async fn buckets(
         }
     }
     match rows {
-        Some(rows) => rows.close(&[("next", pages.rest())]),
+        Some(rows) => rows.close(&[("next", pages.cursor())]),
         None => {
             bucket_table(&table)?;
-            pages.tell_rest()
+            pages.print_cursor()
         }
     }
 }
@@ -119,9 +118,9 @@ pub(crate) async fn versions(
     args: &Versions,
     json: bool,
 ) -> Result<(), Failure> {
-    let doing = format!("list the versions of {}", args.name);
-    let question = Question::get(args.name.path("versions"), doing);
-    let mut pages = Pages::new(endpoints, question, args.limit, args.after.clone());
+    let operation = format!("list the versions of {}", args.name);
+    let request = ApiRequest::get(args.name.path("versions"), operation);
+    let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let mut rows = json.then(|| JsonRows::open("versions"));
     while let Some(page) = pages.next::<VersionInfoList>().await? {
         match &mut rows {
@@ -130,19 +129,19 @@ pub(crate) async fn versions(
         }
     }
     match rows {
-        Some(rows) => rows.close(&[("next", pages.rest())]),
-        None => pages.tell_rest(),
+        Some(rows) => rows.close(&[("next", pages.cursor())]),
+        None => pages.print_cursor(),
     }
 }
 
 fn version_text(info: &ObjectInfo) -> String {
     let object = &info.details.object;
     let version = object.version.as_deref().unwrap_or("-");
-    let what = object.cid.as_deref().unwrap_or("deleted");
+    let content = object.cid.as_deref().unwrap_or("deleted");
     let current = if object.current { "  current" } else { "" };
     let size = output::bytes_text(object.size);
     let line = format!(
-        "{version:>12}  {size:>11}  {:<30}  {:<12}  {what}{current}{}",
+        "{version:>12}  {size:>11}  {:<30}  {:<12}  {content}{current}{}",
         object.modified,
         object.owner,
         labels_text(info)

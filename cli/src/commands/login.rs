@@ -13,7 +13,7 @@ use crate::args::Common;
 use crate::client::address;
 use crate::client::endpoint::Endpoints;
 use crate::client::profile::{self, Profile, Profiles};
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::client::token::{TOKEN_BYTES_MAX, Token};
 use crate::failure::{Failure, io_fault};
 use crate::output;
@@ -50,7 +50,7 @@ pub(crate) async fn login(options: &Common) -> Result<(), Failure> {
         None => read_token(&shown).await?,
     };
     let endpoints = Endpoints::with_ca_cert(&urls, &Token::given(&token)?, ca_cert.as_deref())?;
-    let user: User = Question::get("whoami", "log in").ask(&endpoints).await?;
+    let user: User = ApiRequest::get("whoami", "log in").send(&endpoints).await?;
     let path = Profiles::update(|profiles| {
         profiles
             .by_name

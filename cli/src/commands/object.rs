@@ -7,19 +7,19 @@ use protocol::{Cid, Fault, Kind};
 
 use crate::args::{Restore, Tag, Tags};
 use crate::client::endpoint::Endpoints;
-use crate::client::metadata::look_to_change;
-use crate::client::request::Question;
+use crate::client::metadata::read_for_update;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
 /// Attempts of a read-modify-write that keeps conflicting with other writers.
-pub(crate) const CHANGE_ATTEMPTS_MAX: u32 = 8;
+pub(crate) const UPDATE_ATTEMPTS_MAX: u32 = 8;
 
 /// Rejects `--version` for a CID.
 ///
 /// # Errors
 /// [`Kind::Invalid`].
-pub(crate) fn no_version(cid: Cid, version: Option<&str>) -> Result<(), Fault> {
+pub(crate) fn reject_version(cid: Cid, version: Option<&str>) -> Result<(), Fault> {
     match version {
         None => Ok(()),
         Some(_) => {
@@ -37,8 +37,8 @@ pub(crate) async fn restore(
 ) -> Result<(), Failure> {
     let Restore { name, version, if_match } = args;
     let op = ObjectOp::Restore { version: version.clone() };
-    let question = Question::on_object(name, &op, format!("restore version {version} of {name}"));
-    let object = question.if_match(if_match.as_ref()).ask(endpoints).await?;
+    let request = ApiRequest::on_object(name, &op, format!("restore version {version} of {name}"));
+    let object = request.if_match(if_match.as_ref()).send(endpoints).await?;
     output::object(object, json)
 }
 
@@ -51,18 +51,21 @@ pub(crate) async fn tag(endpoints: &Endpoints, args: &Tags, json: bool) -> Resul
     let Tags { name, tags, remove, if_match } = args;
     let mut attempt = 1;
     loop {
-        let (before, unchanged) = look_to_change(endpoints, name, if_match.as_ref()).await?;
+        let (before, unchanged) = read_for_update(endpoints, name, if_match.as_ref()).await?;
         if tags.is_empty() && remove.is_empty() {
             return show(before, json);
         }
-        let mut wanted = before.tags;
-        wanted.retain(|name, _| !remove.contains(name));
-        let op =
-            ObjectOp::Set { tags: Some(with_tags(wanted, tags)), content_type: None, public: None };
-        let question = Question::on_object(name, &op, format!("tag {name}"));
-        match question.if_match(Some(&unchanged)).ask::<Object>(endpoints).await {
+        let mut new_tags = before.tags;
+        new_tags.retain(|name, _| !remove.contains(name));
+        let op = ObjectOp::Set {
+            tags: Some(with_tags(new_tags, tags)),
+            content_type: None,
+            public: None,
+        };
+        let request = ApiRequest::on_object(name, &op, format!("tag {name}"));
+        match request.if_match(Some(&unchanged)).send::<Object>(endpoints).await {
             Ok(object) => return show(object, json),
-            Err(fault) if fault.kind == Kind::Precondition && attempt < CHANGE_ATTEMPTS_MAX => {
+            Err(fault) if fault.kind == Kind::Precondition && attempt < UPDATE_ATTEMPTS_MAX => {
                 attempt += 1
             }
             Err(fault) => return Err(fault.into()),

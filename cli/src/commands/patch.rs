@@ -14,10 +14,10 @@ use protocol::{Fault, Kind};
 use crate::args::target::Name;
 use crate::args::{Append, Match, Write};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
-use crate::transfer::send::Sending;
+use crate::transfer::send::StreamUpload;
 use crate::transfer::source::Source;
 
 /// Overwrites a range of an object.
@@ -25,8 +25,8 @@ use crate::transfer::source::Source;
 /// # Errors
 /// A read error from the source, or the most specific error from the endpoints.
 pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
-    let doing = format!("write to {} at byte {}", args.name, args.offset);
-    let request = patch(&args.name, doing, args.if_match.as_ref());
+    let operation = format!("write to {} at byte {}", args.name, args.offset);
+    let request = patch(&args.name, operation, args.if_match.as_ref());
     run(endpoints, &args.path, &request.parameter("offset", args.offset), json).await
 }
 
@@ -40,24 +40,27 @@ pub(crate) async fn append(
     run(endpoints, &args.path, &request.flag("append"), json).await
 }
 
-fn patch(name: &Name, doing: String, if_match: Option<&Match>) -> Question {
-    let request = Question::change(Method::PATCH, name.path("objects"), doing);
+fn patch(name: &Name, operation: String, if_match: Option<&Match>) -> ApiRequest {
+    let request = ApiRequest::write(Method::PATCH, name.path("objects"), operation);
     request.header("content-type", "application/octet-stream").if_match(if_match)
 }
 
 async fn run(
     endpoints: &Endpoints,
     path: &Path,
-    request: &Question,
+    request: &ApiRequest,
     json: bool,
 ) -> Result<(), Failure> {
     let source = &Source::open(path).await?;
     let bar = Progress::start(&source.name(), source.bytes());
-    let sending = Sending { endpoints, source, request, chunker: None, progress: &bar };
-    let sent = sending.run().await;
+    let upload = StreamUpload { endpoints, source, request, chunker: None, progress: &bar };
+    let sent = upload.run().await;
     bar.finish();
     let object = Object::deserialize(&sent?.response).map_err(|error| {
-        Fault::new(Kind::Internal, format!("cannot {}: invalid response: {error}", request.doing))
+        Fault::new(
+            Kind::Internal,
+            format!("cannot {}: invalid response: {error}", request.operation),
+        )
     })?;
     output::object(object, json)
 }

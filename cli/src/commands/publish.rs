@@ -11,11 +11,11 @@ use reqwest::Method;
 use serde::Serialize;
 
 use crate::args::Publish;
-use crate::args::target::{Name, Place, Target, segment};
+use crate::args::target::{BucketPrefix, Name, Target, segment};
 use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, in_bucket};
+use crate::client::listing::{Pages, list_request};
 use crate::client::metadata::read_bucket;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 use crate::transfer::report::Report;
@@ -76,8 +76,8 @@ impl PublishCommand<'_> {
         for name in names {
             let method = if self.is_public { Method::PUT } else { Method::DELETE };
             let path = format!("buckets/{}/public", segment(name));
-            let request = Question::change(method, path, format!("{verb} bucket {name}"));
-            let info: BucketInfo = request.ask(self.endpoints).await?;
+            let request = ApiRequest::write(method, path, format!("{verb} bucket {name}"));
+            let info: BucketInfo = request.send(self.endpoints).await?;
             let (is_scanning, objects) = (info.details.scanning, info.details.bucket.objects);
             let url = self.link(&format!("public/{}/", segment(name)));
             let line = self.line(&format!("bucket {name}"), url.as_deref());
@@ -98,8 +98,8 @@ impl PublishCommand<'_> {
     async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
         // Parse everything first, so that a typo changes nothing.
         let targets = names.iter().map(|text| {
-            text.parse::<Target>().map_err(|why| {
-                self.invalid(text, &format!("{why}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
+            text.parse::<Target>().map_err(|reason| {
+                self.invalid(text, &format!("{reason}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
             })
         });
         for target in targets.collect::<Result<Vec<_>, _>>()? {
@@ -119,11 +119,12 @@ impl PublishCommand<'_> {
     }
 
     async fn folders(&mut self, names: &[String]) -> Result<(), Fault> {
-        let places =
-            names.iter().map(|text| text.parse::<Place>().map_err(|why| self.invalid(text, &why)));
-        for place in places.collect::<Result<Vec<_>, _>>()? {
-            self.folder(&place).await?;
-            let name = &place.bucket;
+        let places = names
+            .iter()
+            .map(|text| text.parse::<BucketPrefix>().map_err(|reason| self.invalid(text, &reason)));
+        for location in places.collect::<Result<Vec<_>, _>>()? {
+            self.folder(&location).await?;
+            let name = &location.bucket;
             if !self.is_public
                 && read_bucket(self.endpoints, name).await.is_ok_and(|info| info.public_read)
             {
@@ -135,11 +136,12 @@ impl PublishCommand<'_> {
         Ok(())
     }
 
-    async fn folder(&mut self, place: &Place) -> Result<(), Fault> {
+    async fn folder(&mut self, location: &BucketPrefix) -> Result<(), Fault> {
         let Self { endpoints, is_public, .. } = *self;
         let mut found = 0_u64;
-        let (exact, below) =
-            place.at_and_below().map_err(|why| self.invalid(&place.to_string(), &why))?;
+        let (exact, below) = location
+            .exact_and_folder()
+            .map_err(|reason| self.invalid(&location.to_string(), &reason))?;
         if let Some(name) = exact {
             match set_object(endpoints, &name, is_public).await {
                 Ok(info) => {
@@ -150,11 +152,13 @@ impl PublishCommand<'_> {
                 Err(fault) => return Err(fault),
             }
         }
-        let mut pages = Pages::new(endpoints, in_bucket(&below, false), None, None);
+        let mut pages = Pages::new(endpoints, list_request(&below, false), None, None);
         while let Some(page) = pages.next::<Listing>().await? {
             let keys = page.objects.into_iter().filter_map(|object| object.key);
             let names: Vec<_> = keys
-                .map(|key| Name::new(&place.bucket, &key).map_err(|why| self.invalid(&key, &why)))
+                .map(|key| {
+                    Name::new(&location.bucket, &key).map_err(|reason| self.invalid(&key, &reason))
+                })
                 .collect();
             let changes = stream::iter(names)
                 .map(|name| async move { set_object(endpoints, &name?, is_public).await });
@@ -166,7 +170,7 @@ impl PublishCommand<'_> {
         }
         if found == 0 {
             let detail =
-                format!("cannot {} {place}: no objects match this prefix", verb(is_public));
+                format!("cannot {} {location}: no objects match this prefix", verb(is_public));
             return Err(Fault::new(Kind::NotFound, detail));
         }
         Ok(())
@@ -215,20 +219,20 @@ impl PublishCommand<'_> {
         format!("{action} {subject}{}", url.map(|url| format!("  {url}")).unwrap_or_default())
     }
 
-    fn invalid(&self, text: &str, why: &str) -> Fault {
-        Fault::new(Kind::Invalid, format!("cannot {} {text:?}: {why}", verb(self.is_public)))
+    fn invalid(&self, text: &str, reason: &str) -> Fault {
+        Fault::new(Kind::Invalid, format!("cannot {} {text:?}: {reason}", verb(self.is_public)))
     }
 }
 
 async fn set_object(endpoints: &Endpoints, name: &Name, public: bool) -> Result<ObjectInfo, Fault> {
     let op = ObjectOp::Set { tags: None, content_type: None, public: Some(public) };
-    Question::on_object(name, &op, format!("{} {name}", verb(public))).ask(endpoints).await
+    ApiRequest::on_object(name, &op, format!("{} {name}", verb(public))).send(endpoints).await
 }
 
 async fn set_pin(endpoints: &Endpoints, cid: Cid, public: bool) -> Result<ObjectInfo, Fault> {
-    let doing = format!("{} {cid}", verb(public));
-    let request = Question::change(Method::PATCH, format!("content/{cid}"), doing);
-    request.json(&SetContent { public }).ask(endpoints).await
+    let operation = format!("{} {cid}", verb(public));
+    let request = ApiRequest::write(Method::PATCH, format!("content/{cid}"), operation);
+    request.json(&SetContent { public }).send(endpoints).await
 }
 
 const fn verb(is_public: bool) -> &'static str {

@@ -6,7 +6,7 @@ use reqwest::Method;
 
 use crate::args::{JobSelection, QueueCommand};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::commands::repair::seconds;
 use crate::failure::Failure;
 use crate::output;
@@ -17,10 +17,10 @@ use crate::output;
 /// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    what: Option<&QueueCommand>,
+    subcommand: Option<&QueueCommand>,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         None => {
             let queue = queue(endpoints).await?;
             if json {
@@ -33,17 +33,17 @@ pub(crate) async fn run(
         }
         Some(QueueCommand::Retry(selection)) => {
             let retry = |job| {
-                let (path, doing) = (format!("queue/{job}/retry"), format!("retry job {job}"));
-                Question::change(Method::POST, path, doing)
+                let (path, operation) = (format!("queue/{job}/retry"), format!("retry job {job}"));
+                ApiRequest::write(Method::POST, path, operation)
             };
-            settle(endpoints, selection, retry, "retrying", json).await
+            apply_to_jobs(endpoints, selection, retry, "retrying", json).await
         }
         Some(QueueCommand::Forget(selection)) => {
             let forget = |job| {
-                let (path, doing) = (format!("queue/{job}"), format!("discard job {job}"));
-                Question::change(Method::DELETE, path, doing)
+                let (path, operation) = (format!("queue/{job}"), format!("discard job {job}"));
+                ApiRequest::write(Method::DELETE, path, operation)
             };
-            settle(endpoints, selection, forget, "discarded", json).await
+            apply_to_jobs(endpoints, selection, forget, "discarded", json).await
         }
     }
 }
@@ -53,46 +53,49 @@ pub(crate) async fn run(
 /// # Errors
 /// The most specific error from the endpoints.
 pub(crate) async fn queue(endpoints: &Endpoints) -> Result<Queue, Failure> {
-    Ok(Question::get("queue", "read the queue").ask(endpoints).await?)
+    Ok(ApiRequest::get("queue", "read the queue").send(endpoints).await?)
 }
 
 /// Sends a request for each selected job. `verb` describes the action in the output.
-async fn settle(
+async fn apply_to_jobs(
     endpoints: &Endpoints,
     selection: &JobSelection,
-    question: impl Fn(u64) -> Question,
+    request: impl Fn(u64) -> ApiRequest,
     verb: &str,
     json: bool,
 ) -> Result<(), Failure> {
     // Job numbers are local to a peer, so later requests must not fail over.
     let dead = queue(endpoints).await?.dead_letters;
     let jobs = if selection.all {
-        dead.into_iter().map(|letter| letter.number).collect()
+        dead.into_iter().map(|job| job.number).collect()
     } else {
         selection.jobs.clone()
     };
     // A failed request does not stop the others.
-    let mut refused = None;
-    let mut settled = 0;
+    let mut first_error = None;
+    let mut processed = 0;
     for job in &jobs {
-        match question(*job).tell_it(endpoints).await {
-            Ok(()) => settled += 1,
+        match request(*job).execute_on_last_used(endpoints).await {
+            Ok(()) => processed += 1,
             // The job was retried or discarded in the meantime.
             Err(fault) if selection.all && fault.kind == Kind::NotFound => {}
-            Err(fault) => refused = refused.or(Some(fault)),
+            Err(fault) => first_error = first_error.or(Some(fault)),
         }
     }
-    if let Some(mut fault) = refused {
+    if let Some(mut fault) = first_error {
         if jobs.len() > 1 {
             fault.detail =
-                format!("{}; {settled} of {} jobs were processed", fault.detail, jobs.len());
+                format!("{}; {processed} of {} jobs were processed", fault.detail, jobs.len());
         }
         return Err(fault.into());
     }
     if json {
         return output::json(&queue(endpoints).await?);
     }
-    output::line(&format!("{verb} {settled} failed {}", if settled == 1 { "job" } else { "jobs" }))
+    output::line(&format!(
+        "{verb} {processed} failed {}",
+        if processed == 1 { "job" } else { "jobs" }
+    ))
 }
 
 fn show(queue: &Queue) -> Result<(), Failure> {
@@ -127,14 +130,14 @@ fn show(queue: &Queue) -> Result<(), Failure> {
 
 /// Returns the piped format, which scripts rely on.
 fn lines(queue: &Queue) -> Vec<String> {
-    let mut lines = vec![counts(queue), amount(queue)];
+    let mut lines = vec![counts(queue), backlog_line(queue)];
     let kinds = queue.by_kind.iter().filter(|(_, jobs)| **jobs > 0);
     lines.extend(kinds.map(|(kind, jobs)| format!("{kind}: {jobs} jobs")));
     lines.extend(queue.got.iter().map(|got| format!("stolen from {}: {}", got.peer, moved(got))));
     lines.extend(
         queue.given.iter().map(|given| format!("stolen by {}: {}", given.peer, moved(given))),
     );
-    lines.extend(queue.dead_letters.iter().map(dead_letter));
+    lines.extend(queue.dead_letters.iter().map(failed_job_line));
     lines
 }
 
@@ -145,7 +148,7 @@ fn counts(queue: &Queue) -> String {
     )
 }
 
-fn amount(queue: &Queue) -> String {
+fn backlog_line(queue: &Queue) -> String {
     let oldest = match queue.oldest_ms {
         Some(millis) => format!("oldest {}", seconds(millis)),
         None => "empty".to_owned(),
@@ -161,10 +164,10 @@ fn moved(moved: &Moved) -> String {
     format!("{} jobs, {}", moved.jobs, output::bytes_text(moved.bytes))
 }
 
-fn dead_letter(letter: &DeadLetter) -> String {
+fn failed_job_line(job: &DeadLetter) -> String {
     format!(
         "failed: job {}  {}  {}  attempts {}  {}",
-        letter.number, letter.kind, letter.subject, letter.attempts, letter.reason,
+        job.number, job.kind, job.subject, job.attempts, job.reason,
     )
 }
 
@@ -184,7 +187,7 @@ mod tests {
     #[test]
     fn a_busy_queue_lists_states_kinds_peers_and_failed_jobs() {
         let moved = |peer: &str, jobs| Moved { peer: peer.to_owned(), jobs, bytes: 2048 };
-        let letter = DeadLetter {
+        let job = DeadLetter {
             number: 7,
             kind: "repair".to_owned(),
             subject: "partition 3".to_owned(),
@@ -207,7 +210,7 @@ mod tests {
             rate_bytes_per_s: 1024,
             given: vec![moved("12D3Kac", 30)],
             got: vec![moved("12D3Kad", 4)],
-            dead_letters: vec![letter],
+            dead_letters: vec![job],
         };
         let shown = lines(&queue);
         let expected = [

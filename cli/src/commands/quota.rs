@@ -5,7 +5,7 @@ use reqwest::Method;
 
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, bytes_text};
 
@@ -19,18 +19,18 @@ pub(super) async fn run(
     let name = match user {
         Some(name) => name.to_owned(),
         None => {
-            let request = Question::get("whoami", "identify the current user");
-            let caller: UserDetails = request.ask(endpoints).await?;
+            let request = ApiRequest::get("whoami", "identify the current user");
+            let caller: UserDetails = request.send(endpoints).await?;
             caller.user.name
         }
     };
     let path = format!("users/{}/quota", segment(&name));
     let request = if change == SetQuota::default() {
-        Question::get(path, format!("get the quota of {name}"))
+        ApiRequest::get(path, format!("get the quota of {name}"))
     } else {
-        Question::change(Method::PATCH, path, format!("change the quota of {name}")).json(&change)
+        ApiRequest::write(Method::PATCH, path, format!("change the quota of {name}")).json(&change)
     };
-    let report: QuotaReport = request.ask(endpoints).await?;
+    let report: QuotaReport = request.send(endpoints).await?;
     if json {
         return output::json(&report);
     }

@@ -5,7 +5,7 @@ use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::commands::queue;
 use crate::failure::Failure;
 use crate::output;
@@ -16,12 +16,12 @@ use crate::output;
 /// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    what: &RepairCommand,
+    subcommand: &RepairCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         RepairCommand::Status => {
-            let report = report(endpoints, Scope::All).await?;
+            let report = report(endpoints, Scope::Cluster).await?;
             if json {
                 return output::json(&report);
             }
@@ -55,21 +55,21 @@ pub(crate) async fn run(
 /// The most specific error from the endpoints.
 pub(crate) async fn scrub(
     endpoints: &Endpoints,
-    what: &ScrubCommand,
+    subcommand: &ScrubCommand,
     json: bool,
 ) -> Result<(), Failure> {
-    match what {
+    match subcommand {
         ScrubCommand::Start => {
-            let question = Question::change(Method::POST, "repair/scrub", "start a scrub");
-            question.tell(endpoints).await?;
+            let request = ApiRequest::write(Method::POST, "repair/scrub", "start a scrub");
+            request.execute(endpoints).await?;
             if json {
-                output::json(&report(endpoints, Scope::One).await?.status.scrub)
+                output::json(&report(endpoints, Scope::Peer).await?.status.scrub)
             } else {
                 output::line("scrub started on this peer; follow it with `shoal scrub status`")
             }
         }
         ScrubCommand::Status => {
-            let progress = report(endpoints, Scope::One).await?.status.scrub;
+            let progress = report(endpoints, Scope::Peer).await?.status.scrub;
             if json {
                 output::json(&progress)
             } else if output::is_terminal() {
@@ -86,8 +86,8 @@ pub(crate) async fn scrub(
 /// # Errors
 /// The most specific error from the endpoints.
 pub(crate) async fn collect(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
-    let question = Question::change(Method::POST, "repair/collect", "start garbage collection");
-    question.tell(endpoints).await?;
+    let request = ApiRequest::write(Method::POST, "repair/collect", "start garbage collection");
+    request.execute(endpoints).await?;
     if json {
         return output::json(&queue::queue(endpoints).await?);
     }
@@ -100,15 +100,15 @@ pub(crate) async fn collect(endpoints: &Endpoints, json: bool) -> Result<(), Fai
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scope {
     /// The responding peer.
-    One,
+    Peer,
     /// The whole cluster.
-    All,
+    Cluster,
 }
 
 async fn report(endpoints: &Endpoints, scope: Scope) -> Result<RepairReport, Failure> {
-    let own = (scope == Scope::One).then_some(true);
-    let question = Question::get("repair", "read the repair status").parameter_if("own", own);
-    Ok(question.ask(endpoints).await?)
+    let own = (scope == Scope::Peer).then_some(true);
+    let request = ApiRequest::get("repair", "read the repair status").parameter_if("own", own);
+    Ok(request.send(endpoints).await?)
 }
 
 fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
@@ -209,8 +209,8 @@ fn summary(status: &RepairStatus) -> String {
         more += &format!("  failed repairs {}: see `shoal queue`", status.copies_given_up);
     }
     if status.blocks_missing_copies == 0 {
-        let waits = if status.copies_given_up > 0 { "no repairs are pending" } else { NONE };
-        return format!("{waits}{more}");
+        let headline = if status.copies_given_up > 0 { "no repairs are pending" } else { NONE };
+        return format!("{headline}{more}");
     }
     let left = match status.left_ms {
         Some(millis) => seconds(millis),
@@ -250,16 +250,16 @@ mod tests {
     fn the_repair_line_shows_missing_replicas_and_incomplete_counts() {
         let done = RepairStatus { left_ms: Some(0), ..RepairStatus::default() };
         assert_eq!(summary(&done), "no under-replicated blocks");
-        let begun = RepairStatus { is_more: true, ..done.clone() };
-        assert_eq!(summary(&begun), "no under-replicated blocks  the count may be incomplete");
-        let alone = RepairStatus { peers_away: 1, ..done.clone() };
+        let incomplete = RepairStatus { is_more: true, ..done.clone() };
+        assert_eq!(summary(&incomplete), "no under-replicated blocks  the count may be incomplete");
+        let one_offline = RepairStatus { peers_away: 1, ..done.clone() };
         let expected =
             "no under-replicated blocks  1 peer is offline: its replicas are not counted";
-        assert!(summary(&alone).ends_with(expected), "{}", summary(&alone));
-        let lost = RepairStatus { copies_given_up: 5, is_more: false, ..begun.clone() };
+        assert!(summary(&one_offline).ends_with(expected), "{}", summary(&one_offline));
+        let lost = RepairStatus { copies_given_up: 5, is_more: false, ..incomplete.clone() };
         let expected = "no repairs are pending  failed repairs 5: see `shoal queue`";
         assert_eq!(summary(&lost), expected);
-        let lacking = RepairStatus {
+        let under_replicated = RepairStatus {
             blocks_missing_copies: 5,
             bytes_missing: 2048,
             rate_bytes_per_s: 1024,
@@ -267,7 +267,7 @@ mod tests {
             blocks_by_missing_copies: vec![4, 0, 1],
             ..RepairStatus::default()
         };
-        let shown = summary(&lacking);
+        let shown = summary(&under_replicated);
         assert!(
             shown.contains("5 (4 missing 1 replica, 1 missing 3 replicas)")
                 && shown.contains("left 2 s"),

@@ -4,7 +4,7 @@ use protocol::api::{NewToken, S3KeySecret};
 use reqwest::Method;
 
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
@@ -14,8 +14,8 @@ pub(super) async fn create(
     body: &NewToken,
     json: bool,
 ) -> Result<(), Failure> {
-    let request = Question::change(Method::POST, "s3-keys", "create an S3 key");
-    let key: S3KeySecret = request.json(body).ask(endpoints).await?;
+    let request = ApiRequest::write(Method::POST, "s3-keys", "create an S3 key");
+    let key: S3KeySecret = request.json(body).send(endpoints).await?;
     if json {
         return output::json(&key);
     }

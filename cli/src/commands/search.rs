@@ -7,18 +7,18 @@ use protocol::{Fault, Kind};
 
 use crate::args::Search;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
-use crate::output::{self, Marker};
+use crate::output::{self, Highlighter};
 
 /// A cached catalog is reported as old once it has missed this many refresh periods.
-const OLD_HEADS: u32 = 2;
+const STALE_REFRESH_PERIODS: u32 = 2;
 
 /// The length of the id prefix that distinguishes clusters with the same name.
-const ID_SHOWN: usize = 8;
+const ID_PREFIX_LENGTH: usize = 8;
 
 /// The most clusters in one state that get their own warning.
-const ALIKE_MAX: usize = 3;
+const WARNINGS_PER_STATE_MAX: usize = 3;
 
 /// Runs the search on the first peer that responds.
 ///
@@ -30,13 +30,13 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     let mut after = args.after.clone();
     loop {
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
-        let question = Question::get("search", format!("search {query:?}"))
+        let request = ApiRequest::get("search", format!("search {query:?}"))
             .parameter("q", &query)
             .parameter("limit", left)
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
-        let question = if args.local { question.flag("local") } else { question };
-        let page: Found = question.ask(endpoints).await?;
+        let request = if args.local { request.flag("local") } else { request };
+        let page: Found = request.send(endpoints).await?;
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
@@ -49,9 +49,11 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     if json {
         return output::json(&all);
     }
-    let marker = Marker::of_stdout(args.no_color.as_deref());
-    all.hits.iter().try_for_each(|hit| output::line(&row(hit, &cluster(hit, &all), marker)))?;
-    remarks(&all).iter().for_each(|remark| output::warning(remark));
+    let highlighter = Highlighter::for_stdout(args.no_color.as_deref());
+    all.hits
+        .iter()
+        .try_for_each(|hit| output::line(&row(hit, &cluster(hit, &all), highlighter)))?;
+    warnings(&all).iter().for_each(|cluster_warning| output::warning(cluster_warning));
     Ok(())
 }
 
@@ -76,15 +78,15 @@ fn cluster(hit: &Hit, found: &Found) -> String {
     let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
     let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
         || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
-    let id = hit.cluster_id.get(..ID_SHOWN).unwrap_or(&hit.cluster_id);
+    let id = hit.cluster_id.get(..ID_PREFIX_LENGTH).unwrap_or(&hit.cluster_id);
     if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
 }
 
 /// Formats a hit as one line. Its only control characters are the highlighting.
-fn row(hit: &Hit, cluster: &str, marker: Marker) -> String {
+fn row(hit: &Hit, cluster: &str, highlighter: Highlighter) -> String {
     let marked = |text: &str, part: Marked, tag: Option<&str>| {
         let marks = hit.marks.iter().filter(|mark| mark.part == part && mark.tag.as_deref() == tag);
-        marker.text(text, &marks.map(|mark| (mark.start, mark.end)).collect::<Vec<_>>())
+        highlighter.text(text, &marks.map(|mark| (mark.start, mark.end)).collect::<Vec<_>>())
     };
     let tags = hit.tags.iter().map(|(name, value)| {
         let tag = Some(name.as_str());
@@ -104,45 +106,49 @@ fn row(hit: &Hit, cluster: &str, marker: Marker) -> String {
 }
 
 /// Returns warnings about further results, and about clusters whose results are missing or old.
-fn remarks(found: &Found) -> Vec<String> {
-    let mut remarks = Vec::new();
+fn warnings(found: &Found) -> Vec<String> {
+    let mut warnings = Vec::new();
     if found.hits.is_empty() {
-        remarks.push(nothing(found));
+        warnings.push(no_results_message(found));
     }
     let shown = found.hits.len();
     if let Some(next) = &found.next {
-        remarks.push(format!(
+        warnings.push(format!(
             "showing {shown} of {} results; continue with --after {next}",
             found.total
         ));
     }
-    let (before, old_ms) = (remarks.len(), old_ms(found));
-    let told =
-        found.clusters.iter().filter_map(|part| Some((part.state, remark(part, shown, old_ms)?)));
+    let (before, stale_ms) = (warnings.len(), stale_ms(found));
+    let messages = found
+        .clusters
+        .iter()
+        .filter_map(|part| Some((part.state, cluster_warning(part, shown, stale_ms)?)));
     let mut states: Vec<SearchState> = Vec::new();
-    for (state, remark) in told {
-        if states.iter().filter(|other| **other == state).count() < ALIKE_MAX {
-            remarks.push(remark);
+    for (state, cluster_warning) in messages {
+        if states.iter().filter(|other| **other == state).count() < WARNINGS_PER_STATE_MAX {
+            warnings.push(cluster_warning);
         }
         states.push(state);
     }
     let named = found.clusters.len() as u64;
-    let untold = states.len() - (remarks.len() - before);
-    if untold > 0 || found.clusters_total > named {
-        let others = untold as u64 + found.clusters_total.saturating_sub(named);
-        remarks.push(format!("{others} more clusters are not shown; see `shoal catalog clusters`"));
+    let omitted = states.len() - (warnings.len() - before);
+    if omitted > 0 || found.clusters_total > named {
+        let others = omitted as u64 + found.clusters_total.saturating_sub(named);
+        warnings
+            .push(format!("{others} more clusters are not shown; see `shoal catalog clusters`"));
     }
-    remarks
+    warnings
 }
 
 /// Returns the age from which a catalog is reported as old. Refreshes are rarer with more clusters.
-fn old_ms(found: &Found) -> u64 {
+fn stale_ms(found: &Found) -> u64 {
     let clusters = usize::try_from(found.clusters_total).unwrap_or(usize::MAX);
-    u64::try_from((refresh_period(clusters) * OLD_HEADS).as_millis()).unwrap_or(u64::MAX)
+    u64::try_from((refresh_period(clusters) * STALE_REFRESH_PERIODS).as_millis())
+        .unwrap_or(u64::MAX)
 }
 
 /// Returns the warning for one cluster, if any. `shown` is the number of hits.
-fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
+fn cluster_warning(part: &Searched, shown: usize, stale_ms: u64) -> Option<String> {
     let Searched { name, age_ms, state, .. } = part;
     let seconds = age_ms.map(|age| age / 1000);
     Some(match (state, seconds) {
@@ -167,7 +173,7 @@ fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
         (SearchState::CutOff, _) => {
             format!("{name} sent invalid catalog data and is temporarily blocked")
         }
-        (SearchState::Searched, Some(seconds)) if seconds >= old_ms / 1000 => {
+        (SearchState::Searched, Some(seconds)) if seconds >= stale_ms / 1000 => {
             format!("the catalog of {name} is {seconds} s old")
         }
         (SearchState::Searched | SearchState::Asked | SearchState::PassedOver, _) => return None,
@@ -175,11 +181,11 @@ fn remark(part: &Searched, shown: usize, old_ms: u64) -> Option<String> {
 }
 
 /// Returns the message for no results, which mentions that recent writes may not be indexed yet.
-fn nothing(found: &Found) -> String {
+fn no_results_message(found: &Found) -> String {
     let searched = found.clusters.iter().filter(|part| part.state == SearchState::Searched);
     // Older catalogs get their own warning.
     let ages =
-        searched.filter_map(|part| part.age_ms).filter(|age| (1..old_ms(found)).contains(age));
+        searched.filter_map(|part| part.age_ms).filter(|age| (1..stale_ms(found)).contains(age));
     match ages.max() {
         Some(age) => {
             let seconds = age.div_ceil(1000);
@@ -193,9 +199,9 @@ fn nothing(found: &Found) -> String {
 mod tests {
     use protocol::api::{Found, Hit, Mark, Marked, SearchState, Searched};
 
-    use super::{cluster, query, remarks, row};
+    use super::{cluster, query, row, warnings};
     use crate::args::Search;
-    use crate::output::Marker;
+    use crate::output::Highlighter;
 
     fn args(words: &[&str], tags: &[&str]) -> Search {
         Search {
@@ -210,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn words_and_tags_are_one_query() {
-        let asked = query(&args(&["oslo", "2024*"], &["place=New York"])).expect("it is whole");
-        assert_eq!(asked, "oslo 2024* tag:\"place=New York\"");
+    fn joins_words_and_tags_into_one_query() {
+        let joined = query(&args(&["oslo", "2024*"], &["place=New York"])).expect("it is whole");
+        assert_eq!(joined, "oslo 2024* tag:\"place=New York\"");
         assert!(query(&args(&[], &["a=\"b"])).is_err());
     }
 
     #[test]
-    fn a_hit_is_one_line_and_what_is_missing_is_told() {
+    fn formats_hits_and_warns_about_missing_results() {
         let hit = Hit {
             cluster: "home".to_owned(),
             cluster_id: "00".to_owned(),
@@ -236,14 +242,14 @@ mod tests {
                 Mark { part: Marked::TagValue, tag: Some("place".to_owned()), start: 0, end: 4 },
             ],
         };
-        let marked = row(&hit, &hit.cluster, Marker::ON);
+        let marked = row(&hit, &hit.cluster, Highlighter::ON);
         let count = |text: &str| marked.matches(text).count();
         assert_eq!(
             (count("\x1b[4moslo\x1b[0m.jpg"), count("=\x1b[1m\x1b[4mOslo")),
             (1, 1),
             "{marked}"
         );
-        let shown = row(&hit, &hit.cluster, Marker::OFF);
+        let shown = row(&hit, &hit.cluster, Highlighter::OFF);
         assert!(shown.ends_with("home        photos/oslo.jpg  bafy  place=Oslo"), "{shown}");
         let of =
             |age_ms, state| Searched { id: String::new(), name: "home".to_owned(), age_ms, state };
@@ -259,7 +265,7 @@ mod tests {
             next: Some("1".to_owned()),
             took_ms: 1,
         };
-        let told = remarks(&found).join("; ");
+        let messages = warnings(&found).join("; ");
         for part in [
             "1 of 2",
             "--after 1",
@@ -267,15 +273,21 @@ mod tests {
             "not up to date",
             "is unreachable; its cached catalog is 5 s",
         ] {
-            assert!(told.contains(part), "{told}");
+            assert!(messages.contains(part), "{messages}");
         }
-        assert_eq!(remarks(&Found::default()), ["no results"]);
+        assert_eq!(warnings(&Found::default()), ["no results"]);
         // Anyone can create many clusters and give them any name.
         let clusters = vec![of(None, SearchState::Unreachable); 5];
         let many = Found { clusters, clusters_total: 90, ..found.clone() };
-        let told = remarks(&many);
-        assert_eq!(told.iter().filter(|told| told.contains("is unreachable")).count(), 3);
-        assert!(told.last().is_some_and(|last| last.starts_with("87 more clusters")), "{told:?}");
+        let messages = warnings(&many);
+        assert_eq!(
+            messages.iter().filter(|messages| messages.contains("is unreachable")).count(),
+            3
+        );
+        assert!(
+            messages.last().is_some_and(|last| last.starts_with("87 more clusters")),
+            "{messages:?}"
+        );
         let [own, other] = ["00", "5d1f01f354c2"]
             .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].clone() });
         assert_eq!(cluster(&own, &Found { clusters: Vec::new(), ..found.clone() }), "home");
@@ -285,7 +297,10 @@ mod tests {
             of(Some(1_001), SearchState::Searched),
             of(Some(9_000), SearchState::Asked),
         ];
-        let told = remarks(&Found { clusters, ..Found::default() });
-        assert_eq!(told, ["no results; objects written in the last 2 s may not be indexed yet"]);
+        let messages = warnings(&Found { clusters, ..Found::default() });
+        assert_eq!(
+            messages,
+            ["no results; objects written in the last 2 s may not be indexed yet"]
+        );
     }
 }

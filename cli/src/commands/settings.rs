@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
 
@@ -27,7 +27,7 @@ pub(crate) async fn config(
     let request = if *change == SetClusterSettings::default() {
         read()
     } else {
-        Question::change(Method::PATCH, "cluster/settings", "change the settings").json(change)
+        ApiRequest::write(Method::PATCH, "cluster/settings", "change the settings").json(change)
     };
     let settings = send(endpoints, &request).await?;
     if usize::from(settings.replicas) > settings.members.len() && change.replicas.is_some() {
@@ -41,7 +41,7 @@ pub(crate) async fn config(
 
 /// Raises the feature level.
 pub(crate) async fn upgrade(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
-    let request = Question::change(Method::POST, "cluster/upgrade", "upgrade the cluster");
+    let request = ApiRequest::write(Method::POST, "cluster/upgrade", "upgrade the cluster");
     let settings = send(endpoints, &request).await?;
     if json {
         return output::json(&settings);
@@ -55,8 +55,8 @@ pub(crate) async fn pause_gc(
     paused: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    let doing = format!("{} garbage collection", if paused { "pause" } else { "resume" });
-    let request = Question::change(Method::PUT, "cluster/gc", doing).json(&SetGc { paused });
+    let operation = format!("{} garbage collection", if paused { "pause" } else { "resume" });
+    let request = ApiRequest::write(Method::PUT, "cluster/gc", operation).json(&SetGc { paused });
     let settings = send(endpoints, &request).await?;
     if json {
         return output::json(&settings);
@@ -67,8 +67,8 @@ pub(crate) async fn pause_gc(
 /// Returns the cluster as JSON, with versions and the feature level if the endpoint reports them.
 pub(crate) async fn with_versions(endpoints: &Endpoints, cluster: &Cluster) -> Value {
     let mut document = json!(cluster);
-    let request = read().within(VERSIONS_TIMEOUT).impatient();
-    if let Ok(settings) = request.ask::<ClusterSettings>(endpoints).await {
+    let request = read().timeout(VERSIONS_TIMEOUT).no_unavailable_retries();
+    if let Ok(settings) = request.send::<ClusterSettings>(endpoints).await {
         document["feature_level"] = settings.feature_level.into();
         for (at, peer) in cluster.peers.iter().enumerate() {
             let member = settings.members.iter().find(|member| member.peer_id == peer.peer_id);
@@ -87,12 +87,12 @@ pub(crate) fn explain_missing_route(mut fault: Fault) -> Fault {
     fault
 }
 
-fn read() -> Question {
-    Question::get("cluster/settings", "read the settings")
+fn read() -> ApiRequest {
+    ApiRequest::get("cluster/settings", "read the settings")
 }
 
-async fn send(endpoints: &Endpoints, request: &Question) -> Result<ClusterSettings, Fault> {
-    request.ask(endpoints).await.map_err(explain_missing_route)
+async fn send(endpoints: &Endpoints, request: &ApiRequest) -> Result<ClusterSettings, Fault> {
+    request.send(endpoints).await.map_err(explain_missing_route)
 }
 
 const fn gc_state(settings: &ClusterSettings) -> &'static str {

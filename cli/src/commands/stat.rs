@@ -15,7 +15,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::listing::Pages;
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::commands::{bucket, object};
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
@@ -33,18 +33,18 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     let version = args.version.as_deref();
     let row = match &args.target {
         Target::Content(cid) => {
-            object::no_version(*cid, version)?;
+            object::reject_version(*cid, version)?;
             let mut row = describe_content(endpoints, Origin::Cid, *cid).await?.0;
             row.status.public_cid = is_cid_public(endpoints, *cid).await?;
             row
         }
         Target::Name(name) => {
             let ObjectInfo { details, mut status } =
-                Question::about(name, version).ask(endpoints).await?;
+                ApiRequest::object_metadata(name, version).send(endpoints).await?;
             // Older peers report this only for the bucket.
             status.public_bucket |=
                 details.object.current && is_bucket_public(endpoints, &name.bucket).await?;
-            ObjectRow { status, ..look_at_object(endpoints, name, details.object).await? }
+            ObjectRow { status, ..describe_object(endpoints, name, details.object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
@@ -58,15 +58,15 @@ async fn is_bucket_public(endpoints: &Endpoints, name: &str) -> Result<bool, Fau
 }
 
 async fn is_cid_public(endpoints: &Endpoints, cid: Cid) -> Result<bool, Fault> {
-    let request = Question::get(format!("content/{cid}"), format!("read {cid}")).flag("meta");
-    match request.ask::<ContentInfo>(endpoints).await {
+    let request = ApiRequest::get(format!("content/{cid}"), format!("read {cid}")).flag("meta");
+    match request.send::<ContentInfo>(endpoints).await {
         // Older peers reject the parameter.
         Err(fault) if matches!(fault.kind, Kind::Invalid | Kind::NotFound) => Ok(false),
         info => Ok(info?.public_cid),
     }
 }
 
-async fn look_at_object(
+async fn describe_object(
     endpoints: &Endpoints,
     name: &Name,
     object: Object,
@@ -76,13 +76,13 @@ async fn look_at_object(
         return Ok(ObjectRow::of(object));
     }
     let origin = Origin::Object(name, object.version.as_deref());
-    let (seen, blocks) = describe_content(endpoints, origin, cid_of(name, &object)?).await?;
+    let (content, blocks) = describe_content(endpoints, origin, cid_of(name, &object)?).await?;
     let mut row = ObjectRow {
-        kind: seen.kind,
-        dag_bytes: seen.dag_bytes,
-        links: seen.links,
-        blocks: seen.blocks,
-        block_bytes: seen.block_bytes,
+        kind: content.kind,
+        dag_bytes: content.dag_bytes,
+        links: content.links,
+        blocks: content.blocks,
+        block_bytes: content.block_bytes,
         ..ObjectRow::of(object)
     };
     let before = version_before(endpoints, name, row.version.as_deref()).await?;
@@ -104,9 +104,9 @@ async fn version_before(
     name: &Name,
     version: Option<&str>,
 ) -> Result<Option<Object>, Fault> {
-    let question = Question::get(name.path("versions"), format!("list the versions of {name}"));
+    let request = ApiRequest::get(name.path("versions"), format!("list the versions of {name}"));
     let after = version.map(str::to_owned);
-    let mut pages = Pages::new(endpoints, question, None, after);
+    let mut pages = Pages::new(endpoints, request, None, after);
     while let Some(page) = pages.next::<Versions>().await? {
         if let Some(older) = page.versions.into_iter().find(|older| older.cid.is_some()) {
             return Ok(Some(older));
@@ -171,9 +171,9 @@ async fn describe_content(
     cid: Cid,
 ) -> Result<(ObjectRow, Option<Blocks>), Fault> {
     let block = endpoints.block(origin, cid).await?;
-    let wrong = |error: DagError| dag_fault(cid, &error);
-    let content = Content::of_root(cid, &block).map_err(wrong)?;
-    let (links, dag_bytes) = links_of(cid, &block).map_err(wrong)?;
+    let malformed = |error: DagError| dag_fault(cid, &error);
+    let content = Content::of_root(cid, &block).map_err(malformed)?;
+    let (links, dag_bytes) = links_of(cid, &block).map_err(malformed)?;
     let (mut row, blocks) = match content {
         Content::File { size } => {
             let blocks = Blocks::of_file(endpoints, origin, cid, (block, size)).await?;
@@ -203,13 +203,13 @@ impl Blocks {
         cid: Cid,
         (root, size): (Bytes, u64),
     ) -> Result<Option<Self>, Fault> {
-        let wrong = |error: DagError| dag_fault(cid, &error);
+        let malformed = |error: DagError| dag_fault(cid, &error);
         let mut blocks = BTreeSet::from([(cid, root.len() as u64)]);
         let mut leaves = Leaves::new(cid, size);
         // Count steps rather than blocks: a malicious DAG can link to a few blocks any number of
         // times.
         for _ in 0..BLOCKS_MAX {
-            match leaves.step().map_err(wrong)? {
+            match leaves.step().map_err(malformed)? {
                 LeafStep::End => return Ok(Some(Self(blocks))),
                 LeafStep::Leaf(leaf) => {
                     blocks.extend(leaf.cid.map(|cid| (cid, u64::from(leaf.bytes_len))));
@@ -218,10 +218,10 @@ impl Blocks {
                     let bytes = if node == cid {
                         root.clone()
                     } else {
-                        endpoints.block_below(origin, leaves.ancestors(), node).await?
+                        endpoints.block_with_ancestors(origin, leaves.ancestors(), node).await?
                     };
                     blocks.insert((node, bytes.len() as u64));
-                    leaves.supply(&bytes).map_err(wrong)?;
+                    leaves.supply(&bytes).map_err(malformed)?;
                 }
             }
         }

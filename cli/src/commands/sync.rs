@@ -11,10 +11,10 @@ use crate::transfer::report::Report;
 use crate::transfer::{SyncContext, preserve, pull, push};
 
 pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> Result<(), Failure> {
-    let invalid = |why| Err(Fault::new(Kind::Invalid, format!("cannot sync: {why}")).into());
-    let (directory, place) = match (&args.source, &args.destination) {
-        (Location::Local(directory), Location::Remote(place))
-        | (Location::Remote(place), Location::Local(directory)) => (directory, place),
+    let invalid = |reason| Err(Fault::new(Kind::Invalid, format!("cannot sync: {reason}")).into());
+    let (directory, location) = match (&args.source, &args.destination) {
+        (Location::Local(directory), Location::Remote(location))
+        | (Location::Remote(location), Location::Local(directory)) => (directory, location),
         (Location::Local(_), Location::Local(_)) => {
             return invalid(
                 "both sides are local; write the remote one as shoal://BUCKET/PREFIX".to_owned(),
@@ -35,7 +35,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
     let sync = SyncContext {
         endpoints,
         directory,
-        folder: &Folder::new(place.clone()),
+        folder: &Folder::new(location.clone()),
         filter: &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden },
         report,
         jobs: args.jobs.into(),

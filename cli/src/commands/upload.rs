@@ -7,11 +7,11 @@ use futures::stream::{self, StreamExt};
 use protocol::metadata::DIRECTORY_TYPE;
 use protocol::{Codec, Fault, Kind};
 
-use crate::args::target::{Destination, Name, Place};
+use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{JOBS_DEFAULT, Labels, Preconditions, Update, Upload};
 use crate::client::endpoint::Endpoints;
-use crate::client::metadata::{cid_of, look_to_change};
-use crate::commands::object::{self, CHANGE_ATTEMPTS_MAX};
+use crate::client::metadata::{cid_of, read_for_update};
+use crate::commands::object::{self, UPDATE_ATTEMPTS_MAX};
 use crate::failure::{Failure, io_fault};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::filter::Filter;
@@ -98,13 +98,13 @@ impl UploadCommand<'_> {
     async fn tree(&mut self, to: &Destination) -> Result<(), Fault> {
         let Self { endpoints, args, report, .. } = *self;
         let ([path], Destination::Name(name)) = (args.paths.as_slice(), to) else {
-            let why = "--tree needs one directory, and --to BUCKET/KEY without a trailing slash";
-            return Err(invalid(&args.paths[0], why));
+            let reason = "--tree needs one directory, and --to BUCKET/KEY without a trailing slash";
+            return Err(invalid(&args.paths[0], reason));
         };
         if !path.metadata().map_err(|error| io_fault("cannot read", path, &error))?.is_dir() {
             return Err(invalid(path, "--tree needs a directory"));
         }
-        args.labels.validate().map_err(|why| invalid(path, &why))?;
+        args.labels.validate().map_err(|reason| invalid(path, &reason))?;
         let (label, scan) = (path.display().to_string(), self.scan(path).await?);
         let bytes = scan.files().map(|(_, bytes)| bytes).sum();
         let progress = &report.start_progress(&label, Some(bytes));
@@ -164,7 +164,7 @@ impl UploadCommand<'_> {
 
     /// Gives every file its key before anything is sent.
     async fn plan(&self, to: &Destination) -> Result<Vec<PlannedFile>, Fault> {
-        self.args.labels.validate().map_err(|why| invalid(&self.args.paths[0], &why))?;
+        self.args.labels.validate().map_err(|reason| invalid(&self.args.paths[0], &reason))?;
         let mut plan = Vec::new();
         for path in self.args.paths.iter().take_while(|_| !self.report.is_stopped()) {
             let planned = self.plan_path(path, to, &mut plan).await;
@@ -172,8 +172,8 @@ impl UploadCommand<'_> {
         }
         let mut names = BTreeSet::new();
         if let Some(file) = plan.iter().find(|file| !names.insert(&file.name)) {
-            let why = format!("another file gets the name {}; nothing was sent", file.name);
-            return Err(invalid(&file.path, &why));
+            let reason = format!("another file gets the name {}; nothing was sent", file.name);
+            return Err(invalid(&file.path, &reason));
         }
         if plan.len() != 1 && self.args.conditions.names_one_version() && !self.report.is_stopped()
         {
@@ -192,13 +192,13 @@ impl UploadCommand<'_> {
         to: &Destination,
         plan: &mut Vec<PlannedFile>,
     ) -> Result<(), Fault> {
-        let invalid = |why: String| invalid(path, &why);
+        let invalid = |reason: String| invalid(path, &reason);
         let is_stdin = path == Path::new("-");
-        let (mut place, is_exact) = match to.clone() {
+        let (mut location, is_exact) = match to.clone() {
             Destination::Name(Name { bucket, key }) => {
-                (Place { bucket, prefix: key }, self.args.paths.len() == 1)
+                (BucketPrefix { bucket, prefix: key }, self.args.paths.len() == 1)
             }
-            Destination::Place(place) => (place, false),
+            Destination::Prefix(location) => (location, false),
         };
         // A path without a file name, such as `.`, stands for its contents.
         if !is_exact && let Some(file_name) = path.file_name() {
@@ -206,12 +206,12 @@ impl UploadCommand<'_> {
                 return Err(invalid("standard input has no file name; use --to BUCKET/KEY".into()));
             }
             let file_name = file_name.to_str().ok_or("its name is not UTF-8".to_owned());
-            place.prefix = file_name.and_then(|name| place.join(name)).map_err(invalid)?.key;
+            location.prefix = file_name.and_then(|name| location.join(name)).map_err(invalid)?.key;
         }
         let metadata = (!is_stdin).then(|| path.metadata()).transpose();
         let metadata = metadata.map_err(|error| io_fault("cannot read", path, &error))?;
         if !metadata.as_ref().is_some_and(|found| found.is_dir()) {
-            let name = Name::new(&place.bucket, &place.prefix).map_err(invalid)?;
+            let name = Name::new(&location.bucket, &location.prefix).map_err(invalid)?;
             let bytes = metadata.filter(|found| found.is_file()).map(|found| found.len());
             plan.push(PlannedFile { path: path.to_owned(), name, bytes, is_in_tree: false });
             return Ok(());
@@ -225,15 +225,15 @@ impl UploadCommand<'_> {
         // The output lists the files of a directory before its subdirectories.
         files.sort_by(|a, b| Path::new(a.0).parent().cmp(&Path::new(b.0).parent()));
         for (relative, bytes) in files {
-            let (path, name) = (path.join(relative), place.join(relative).map_err(invalid)?);
+            let (path, name) = (path.join(relative), location.join(relative).map_err(invalid)?);
             plan.push(PlannedFile { path, name, bytes: Some(bytes), is_in_tree: true });
         }
         Ok(())
     }
 }
 
-fn invalid(path: &Path, why: &str) -> Fault {
-    Fault::new(Kind::Invalid, format!("cannot upload {}: {why}", path.display()))
+fn invalid(path: &Path, reason: &str) -> Fault {
+    Fault::new(Kind::Invalid, format!("cannot upload {}: {reason}", path.display()))
 }
 
 /// Replaces the content of an existing object. Keeps its labels, including concurrent changes.
@@ -246,7 +246,7 @@ pub(crate) async fn update(
     let source = Source::open(path).await?;
     let mut attempt = 1;
     loop {
-        let (before, version) = look_to_change(endpoints, name, if_match.as_ref()).await?;
+        let (before, version) = read_for_update(endpoints, name, if_match.as_ref()).await?;
         if before.content_type == DIRECTORY_TYPE && cid_of(name, &before)?.codec() == Codec::DagPb {
             let detail =
                 format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
@@ -266,7 +266,7 @@ pub(crate) async fn update(
                 );
                 return Err(Fault::new(Kind::Precondition, detail).into());
             }
-            Err(_) if attempt < CHANGE_ATTEMPTS_MAX => attempt += 1,
+            Err(_) if attempt < UPDATE_ATTEMPTS_MAX => attempt += 1,
             Err(fault) => return Err(fault.into()),
         }
     }

@@ -99,8 +99,8 @@ impl ObjectRow {
 }
 
 /// Prints an object as one line or as JSON. Errors as [`line()`].
-pub(crate) fn object(object: Object, json_wanted: bool) -> Result<(), Failure> {
-    if json_wanted {
+pub(crate) fn object(object: Object, as_json: bool) -> Result<(), Failure> {
+    if as_json {
         return json(&ObjectRow::of(object));
     }
     line(&object_line(&object))
@@ -178,7 +178,7 @@ fn json_text<T: Serialize>(value: &T) -> String {
 /// Replaces terminal control characters in JSON with `\u` escapes.
 fn escaped(json: &str) -> String {
     // Except for the document's own newlines, these occur only inside strings.
-    let is_hidden = |c: char| c != '\n' && acts(c);
+    let is_hidden = |c: char| c != '\n' && is_terminal_control(c);
     if !json.contains(is_hidden) {
         return json.to_owned();
     }
@@ -210,8 +210,8 @@ pub(crate) fn table<const N: usize>(
     headings: [&str; N],
     rows: &[[String; N]],
 ) -> Result<(), Failure> {
-    let shown = |row: &[String; N]| row.clone().map(|cell| plain(&cell));
-    let rows: Vec<[String; N]> = rows.iter().map(shown).collect();
+    let rendered = |row: &[String; N]| row.clone().map(|cell| plain(&cell));
+    let rows: Vec<[String; N]> = rows.iter().map(rendered).collect();
     // Wide characters take two columns on a terminal.
     let is_terminal = is_terminal();
     let width_of = |cell: &str| if is_terminal { cell.width() } else { cell.chars().count() };
@@ -261,12 +261,12 @@ pub(crate) fn warning(text: &str) {
 
 /// Replaces with spaces the characters that could control a terminal or disguise a name.
 pub(crate) fn plain(text: &str) -> String {
-    text.chars().map(|c| if acts(c) { ' ' } else { c }).collect()
+    text.chars().map(|c| if is_terminal_control(c) { ' ' } else { c }).collect()
 }
 
 /// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional
 /// formatting character (Unicode Standard Annex 9, table 1).
-fn acts(c: char) -> bool {
+fn is_terminal_control(c: char) -> bool {
     c.is_control()
         || matches!(
             c,
@@ -276,11 +276,11 @@ fn acts(c: char) -> bool {
 
 /// Highlights parts of a text on a terminal.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Marker {
+pub(crate) struct Highlighter {
     is_on: bool,
 }
 
-impl Marker {
+impl Highlighter {
     /// Never highlights.
     #[cfg(test)]
     pub(crate) const OFF: Self = Self { is_on: false };
@@ -289,7 +289,7 @@ impl Marker {
     pub(crate) const ON: Self = Self { is_on: true };
 
     /// Highlights if standard output is a terminal and `NO_COLOR` is unset or empty.
-    pub(crate) fn of_stdout(no_color: Option<&str>) -> Self {
+    pub(crate) fn for_stdout(no_color: Option<&str>) -> Self {
         Self { is_on: no_color.unwrap_or_default().is_empty() && io::stdout().is_terminal() }
     }
 
@@ -300,20 +300,20 @@ impl Marker {
             return text;
         }
         let style = Style::new().bold().underline();
-        let (mut shown, mut is_marked) = (String::new(), false);
+        let (mut rendered, mut is_highlighted) = (String::new(), false);
         // The extra `None` closes a highlight that reaches the end.
-        for (at, letter) in text.chars().map(Some).chain([None]).enumerate() {
-            let is_wanted =
-                letter.is_some() && ranges.iter().any(|(start, end)| (*start..*end).contains(&at));
-            if is_marked && !is_wanted {
-                shown.push_str(&style.render_reset().to_string());
-            } else if !is_marked && is_wanted {
-                shown.push_str(&style.render().to_string());
+        for (at, character) in text.chars().map(Some).chain([None]).enumerate() {
+            let is_in_range = character.is_some()
+                && ranges.iter().any(|(start, end)| (*start..*end).contains(&at));
+            if is_highlighted && !is_in_range {
+                rendered.push_str(&style.render_reset().to_string());
+            } else if !is_highlighted && is_in_range {
+                rendered.push_str(&style.render().to_string());
             }
-            is_marked = is_wanted;
-            shown.extend(letter);
+            is_highlighted = is_in_range;
+            rendered.extend(character);
         }
-        shown
+        rendered
     }
 }
 
@@ -350,7 +350,7 @@ impl Progress {
     }
 
     /// Subtracts bytes that must be transferred again.
-    pub(crate) fn take_back(&self, bytes: u64) {
+    pub(crate) fn subtract(&self, bytes: u64) {
         self.0.dec(bytes);
     }
 
@@ -367,11 +367,11 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use super::{Marker, ObjectRow, escaped, plain};
+    use super::{Highlighter, ObjectRow, escaped, plain};
     use protocol::{Cid, Codec};
 
     #[test]
-    fn a_row_has_every_field_of_the_contract() {
+    fn object_row_has_all_documented_fields() {
         let row = ObjectRow::new(Cid::of(Codec::Raw, b""), "file", 0);
         let json = serde_json::to_value(&row).unwrap();
         let object = json.as_object().unwrap();
@@ -390,28 +390,28 @@ mod tests {
     }
 
     #[test]
-    fn json_has_them_as_numbers_and_means_the_same() {
+    fn json_escapes_control_characters_losslessly() {
         let name = "a\x1b[2J\u{7f}\u{9b}31m\u{202e}gpj.exe\u{2028}\"\\\u{1f600}";
         for json in [serde_json::to_string(name), serde_json::to_string_pretty(&[name])] {
             let json = json.unwrap();
-            let shown = escaped(&json);
-            assert!(shown.chars().all(|c| c == '\n' || plain(&c.to_string()) == c.to_string()));
-            let read: serde_json::Value = serde_json::from_str(&shown).unwrap();
+            let rendered = escaped(&json);
+            assert!(rendered.chars().all(|c| c == '\n' || plain(&c.to_string()) == c.to_string()));
+            let read: serde_json::Value = serde_json::from_str(&rendered).unwrap();
             assert_eq!(read, serde_json::from_str::<serde_json::Value>(&json).unwrap());
         }
     }
 
     #[test]
-    fn marks_stand_around_characters_and_nothing_else_reaches_the_terminal() {
+    fn highlights_ranges_and_sanitises_text() {
         let text = "\x1b[2Jøslo b";
-        assert_eq!(Marker::OFF.text(text, &[(4, 8)]), " [2Jøslo b");
+        assert_eq!(Highlighter::OFF.text(text, &[(4, 8)]), " [2Jøslo b");
         let (on, off) = ("\x1b[1m\x1b[4m", "\x1b[0m");
         assert_eq!(
-            Marker::ON.text(text, &[(4, 8), (9, 10)]),
+            Highlighter::ON.text(text, &[(4, 8), (9, 10)]),
             format!(" [2J{on}øslo{off} {on}b{off}")
         );
         // A peer may send ranges that lie outside the text.
-        assert_eq!(Marker::ON.text("a", &[(1, 1), (5, 9)]), "a");
-        assert_eq!(Marker::ON.text("ab", &[(1, 9)]), format!("a{on}b{off}"));
+        assert_eq!(Highlighter::ON.text("a", &[(1, 1), (5, 9)]), "a");
+        assert_eq!(Highlighter::ON.text("ab", &[(1, 9)]), format!("a{on}b{off}"));
     }
 }

@@ -117,8 +117,8 @@ impl Layout {
             layout.directories.insert(relative, id);
         }
         let root = fs::canonicalize(root).unwrap_or_default();
-        let above = root.ancestors().skip(1).filter(|path| is_mount_point(path));
-        layout.mounts.extend(above.map(|path| path.display().to_string()));
+        let ancestors = root.ancestors().skip(1).filter(|path| is_mount_point(path));
+        layout.mounts.extend(ancestors.map(|path| path.display().to_string()));
         layout
     }
 

@@ -15,7 +15,7 @@ use tokio::io::{AsyncWriteExt, BufWriter};
 use super::blocking;
 use super::dag::dag_fault;
 use super::fetch::FetchError;
-use super::part::Part;
+use super::partial::PartialFile;
 use super::target::FileTarget;
 use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
@@ -62,7 +62,7 @@ impl CarExport<'_> {
                 .map_err(failed);
         };
         let content = format!("car.{}", self.root.cid());
-        let part = Part::open(&resolved, &content, FileAttributes::default())?;
+        let part = PartialFile::open(&resolved, &content, FileAttributes::default())?;
         part.clear()?;
         match self.write(part.handle()?.into()).await {
             Ok(bytes) => blocking(move || part.commit(replace)).await.map(|()| bytes),
@@ -109,7 +109,7 @@ impl CarExport<'_> {
             }
             while let Some((cid, ancestors)) = traversal.next_wanted() {
                 requests.push(async move {
-                    (cid, endpoints.block_below(origin, &ancestors, cid).await)
+                    (cid, endpoints.block_with_ancestors(origin, &ancestors, cid).await)
                 });
             }
             let stalled = || Fault::new(Kind::Internal, "the traversal wants no block");

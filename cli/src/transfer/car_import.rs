@@ -35,7 +35,7 @@ pub(crate) async fn run(
         let metadata = file.metadata().await.map_err(unreadable)?;
         (Box::new(file), metadata.is_file().then_some(metadata.len()), path)
     };
-    let doing = &format!("import {}", name.display());
+    let operation = &format!("import {}", name.display());
     let progress = &Progress::start(&name.display().to_string(), size);
     let uploader = Uploader { endpoints, storage: Storage::default(), progress };
     let reader = CarReader {
@@ -48,8 +48,8 @@ pub(crate) async fn run(
         blocks: 0,
     };
     let imported = async {
-        let lease = Lease::begin(endpoints, doing, Some(LEASE_TTL)).await?;
-        let stored = Box::pin(store(uploader, &lease, reader, doing, pinned)).await;
+        let lease = Lease::begin(endpoints, operation, Some(LEASE_TTL)).await?;
+        let stored = Box::pin(store(uploader, &lease, reader, operation, pinned)).await;
         lease.end(endpoints).await;
         stored
     }
@@ -62,13 +62,13 @@ async fn store(
     uploader: Uploader<'_>,
     lease: &Lease,
     mut reader: CarReader<'_>,
-    doing: &str,
+    operation: &str,
     pinned: &mut Vec<CarRoot>,
 ) -> Result<(), Fault> {
     let blocks = stream::try_unfold(&mut reader, |reader| async move {
         Ok::<_, Fault>(reader.next_block().await?.map(|block| (block, reader)))
     });
-    let put = |block: Block| async move { lease.put(uploader, &block, doing).await };
+    let put = |block: Block| async move { lease.put(uploader, &block, operation).await };
     blocks.try_for_each_concurrent(BLOCK_REQUESTS_MAX, put).await?;
     let summary = reader.inventory.finish().map_err(|error| car_fault(reader.name, &error))?;
     let (endpoints, timeout) = (uploader.endpoints, commit_timeout(reader.blocks));
@@ -77,14 +77,14 @@ async fn store(
             Content::File { size } => size,
             Content::Directory => root.dag_bytes,
         };
-        lease.pin(root.cid.cid(), size, doing).within(timeout).tell(endpoints).await
+        lease.pin(root.cid.cid(), size, operation).timeout(timeout).execute(endpoints).await
     };
     for root in &summary.roots {
         if summary.roots.len() == 1 && summary.unreachable_blocks == 0 {
             pin(lease, root).await?;
         } else {
             // A pin keeps every block of its upload, so this one claims only the root's own.
-            let own = Lease::begin(endpoints, doing, None).await?;
+            let own = Lease::begin(endpoints, operation, None).await?;
             let result = pin(&own, root).await;
             own.end(endpoints).await;
             result?;

@@ -33,7 +33,10 @@ pub(super) async fn is_identical(
         let matches = match leaves.step() {
             Ok(LeafStep::End) => return Ok(compared == remote.size),
             Ok(LeafStep::Fetch(cid)) => {
-                match endpoints.block_below(remote.origin(name), leaves.ancestors(), cid).await {
+                match endpoints
+                    .block_with_ancestors(remote.origin(name), leaves.ancestors(), cid)
+                    .await
+                {
                     Ok(block) => leaves.supply(&block).is_ok(),
                     Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Corrupt) => false,
                     Err(fault) => return Err(fault),

@@ -15,8 +15,8 @@ pub(crate) fn links_of(cid: Cid, block: &Bytes) -> Result<(u64, u64), DagError> 
         Codec::DagPb => Node::decode(block, usize::MAX)?.links,
     };
     // The sizes are untrusted and may overflow.
-    let below = links.iter().fold(0_u64, |sum, link| sum.saturating_add(link.dag_bytes));
-    Ok((links.len() as u64, below.saturating_add(block.len() as u64)))
+    let linked_bytes = links.iter().fold(0_u64, |sum, link| sum.saturating_add(link.dag_bytes));
+    Ok((links.len() as u64, linked_bytes.saturating_add(block.len() as u64)))
 }
 
 /// Returns the error for a malformed DAG whose blocks match their CIDs.

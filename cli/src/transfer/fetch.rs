@@ -17,13 +17,13 @@ use std::path::Path;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol::api::FileAttributes;
-use protocol::dag::{ByteRange, DagError, Reader, Wanted, Ways};
+use protocol::dag::{BlockPaths, BlockRequest, ByteRange, DagError, Reader};
 use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
 use super::dag::dag_fault;
-use super::part::Part;
+use super::partial::PartialFile;
 use super::{blocking, is_transient};
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::origin::Origin;
@@ -52,7 +52,7 @@ pub(crate) struct Fetch<'a> {
     pub(crate) root: Bytes,
     /// The path from the downloaded directory's root to this file's parent. Empty for a single
     /// file.
-    pub(crate) above: &'a [Cid],
+    pub(crate) ancestors: &'a [Cid],
     pub(crate) range: ByteRange,
     /// The limit on bytes that are in flight or waiting to be written in order.
     pub(crate) window_bytes: u64,
@@ -61,7 +61,7 @@ pub(crate) struct Fetch<'a> {
 
 /// The byte counts of a finished download.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Written {
+pub(crate) struct DownloadSize {
     /// The size of the output.
     pub(crate) bytes: u64,
     /// How much of it came from an interrupted download.
@@ -75,10 +75,10 @@ impl Fetch<'_> {
         target: &Path,
         replace: bool,
         attributes: FileAttributes,
-    ) -> Result<Written, Fault> {
+    ) -> Result<DownloadSize, Fault> {
         let is_whole = self.range == ByteRange::default();
         let prefix = if is_whole { "" } else { "range." };
-        let part = Part::open(target, &format!("{prefix}{}", self.cid), attributes)?;
+        let part = PartialFile::open(target, &format!("{prefix}{}", self.cid), attributes)?;
         if !is_whole {
             // Part of a leaf cannot be verified later, so a range does not resume.
             part.clear()?;
@@ -107,26 +107,26 @@ impl Fetch<'_> {
     ///
     /// # Errors
     /// Fails if a block is unavailable, the DAG is inconsistent, or a write fails.
-    pub(crate) async fn run(self, output: File, leftover: u64) -> Result<Written, FetchError> {
+    pub(crate) async fn run(self, output: File, leftover: u64) -> Result<DownloadSize, FetchError> {
         let mut reader = Reader::new(self.cid, self.range);
         reader.next_wanted().expect("a reader wants its root");
-        reader.supply(self.cid, self.root.clone()).map_err(|error| self.wrong(&error))?;
-        let mut ways = Ways::new(self.cid);
-        ways.learn(self.cid, &self.root).map_err(|error| self.wrong(&error))?;
-        let mut written = Written::default();
+        reader.supply(self.cid, self.root.clone()).map_err(|error| self.malformed(&error))?;
+        let mut paths = BlockPaths::new(self.cid);
+        paths.learn(self.cid, &self.root).map_err(|error| self.malformed(&error))?;
+        let mut written = DownloadSize::default();
         let mut first = None;
         if leftover > 0 {
             (written.bytes_resumed, first) =
-                self.resume(&mut reader, &mut ways, &output, leftover).await?;
-            prepare(&output, written.bytes_resumed).map_err(FetchError::Write)?;
+                self.resume(&mut reader, &mut paths, &output, leftover).await?;
+            truncate_and_seek(&output, written.bytes_resumed).map_err(FetchError::Write)?;
             self.progress.add(written.bytes_resumed);
         }
         let (pieces, to_write) = mpsc::channel(PIECES_TO_WRITE);
         let writer = tokio::task::spawn_blocking(move || write_all(output, to_write));
-        let fetched = self.fetch(&mut reader, &mut ways, first, pieces).await;
-        let wrote = writer.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let fetched = self.fetch(&mut reader, &mut paths, first, pieces).await;
+        let write_result = writer.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         // Report a write error first, because it also ends the fetch early.
-        let bytes_new = wrote.map_err(FetchError::Write)?;
+        let bytes_new = write_result.map_err(FetchError::Write)?;
         fetched?;
         written.bytes = written.bytes_resumed + bytes_new;
         Ok(written)
@@ -138,31 +138,32 @@ impl Fetch<'_> {
     async fn resume(
         &self,
         reader: &mut Reader,
-        ways: &mut Ways,
+        paths: &mut BlockPaths,
         output: &File,
         leftover: u64,
-    ) -> Result<(u64, Option<Wanted>), FetchError> {
+    ) -> Result<(u64, Option<BlockRequest>), FetchError> {
         let mut resumed = 0;
         while reader.bytes_ready() == 0 {
-            let Some(wanted) = reader.next_wanted() else { break };
-            if wanted.bytes_hint == 0 {
+            let Some(needed) = reader.next_wanted() else { break };
+            if needed.bytes_hint == 0 {
                 // An interior node, which the output does not contain.
-                let above = self.above(ways, wanted.cid)?;
-                let block = self.endpoints.block_below(self.origin, &above, wanted.cid).await;
+                let ancestors = self.ancestors(paths, needed.cid)?;
+                let block =
+                    self.endpoints.block_with_ancestors(self.origin, &ancestors, needed.cid).await;
                 let block = block.map_err(FetchError::Fetch)?;
-                ways.learn(wanted.cid, &block).map_err(|error| self.wrong(&error))?;
-                reader.supply(wanted.cid, block).map_err(|error| self.wrong(&error))?;
+                paths.learn(needed.cid, &block).map_err(|error| self.malformed(&error))?;
+                reader.supply(needed.cid, block).map_err(|error| self.malformed(&error))?;
                 continue;
             }
-            let is_there = wanted.cid.codec() == Codec::Raw
-                && wanted.bytes_hint <= u64::from(BLOCK_BYTES_MAX)
-                && resumed + wanted.bytes_hint <= leftover;
-            let Some(bytes) = is_there.then(|| leaf_at(output, resumed, wanted)).flatten() else {
-                return Ok((resumed, Some(wanted)));
+            let is_present = needed.cid.codec() == Codec::Raw
+                && needed.bytes_hint <= u64::from(BLOCK_BYTES_MAX)
+                && resumed + needed.bytes_hint <= leftover;
+            let Some(bytes) = is_present.then(|| leaf_at(output, resumed, needed)).flatten() else {
+                return Ok((resumed, Some(needed)));
             };
             // The leaf is not requested, so discard its path.
-            ways.to(wanted.cid).map_err(|error| self.wrong(&error))?;
-            reader.supply(wanted.cid, bytes).map_err(|error| self.wrong(&error))?;
+            paths.to(needed.cid).map_err(|error| self.malformed(&error))?;
+            reader.supply(needed.cid, bytes).map_err(|error| self.malformed(&error))?;
             while let Some(bytes) = reader.next_bytes() {
                 resumed += bytes.len() as u64;
             }
@@ -175,14 +176,14 @@ impl Fetch<'_> {
     async fn fetch(
         &self,
         reader: &mut Reader,
-        ways: &mut Ways,
-        first: Option<Wanted>,
+        paths: &mut BlockPaths,
+        first: Option<BlockRequest>,
         pieces: mpsc::Sender<Bytes>,
     ) -> Result<(), FetchError> {
         let mut first = first;
         let mut requests = FuturesUnordered::new();
         let mut requested = BTreeSet::new();
-        let mut bytes_under_way = 0;
+        let mut bytes_in_flight = 0;
         loop {
             while let Some(bytes) = reader.next_bytes() {
                 self.progress.add(bytes.len() as u64);
@@ -195,22 +196,24 @@ impl Fetch<'_> {
             }
             while requests.len() < BLOCK_REQUESTS_MAX
                 && (requests.is_empty()
-                    || bytes_under_way + reader.bytes_ready() < self.window_bytes)
+                    || bytes_in_flight + reader.bytes_ready() < self.window_bytes)
             {
-                let Some(wanted) = first.take().or_else(|| reader.next_wanted()) else { break };
+                let Some(needed) = first.take().or_else(|| reader.next_wanted()) else { break };
                 // The same block in several places is fetched once.
-                if !requested.insert(wanted.cid) {
+                if !requested.insert(needed.cid) {
                     continue;
                 }
                 let cost =
-                    if wanted.bytes_hint == 0 { CHUNK_BYTES.into() } else { wanted.bytes_hint };
-                bytes_under_way += cost;
-                let above = self.above(ways, wanted.cid)?;
+                    if needed.bytes_hint == 0 { CHUNK_BYTES.into() } else { needed.bytes_hint };
+                bytes_in_flight += cost;
+                let ancestors = self.ancestors(paths, needed.cid)?;
                 requests.push(async move {
                     (
-                        wanted.cid,
+                        needed.cid,
                         cost,
-                        self.endpoints.block_below(self.origin, &above, wanted.cid).await,
+                        self.endpoints
+                            .block_with_ancestors(self.origin, &ancestors, needed.cid)
+                            .await,
                     )
                 });
             }
@@ -218,35 +221,35 @@ impl Fetch<'_> {
                 let detail = format!("cannot read {}: its block sizes are inconsistent", self.cid);
                 return Err(FetchError::Fetch(Fault::new(Kind::Invalid, detail)));
             };
-            bytes_under_way -= cost;
+            bytes_in_flight -= cost;
             requested.remove(&cid);
             let block = block.map_err(FetchError::Fetch)?;
-            ways.learn(cid, &block).map_err(|error| self.wrong(&error))?;
-            reader.supply(cid, block).map_err(|error| self.wrong(&error))?;
+            paths.learn(cid, &block).map_err(|error| self.malformed(&error))?;
+            reader.supply(cid, block).map_err(|error| self.malformed(&error))?;
         }
     }
 
     /// Returns the path from the root to the parent of `cid`.
-    fn above(&self, ways: &mut Ways, cid: Cid) -> Result<Vec<Cid>, FetchError> {
-        let mut way = ways.to(cid).map_err(|error| self.wrong(&error))?;
-        way.pop();
-        Ok(self.above.iter().copied().chain([self.cid]).chain(way).collect())
+    fn ancestors(&self, paths: &mut BlockPaths, cid: Cid) -> Result<Vec<Cid>, FetchError> {
+        let mut block_path = paths.to(cid).map_err(|error| self.malformed(&error))?;
+        block_path.pop();
+        Ok(self.ancestors.iter().copied().chain([self.cid]).chain(block_path).collect())
     }
 
-    fn wrong(&self, error: &DagError) -> FetchError {
+    fn malformed(&self, error: &DagError) -> FetchError {
         FetchError::Fetch(dag_fault(self.cid, error))
     }
 }
 
 /// Reads the bytes at `start`, and returns them if they match the wanted leaf.
-fn leaf_at(output: &File, start: u64, wanted: Wanted) -> Option<Bytes> {
-    let mut bytes = vec![0; usize::try_from(wanted.bytes_hint).ok()?];
+fn leaf_at(output: &File, start: u64, needed: BlockRequest) -> Option<Bytes> {
+    let mut bytes = vec![0; usize::try_from(needed.bytes_hint).ok()?];
     output.read_exact_at(&mut bytes, start).ok()?;
-    wanted.cid.matches(&bytes).then(|| bytes.into())
+    needed.cid.matches(&bytes).then(|| bytes.into())
 }
 
 /// Truncates `output` to `bytes` and seeks to its end.
-fn prepare(mut output: &File, bytes: u64) -> io::Result<()> {
+fn truncate_and_seek(mut output: &File, bytes: u64) -> io::Result<()> {
     output.set_len(bytes)?;
     io::Seek::seek(&mut output, io::SeekFrom::Start(bytes)).map(drop)
 }

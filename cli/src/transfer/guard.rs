@@ -86,15 +86,16 @@ impl SourceCheck {
         let suspects = self.suspects(sync, scan, &after);
         let mut missing: BTreeMap<&str, (Suspicion<'_>, usize)> = BTreeMap::new();
         extraneous.retain(|key| {
-            let Some((directory, why)) = enclosing(key).find_map(|at| suspects.get_key_value(at))
+            let Some((directory, suspicion)) =
+                enclosing(key).find_map(|at| suspects.get_key_value(at))
             else {
                 return true;
             };
-            missing.entry(directory).or_insert((*why, 0)).1 += 1;
+            missing.entry(directory).or_insert((*suspicion, 0)).1 += 1;
             false
         });
-        for (directory, (why, objects)) in &missing {
-            report_missing(sync, directory, *why, *objects);
+        for (directory, (suspicion, objects)) in &missing {
+            report_missing(sync, directory, *suspicion, *objects);
         }
 
         // A missing directory keeps its old record, or the next run would accept the stand-in.
@@ -144,8 +145,13 @@ impl SourceCheck {
     }
 }
 
-fn report_missing(sync: SyncContext<'_>, directory: &str, why: Suspicion<'_>, objects: usize) {
-    let reason = match why {
+fn report_missing(
+    sync: SyncContext<'_>,
+    directory: &str,
+    suspicion: Suspicion<'_>,
+    objects: usize,
+) {
+    let reason = match suspicion {
         Suspicion::Unmounted(mount) => {
             format!("{} is no longer mounted", sync.directory.join(mount).display())
         }
@@ -158,7 +164,7 @@ fn report_missing(sync: SyncContext<'_>, directory: &str, why: Suspicion<'_>, ob
         "{reason}; objects kept in {}{directory}: {objects}; mount it, or add --trust-source if the change is intended",
         sync.folder
     );
-    if sync.delete || matches!(why, Suspicion::Unmounted(_)) {
+    if sync.delete || matches!(suspicion, Suspicion::Unmounted(_)) {
         sync.report.fail(Fault::new(Kind::Conflict, detail));
     } else {
         sync.report.warn(&detail);

@@ -7,12 +7,12 @@ use protocol::dag::{Block, Root};
 use protocol::{Cid, Fault, Kind};
 use reqwest::Method;
 
-use super::send::Sending;
+use super::send::StreamUpload;
 use super::source::Source;
 use super::store::Uploader;
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 
 /// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
@@ -31,17 +31,17 @@ impl Lease {
     /// Begins an upload that expires `ttl` after its last request, or after the peer's default.
     pub(super) async fn begin(
         endpoints: &Endpoints,
-        doing: &str,
+        operation: &str,
         ttl: Option<Duration>,
     ) -> Result<Self, Fault> {
-        let request = Question::change(Method::POST, "uploads", doing);
+        let request = ApiRequest::write(Method::POST, "uploads", operation);
         let with_ttl = request.clone().parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
-        let begun: UploadBegun = match with_ttl.ask(endpoints).await {
+        let response: UploadBegun = match with_ttl.send(endpoints).await {
             // Older peers reject the parameter.
-            Err(fault) if fault.kind == Kind::Invalid => request.ask(endpoints).await?,
-            begun => begun?,
+            Err(fault) if fault.kind == Kind::Invalid => request.send(endpoints).await?,
+            response => response?,
         };
-        Ok(Self { id: begun.upload })
+        Ok(Self { id: response.upload })
     }
 
     /// Streams a source into the upload and verifies the CID that the peer computed.
@@ -52,11 +52,11 @@ impl Lease {
     ) -> Result<Root, Fault> {
         let Uploader { endpoints, storage, progress } = uploader;
         let request =
-            Question::change(Method::POST, "content", format!("upload {}", source.name()))
+            ApiRequest::write(Method::POST, "content", format!("upload {}", source.name()))
                 .header("content-type", "application/octet-stream")
                 .parameter("upload", &self.id);
         let (request, chunker) = (&storage.apply(request), Some(storage.chunker()));
-        let sent = Sending { endpoints, source, request, chunker, progress }.run().await?;
+        let sent = StreamUpload { endpoints, source, request, chunker, progress }.run().await?;
         Ok(sent.root.expect("a chunker was given"))
     }
 
@@ -64,19 +64,19 @@ impl Lease {
         &self,
         uploader: Uploader<'_>,
         block: &Block,
-        doing: &str,
+        operation: &str,
     ) -> Result<(), Fault> {
-        let request = Question::change(Method::PUT, format!("blocks/{}", block.cid), doing)
+        let request = ApiRequest::write(Method::PUT, format!("blocks/{}", block.cid), operation)
             .parameter("upload", &self.id)
             .parameter_if("replicas", uploader.storage.replicas)
-            .within(BLOCK_TIMEOUT)
+            .timeout(BLOCK_TIMEOUT)
             .bytes(block.bytes.clone());
         uploader.endpoints.put_block(&request).await
     }
 
     /// Returns the request that pins `cid` with the blocks of this upload.
-    pub(super) fn pin(&self, cid: Cid, size: u64, doing: &str) -> Question {
-        Question::change(Method::PUT, format!("content/{cid}"), doing)
+    pub(super) fn pin(&self, cid: Cid, size: u64, operation: &str) -> ApiRequest {
+        ApiRequest::write(Method::PUT, format!("content/{cid}"), operation)
             .parameter("upload", &self.id)
             .parameter("size", size)
     }
@@ -84,6 +84,6 @@ impl Lease {
     /// Frees uncommitted blocks. If the request fails, they are freed when the lease expires.
     pub(super) async fn end(&self, endpoints: &Endpoints) {
         let path = format!("uploads/{}", segment(&self.id));
-        drop(Question::change(Method::DELETE, path, "end the upload").tell(endpoints).await);
+        drop(ApiRequest::write(Method::DELETE, path, "end the upload").execute(endpoints).await);
     }
 }

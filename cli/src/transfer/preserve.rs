@@ -16,12 +16,12 @@ use crate::args::Match;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::cid_of;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 
 /// Fails unless the cluster can store user metadata.
 pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
-    let request = Question::get("cluster/settings", "read the feature level");
-    let level = match request.ask::<ClusterSettings>(endpoints).await {
+    let request = ApiRequest::get("cluster/settings", "read the feature level");
+    let level = match request.send::<ClusterSettings>(endpoints).await {
         Ok(settings) => FeatureLevel(settings.feature_level),
         // The released build has no such route.
         Err(fault) if fault.kind == Kind::NotFound => FeatureLevel::RELEASED,
@@ -42,7 +42,7 @@ pub(crate) async fn of_object(
     name: &Name,
     version: Option<&str>,
 ) -> Result<FileAttributes, Fault> {
-    let details: ObjectDetails = Question::about(name, version).ask(endpoints).await?;
+    let details: ObjectDetails = ApiRequest::object_metadata(name, version).send(endpoints).await?;
     FileAttributes::parse(&details.metadata).map_err(|error| invalid(name, &error))
 }
 
@@ -69,7 +69,8 @@ pub(super) async fn update_object(
     cid: Cid,
     attributes: FileAttributes,
 ) -> Result<(), Fault> {
-    let ObjectDetails { object, mut metadata } = Question::about(name, None).ask(endpoints).await?;
+    let ObjectDetails { object, mut metadata } =
+        ApiRequest::object_metadata(name, None).send(endpoints).await?;
     if cid_of(name, &object)? != cid {
         let detail =
             format!("cannot update {name}: it was modified during the sync; run the command again");
@@ -77,8 +78,8 @@ pub(super) async fn update_object(
     }
     metadata.extend(attributes.to_metadata());
     let op = ObjectOp::Set { tags: None, content_type: None, public: None };
-    let request = Question::change(Method::POST, name.path("objects"), format!("update {name}"))
+    let request = ApiRequest::write(Method::POST, name.path("objects"), format!("update {name}"))
         .json(&ObjectRequest { op, metadata: Some(metadata) })
         .if_match(Some(&Match::version(&object.version.unwrap_or_default())));
-    request.tell(endpoints).await
+    request.execute(endpoints).await
 }

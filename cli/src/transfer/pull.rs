@@ -19,7 +19,7 @@ use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
 use super::scan::{EntryKind, Scan};
 use super::source::open_regular;
-use super::{SyncContext, guard, parents, part, preserve};
+use super::{SyncContext, guard, parents, partial, preserve};
 use crate::args::target::Name;
 use crate::failure::io_fault;
 use crate::output::Progress;
@@ -182,7 +182,7 @@ async fn delete(sync: SyncContext<'_>, entries: &Deletions<'_>) {
             EntryKind::Directory => fs::remove_dir(&path),
             // The next run resumes from it.
             EntryKind::Partial if sync.report.first_failure().is_some() => Ok(()),
-            EntryKind::Partial => part::remove_abandoned(&path),
+            EntryKind::Partial => partial::remove_abandoned(&path),
             EntryKind::File { .. } => fs::remove_file(&path),
             EntryKind::Symlink | EntryKind::Skipped(_) | EntryKind::Excluded => Ok(()),
         };
@@ -241,7 +241,7 @@ impl Puller<'_> {
                 return Ok(());
             }
             if !self.replace {
-                return Err(part::already_exists(&path));
+                return Err(partial::already_exists(&path));
             }
         }
         if !self.sync.dry_run {
@@ -268,7 +268,7 @@ impl Puller<'_> {
             origin,
             cid: remote.cid,
             root: endpoints.block(origin, remote.cid).await?,
-            above: &[],
+            ancestors: &[],
             range: ByteRange::default(),
             window_bytes: WINDOW_BYTES,
             progress: self.progress,
@@ -287,7 +287,7 @@ impl Puller<'_> {
                 None => {
                     fs::create_dir(&path)
                         .map_err(|error| io_fault("cannot create", &path, &error))?;
-                    part::sync_parent(&path)?;
+                    partial::sync_parent(&path)?;
                 }
             }
         }
@@ -298,7 +298,7 @@ impl Puller<'_> {
         if self.removed.contains(relative) {
             return Ok(None);
         }
-        part::existing(&self.sync.directory.join(relative))
+        partial::existing(&self.sync.directory.join(relative))
     }
 }
 

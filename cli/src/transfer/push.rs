@@ -13,8 +13,8 @@ use super::scan::{EntryKind, Scan, VANISHED};
 use super::store::{Uploader, with_live_file};
 use super::{SyncContext, parents, preserve};
 use crate::args::{Labels, Match, Preconditions, Storage};
-use crate::client::metadata::look_to_change;
-use crate::client::request::Question;
+use crate::client::metadata::read_for_update;
+use crate::client::request::ApiRequest;
 
 /// Fails only if a side cannot be listed at all. Other failures go to the report.
 pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
@@ -58,9 +58,9 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         let name = folder.name(relative)?;
         if !sync.dry_run {
             let request =
-                Question::change(Method::DELETE, name.path("objects"), format!("delete {name}"))
+                ApiRequest::write(Method::DELETE, name.path("objects"), format!("delete {name}"))
                     .if_match(Some(&Match::version(&remote[relative].version)));
-            folder.retrying(endpoints, report, async |_| request.tell(endpoints).await).await?;
+            folder.retrying(endpoints, report, async |_| request.execute(endpoints).await).await?;
         }
         report.deleted(relative);
         Ok(())
@@ -99,7 +99,7 @@ async fn push_file(
     let mut labels = Labels::default();
     let mut conditions = Preconditions { if_match: None, if_none_match: "*".parse().ok() };
     if listed.is_some() || is_retry {
-        match look_to_change(endpoints, &name, None).await {
+        match read_for_update(endpoints, &name, None).await {
             Ok((current, version)) => {
                 // The failed attempt may have been committed.
                 let stored = RemoteFile::of(&name, &current)?;

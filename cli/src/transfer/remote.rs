@@ -11,15 +11,15 @@ use super::filter::Filter;
 use super::report::Report;
 use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
-use crate::args::target::{Name, Place};
+use crate::args::target::{BucketPrefix, Name};
 use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, in_bucket};
+use crate::client::listing::{Pages, list_request};
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
 
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
 #[derive(Clone, Debug)]
-pub(crate) struct Folder(Place);
+pub(crate) struct Folder(BucketPrefix);
 
 /// The part of an object's metadata that a sync holds in memory.
 #[derive(Clone, Debug)]
@@ -51,11 +51,11 @@ impl RemoteFile {
 }
 
 impl Folder {
-    pub(crate) fn new(mut place: Place) -> Self {
-        if !place.prefix.is_empty() && !place.prefix.ends_with('/') {
-            place.prefix.push('/');
+    pub(crate) fn new(mut location: BucketPrefix) -> Self {
+        if !location.prefix.is_empty() && !location.prefix.ends_with('/') {
+            location.prefix.push('/');
         }
-        Self(place)
+        Self(location)
     }
 
     pub(super) fn is_bucket(&self) -> bool {
@@ -69,7 +69,7 @@ impl Folder {
 
     /// Returns the object at a relative key.
     pub(crate) fn name(&self, relative: &str) -> Result<Name, Fault> {
-        self.0.join(relative).map_err(|why| Fault::new(Kind::Invalid, why))
+        self.0.join(relative).map_err(|reason| Fault::new(Kind::Invalid, reason))
     }
 
     /// Returns the name of a listed object, even if no URL can hold its key.
@@ -86,7 +86,7 @@ impl Folder {
     ) -> Result<Option<RemoteFiles>, Fault> {
         let mut files: Option<RemoteFiles> = None;
         let request =
-            in_bucket(&self.0, false).parameter_if("metadata", with_attributes.then_some(true));
+            list_request(&self.0, false).parameter_if("metadata", with_attributes.then_some(true));
         let mut pages = Pages::new(endpoints, request, None, None);
         while let Some(page) = pages.next::<ObjectList>().await? {
             for ObjectDetails { mut object, metadata } in page.objects {
@@ -119,7 +119,7 @@ impl Folder {
 
     /// Fails unless the bucket can be listed.
     pub(crate) async fn probe(&self, endpoints: &Endpoints) -> Result<(), Fault> {
-        in_bucket(&self.0, false).parameter("limit", 1).tell(endpoints).await
+        list_request(&self.0, false).parameter("limit", 1).execute(endpoints).await
     }
 
     /// Runs `work` again after a transient failure; its argument is true on a retry. If the whole

@@ -78,7 +78,7 @@ impl Report {
 
     /// Prints a result. A closed pipe does not stop the work, or exit status 0 would be wrong.
     pub(crate) fn line(&self, line: &str) {
-        if let Err(Failure::Told(fault)) = self.print(|| output::line(&output::plain(line))) {
+        if let Err(Failure::Error(fault)) = self.print(|| output::line(&output::plain(line))) {
             self.fail(fault);
         }
     }

@@ -10,11 +10,11 @@ use protocol::{Cid, Codec, Fault, Kind};
 
 use super::journal::{Journal, RESUME_WINDOW};
 use super::lease::Lease;
-use super::source::{Reading, Source};
+use super::source::{Source, SourceReader};
 use super::store::Uploader;
 use super::{is_transient, thread_fault};
 use crate::client::endpoint::BLOCK_REQUESTS_MAX;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 
 /// Smaller files are sent in one request, which takes fewer metadata commits.
 const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
@@ -46,11 +46,11 @@ pub(super) fn applies(uploader: Uploader<'_>, source: &Source) -> bool {
 pub(super) async fn stage(
     uploader: Uploader<'_>,
     source: &Source,
-    doing: &str,
+    operation: &str,
 ) -> Result<StagedFile, Fault> {
     let endpoints = uploader.endpoints;
     // Upload IDs are unique only within a cluster.
-    let cluster: Cluster = Question::get("cluster", doing).ask(endpoints).await?;
+    let cluster: Cluster = ApiRequest::get("cluster", operation).send(endpoints).await?;
     let journal = Journal::open(&cluster.id, source.path());
     let mut interrupted = journal.load();
     loop {
@@ -58,12 +58,12 @@ pub(super) async fn stage(
         let (lease, stored) = match interrupted.take() {
             Some((id, stored)) => (Lease { id }, stored),
             None => {
-                let lease = Lease::begin(endpoints, doing, Some(RESUME_WINDOW)).await?;
+                let lease = Lease::begin(endpoints, operation, Some(RESUME_WINDOW)).await?;
                 journal.reset(&lease.id);
                 (lease, BTreeSet::new())
             }
         };
-        let mut fault = match send(uploader, source, &lease, &stored, &journal, doing).await {
+        let mut fault = match send(uploader, source, &lease, &stored, &journal, operation).await {
             Ok(root) => return Ok(StagedFile { root, lease, is_resumed, journal }),
             Err(fault) => fault,
         };
@@ -87,9 +87,9 @@ async fn send(
     lease: &Lease,
     stored: &BTreeSet<Cid>,
     journal: &Journal,
-    doing: &str,
+    operation: &str,
 ) -> Result<Root, Fault> {
-    let Reading { mut blocks, root, .. } = source.read(uploader.storage.chunker());
+    let SourceReader { mut blocks, root, .. } = source.read(uploader.storage.chunker());
     let counted = &Cell::new(0);
     let mut previous = None;
     let puts = stream::poll_fn(|context| blocks.poll_recv(context)).map_ok(|block| {
@@ -98,7 +98,7 @@ async fn send(
         let is_stored = before.is_some_and(|cid| cid == block.cid || stored.contains(&block.cid));
         async move {
             if !is_stored {
-                lease.put(uploader, &block, doing).await?;
+                lease.put(uploader, &block, operation).await?;
                 journal.append(&block.cid.to_string());
             }
             if block.cid.codec() == Codec::Raw {
@@ -110,7 +110,7 @@ async fn send(
     });
     let in_flight = blocks_in_flight(source.bytes().unwrap_or(0));
     let sent = puts.try_buffer_unordered(in_flight).boxed_local().try_collect::<()>().await;
-    sent.inspect_err(|_| uploader.progress.take_back(counted.get()))?;
+    sent.inspect_err(|_| uploader.progress.subtract(counted.get()))?;
     Ok(root.await.map_err(thread_fault)?.expect("every block was received"))
 }
 

@@ -9,7 +9,7 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::filter::Filter;
 use super::report::Report;
-use super::{blocking, part};
+use super::{blocking, partial};
 use crate::failure::io_fault;
 
 /// Entries in a local or remote listing, which is held in memory.
@@ -136,7 +136,7 @@ fn kind_of(entry: &DirEntry) -> walkdir::Result<EntryKind> {
         kind if kind.is_dir() => EntryKind::Directory,
         kind if kind.is_symlink() => EntryKind::Symlink,
         kind if !kind.is_file() => EntryKind::Skipped("it is a device, FIFO or socket"),
-        _ if entry.file_name().to_str().is_some_and(part::is_partial) => EntryKind::Partial,
+        _ if entry.file_name().to_str().is_some_and(partial::is_partial) => EntryKind::Partial,
         _ => EntryKind::File { bytes: entry.metadata()?.len() },
     })
 }

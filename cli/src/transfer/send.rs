@@ -18,12 +18,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::args::{ChunkerName, Storage};
-use crate::client::endpoint::{Endpoint, Endpoints, First, IDLE_TIMEOUT};
-use crate::client::refusal::Refusal;
-use crate::client::request::Question;
-use crate::client::response::{accepted, innermost, json_body};
+use crate::client::endpoint::{Endpoint, Endpoints, IDLE_TIMEOUT, Routing};
+use crate::client::error::EndpointError;
+use crate::client::request::ApiRequest;
+use crate::client::response::{check_status, json_body, root_cause};
 use crate::output::Progress;
-use crate::transfer::source::{Reading, Source};
+use crate::transfer::source::{Source, SourceReader};
 
 /// Bytes that may be sent but not yet replicated: the peer's upload window, and as much again in
 /// socket buffers.
@@ -39,7 +39,7 @@ struct Receipt {
 
 /// The result of an upload request.
 #[derive(Debug)]
-pub(crate) struct Sent {
+pub(crate) struct UploadResult {
     /// The root of the input, or `None` if no chunker was given.
     pub(crate) root: Option<Root>,
     /// The response body.
@@ -48,11 +48,11 @@ pub(crate) struct Sent {
 
 /// An upload of one source in one request, with failover.
 #[derive(Debug)]
-pub(crate) struct Sending<'a> {
+pub(crate) struct StreamUpload<'a> {
     pub(crate) endpoints: &'a Endpoints,
     pub(crate) source: &'a Source,
     /// The request that takes the bytes as its body.
-    pub(crate) request: &'a Question,
+    pub(crate) request: &'a ApiRequest,
     /// The peer's chunker, for checking the CID that it returns. `None` for an edit, whose CID
     /// covers more than the body.
     pub(crate) chunker: Option<Chunker>,
@@ -68,7 +68,7 @@ impl Storage {
     }
 
     /// Adds these options to a request.
-    pub(crate) fn apply(self, request: Question) -> Question {
+    pub(crate) fn apply(self, request: ApiRequest) -> ApiRequest {
         let request = request.parameter_if("replicas", self.replicas);
         match self.chunker {
             Some(ChunkerName::Fastcdc) => request.parameter("chunker", "fastcdc"),
@@ -77,30 +77,33 @@ impl Storage {
     }
 }
 
-impl Sending<'_> {
+impl StreamUpload<'_> {
     /// Sends the source to the first endpoint that accepts all of it.
     ///
     /// # Errors
     /// [`Kind::Corrupt`] if the peer stored different content, [`Kind::Conflict`] if the file
     /// changed, a read error, or the most specific error from the endpoints.
-    pub(crate) async fn run(&self) -> Result<Sent, Fault> {
+    pub(crate) async fn run(&self) -> Result<UploadResult, Fault> {
         if self.source.is_rereadable() {
-            return self.endpoints.ask(First::Named, async |peer| self.send(peer).await).await;
+            return self
+                .endpoints
+                .with_failover(Routing::InOrder, async |peer| self.send(peer).await)
+                .await;
         }
         // A stream can be sent only once, so check first that the peer is ready.
         self.endpoints
-            .ask(First::Named, async |peer| {
+            .with_failover(Routing::InOrder, async |peer| {
                 self.endpoints.is_ready(peer).await?;
-                self.send(peer).await.map_err(unrepeatable)
+                self.send(peer).await.map_err(without_failover)
             })
             .await
     }
 
-    async fn send(&self, peer: &Endpoint) -> Result<Sent, Refusal> {
+    async fn send(&self, peer: &Endpoint) -> Result<UploadResult, EndpointError> {
         let chunker = self.chunker.unwrap_or(Chunker::Fixed);
-        let Reading { mut blocks, failed, root } = self.source.read(chunker);
+        let SourceReader { mut blocks, failed, root } = self.source.read(chunker);
         // The request for an empty file is complete without a body, so it has to wait for the read.
-        let first = blocks.recv().await.transpose().map_err(Refusal::Final)?;
+        let first = blocks.recv().await.transpose().map_err(EndpointError::Final)?;
         let bytes_sent = Arc::new(AtomicU64::new(0));
         let (counter, progress) = (Arc::clone(&bytes_sent), self.progress.clone());
         let body = stream::iter(first.map(Ok))
@@ -111,59 +114,60 @@ impl Sending<'_> {
                 progress.add(leaf.bytes.len() as u64);
                 leaf.bytes
             });
-        let answered = self.post(peer, Body::wrap_stream(body), &bytes_sent).await;
+        let response = self.post(peer, Body::wrap_stream(body), &bytes_sent).await;
         if let Some(fault) = failed.get() {
-            self.progress.take_back(bytes_sent.load(Ordering::Relaxed));
-            return Err(Refusal::Final(fault.clone()));
+            self.progress.subtract(bytes_sent.load(Ordering::Relaxed));
+            return Err(EndpointError::Final(fault.clone()));
         }
         let stored = async {
-            let response = accepted(peer, &self.request.doing, answered?).await?;
-            json_body::<Value>(peer, &self.request.doing, response).await
+            let response = check_status(peer, &self.request.operation, response?).await?;
+            json_body::<Value>(peer, &self.request.operation, response).await
         };
-        let answer = match stored.await {
-            Ok(answer) => answer,
-            Err(refusal) => {
-                self.progress.take_back(bytes_sent.load(Ordering::Relaxed));
-                return Err(refusal);
+        let document = match stored.await {
+            Ok(document) => document,
+            Err(failure) => {
+                self.progress.subtract(bytes_sent.load(Ordering::Relaxed));
+                return Err(failure);
             }
         };
         if self.chunker.is_none() {
-            return Ok(Sent { root: None, response: answer });
+            return Ok(UploadResult { root: None, response: document });
         }
         // The reader thread ends soon, because the body was either consumed or dropped.
-        let root = root.await.map_err(|error| self.stopped(&error))?;
+        let root = root.await.map_err(|error| self.reader_failed(&error))?;
         let root = match root {
             Some(root) => root,
             // On a retry, the peer can return its stored response without reading the body.
             None if self.source.is_rereadable() => self.root_of_source(chunker).await?,
             None => {
-                return Err(Refusal::Final(failed.get().cloned().unwrap_or_else(|| {
-                    let doing = &self.request.doing;
+                return Err(EndpointError::Final(failed.get().cloned().unwrap_or_else(|| {
+                    let operation = &self.request.operation;
                     let detail = format!(
-                        "cannot {doing}: {peer} responded before it received the whole body"
+                        "cannot {operation}: {peer} responded before it received the whole body"
                     );
                     Fault::new(Kind::Corrupt, detail)
                 })));
             }
         };
-        self.confirmed(peer, &root, &answer)?;
-        Ok(Sent { root: Some(root), response: answer })
+        self.verify_receipt(peer, &root, &document)?;
+        Ok(UploadResult { root: Some(root), response: document })
     }
 
     /// Hashes the source again without sending it, and returns its root.
-    async fn root_of_source(&self, chunker: Chunker) -> Result<Root, Refusal> {
-        let Reading { mut blocks, failed, root } = self.source.read(chunker);
+    async fn root_of_source(&self, chunker: Chunker) -> Result<Root, EndpointError> {
+        let SourceReader { mut blocks, failed, root } = self.source.read(chunker);
         while blocks.recv().await.is_some() {}
-        let root = root.await.map_err(|error| self.stopped(&error))?;
+        let root = root.await.map_err(|error| self.reader_failed(&error))?;
         root.ok_or_else(|| {
-            let unread = || Fault::new(Kind::Internal, format!("cannot {}", self.request.doing));
-            Refusal::Final(failed.get().cloned().unwrap_or_else(unread))
+            let unread =
+                || Fault::new(Kind::Internal, format!("cannot {}", self.request.operation));
+            EndpointError::Final(failed.get().cloned().unwrap_or_else(unread))
         })
     }
 
-    fn stopped(&self, error: &tokio::task::JoinError) -> Refusal {
-        let detail = format!("cannot {}: reading stopped: {error}", self.request.doing);
-        Refusal::Final(Fault::new(Kind::Internal, detail))
+    fn reader_failed(&self, error: &tokio::task::JoinError) -> EndpointError {
+        let detail = format!("cannot {}: reading stopped: {error}", self.request.operation);
+        EndpointError::Final(Fault::new(Kind::Internal, detail))
     }
 
     /// Sends the request, and waits for the response headers as long as the upload makes progress.
@@ -172,23 +176,23 @@ impl Sending<'_> {
         peer: &Endpoint,
         body: Body,
         bytes_sent: &AtomicU64,
-    ) -> Result<Response, Refusal> {
-        let mut request = self.request.request(self.endpoints, peer).body(body);
+    ) -> Result<Response, EndpointError> {
+        let mut request = self.request.build(self.endpoints, peer).body(body);
         if let Some(bytes) = self.source.bytes() {
             request = request.header(reqwest::header::CONTENT_LENGTH, bytes);
         }
-        let mut answer = std::pin::pin!(request.send());
+        let mut document = std::pin::pin!(request.send());
         let (mut bytes_before, mut stalled) = (0, std::time::Duration::ZERO);
         loop {
             tokio::select! {
                 biased; // a response counts, even if it came late
-                answered = &mut answer => return answered.map_err(|error| {
+                response = &mut document => return response.map_err(|error| {
                     let bytes = bytes_sent.load(Ordering::Relaxed);
-                    let why = format!("the connection failed after {bytes} bytes: {}", innermost(&error));
+                    let reason = format!("the connection failed after {bytes} bytes: {}", root_cause(&error));
                     if error.is_connect() {
-                        return peer.request_failed(&self.request.doing, &error);
+                        return peer.request_failed(&self.request.operation, &error);
                     }
-                    peer.broken(&self.request.doing, &why)
+                    peer.connection_error(&self.request.operation, &reason)
                 }),
                 () = tokio::time::sleep(IDLE_TIMEOUT) => {}
             }
@@ -202,15 +206,20 @@ impl Sending<'_> {
             // The peer may still be replicating what it has received over a slow link.
             let allowance = transfer_time(bytes.min(UNREPLICATED_BYTES_MAX));
             if stalled > allowance || !self.endpoints.is_responsive(peer).await {
-                let why = format!("no progress for {} s after {bytes} bytes", stalled.as_secs());
-                return Err(peer.broken(&self.request.doing, &why));
+                let reason = format!("no progress for {} s after {bytes} bytes", stalled.as_secs());
+                return Err(peer.connection_error(&self.request.operation, &reason));
             }
         }
     }
 
     /// Fails unless the peer's response has the CID and size of `root`.
-    fn confirmed(&self, peer: &Endpoint, root: &Root, answer: &Value) -> Result<(), Refusal> {
-        let receipt = Receipt::deserialize(answer).unwrap_or_default();
+    fn verify_receipt(
+        &self,
+        peer: &Endpoint,
+        root: &Root,
+        document: &Value,
+    ) -> Result<(), EndpointError> {
+        let receipt = Receipt::deserialize(document).unwrap_or_default();
         let cid = receipt.cid.unwrap_or_else(|| "an unknown CID".to_owned());
         if cid.parse::<Cid>() == Ok(root.cid) && receipt.size == root.size {
             return Ok(());
@@ -222,17 +231,17 @@ impl Sending<'_> {
             root.cid,
             root.size
         );
-        Err(Refusal::Final(Fault::new(Kind::Corrupt, detail)))
+        Err(EndpointError::Final(Fault::new(Kind::Corrupt, detail)))
     }
 }
 
 /// Makes a refusal final, because a stream cannot be sent to another endpoint.
-fn unrepeatable(refusal: Refusal) -> Refusal {
-    let others_may_help = refusal.others_may_help();
-    let mut fault = refusal.into_fault();
-    if others_may_help {
+fn without_failover(failure: EndpointError) -> EndpointError {
+    let can_fail_over = failure.can_fail_over();
+    let mut fault = failure.into_fault();
+    if can_fail_over {
         let advice = "the input cannot be read twice, so no other peer was tried; run the whole command again";
         fault.detail.push_str(&format!("; {advice}"));
     }
-    Refusal::Final(fault)
+    EndpointError::Final(fault)
 }

@@ -47,7 +47,7 @@ enum Input {
 
 /// A read in progress.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub(crate) struct SourceReader {
     /// The leaves in file order, with the DAG's nodes between them. An error is the last item.
     pub(crate) blocks: mpsc::Receiver<Result<Block, Fault>>,
     /// Set before an error is sent.
@@ -154,7 +154,7 @@ impl Source {
     }
 
     /// Starts reading from the first byte.
-    pub(super) fn read(&self, chunker: Chunker) -> Reading {
+    pub(super) fn read(&self, chunker: Chunker) -> SourceReader {
         let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
         let failed = Arc::new(OnceLock::new());
         let (source, failure) = (self.clone(), Arc::clone(&failed));
@@ -165,7 +165,7 @@ impl Source {
                 None
             })
         });
-        Reading { blocks, failed, root }
+        SourceReader { blocks, failed, root }
     }
 
     /// Passes every block of the input to `emit`. Returns `None` if `emit` returns false.

@@ -16,13 +16,13 @@ use reqwest::Method;
 use serde_json::Value;
 
 use super::lease::{Lease, commit_timeout};
-use super::send::Sending;
+use super::send::StreamUpload;
 use super::source::Source;
 use super::{FILE_ATTEMPTS_MAX, resumable};
 use crate::args::target::Name;
 use crate::args::{Labels, Preconditions, Storage, Tag};
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::output::Progress;
 
 /// Where and how content is stored.
@@ -61,14 +61,14 @@ impl Labels {
 impl Uploader<'_> {
     /// Stores and pins content without a name.
     pub(crate) async fn pin(self, source: &Source) -> Result<Root, Fault> {
-        let doing = &format!("upload {}", source.name());
-        let request = Question::change(Method::POST, "content", doing)
+        let operation = &format!("upload {}", source.name());
+        let request = ApiRequest::write(Method::POST, "content", operation)
             .header("content-type", "application/octet-stream");
         let (root, _) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
             None => {
-                let commit = |lease: &Lease, root: Root| lease.pin(root.cid, root.size, doing);
-                self.stage_and_commit(source, doing, commit).boxed_local().await?
+                let commit = |lease: &Lease, root: Root| lease.pin(root.cid, root.size, operation);
+                self.stage_and_commit(source, operation, commit).boxed_local().await?
             }
         };
         Ok(root)
@@ -82,9 +82,9 @@ impl Uploader<'_> {
         labels: &Labels,
         conditions: &Preconditions,
     ) -> Result<(Root, Object), Fault> {
-        let doing = &format!("upload {} to {name}", source.name());
+        let operation = &format!("upload {} to {name}", source.name());
         let content_type = labels.content_type.clone().unwrap_or_else(|| guess_type(source, name));
-        let mut request = Question::change(Method::PUT, name.path("objects"), doing)
+        let mut request = ApiRequest::write(Method::PUT, name.path("objects"), operation)
             .header("content-type", &content_type)
             .conditions(conditions);
         for Tag { name, value } in &labels.tags {
@@ -105,14 +105,14 @@ impl Uploader<'_> {
                 content_type: Some(content_type),
                 public: labels.public,
             };
-            let request = Question::change(Method::POST, name.path("objects"), doing);
+            let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
             request.json(&ObjectRequest { op, metadata }).conditions(conditions)
         };
         let (root, response) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
             None => {
-                self.preflight(name, conditions, doing).await?;
-                self.stage_and_commit(source, doing, commit).boxed_local().await?
+                self.preflight(name, conditions, operation).await?;
+                self.stage_and_commit(source, operation, commit).boxed_local().await?
             }
         };
         let object = serde_json::from_value(response).map_err(|error| {
@@ -125,7 +125,7 @@ impl Uploader<'_> {
     async fn send_whole(
         self,
         source: &Source,
-        mut request: Question,
+        mut request: ApiRequest,
     ) -> Result<Option<(Root, Value)>, Fault> {
         if resumable::applies(self, source) {
             return Ok(None);
@@ -138,8 +138,8 @@ impl Uploader<'_> {
             return Ok(None);
         }
         let (request, chunker) = (&storage.apply(request), Some(storage.chunker()));
-        let sending = Sending { endpoints, source, request, chunker, progress };
-        let sent = sending.run().boxed_local().await?;
+        let upload = StreamUpload { endpoints, source, request, chunker, progress };
+        let sent = upload.run().boxed_local().await?;
         Ok(Some((sent.root.expect("a chunker was given"), sent.response)))
     }
 
@@ -148,11 +148,11 @@ impl Uploader<'_> {
         self,
         name: &Name,
         conditions: &Preconditions,
-        doing: &str,
+        operation: &str,
     ) -> Result<(), Fault> {
         let op = ObjectOp::Set { tags: None, content_type: None, public: None };
-        let request = Question::on_object(name, &op, doing).conditions(conditions);
-        match request.tell(self.endpoints).await {
+        let request = ApiRequest::on_object(name, &op, operation).conditions(conditions);
+        match request.execute(self.endpoints).await {
             Err(fault) if fault.kind == Kind::NotFound => match conditions.if_match {
                 Some(_) => Err(Fault::new(Kind::Precondition, fault.detail)),
                 None => Ok(()),
@@ -164,23 +164,23 @@ impl Uploader<'_> {
     async fn stage_and_commit(
         self,
         source: &Source,
-        doing: &str,
-        request: impl FnOnce(&Lease, Root) -> Question,
+        operation: &str,
+        request: impl FnOnce(&Lease, Root) -> ApiRequest,
     ) -> Result<(Root, Value), Fault> {
         let commit = async |lease: &Lease, root: Root| {
-            let request = request(lease, root).within(commit_timeout(root.size >> 20));
-            Ok((root, request.ask(self.endpoints).await?))
+            let request = request(lease, root).timeout(commit_timeout(root.size >> 20));
+            Ok((root, request.send(self.endpoints).await?))
         };
         if !source.is_rereadable() {
-            let lease = Lease::begin(self.endpoints, doing, None).await?;
+            let lease = Lease::begin(self.endpoints, operation, None).await?;
             let committed = async { commit(&lease, lease.stream(self, source).await?).await }.await;
             lease.end(self.endpoints).await;
             return committed;
         }
-        let staged = resumable::stage(self, source, doing).await?;
+        let staged = resumable::stage(self, source, operation).await?;
         let committed = if staged.is_resumed {
             // A new lease claims only the blocks in use, so that the others are freed.
-            let lease = Lease::begin(self.endpoints, doing, None).await?;
+            let lease = Lease::begin(self.endpoints, operation, None).await?;
             let committed = commit(&lease, staged.root).await;
             lease.end(self.endpoints).await;
             committed

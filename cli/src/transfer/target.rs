@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use protocol::{Fault, Kind};
 
-use super::part::{already_exists, existing};
+use super::partial::{already_exists, existing};
 use crate::failure::io_fault;
 
 #[derive(Debug)]
@@ -20,8 +20,8 @@ impl FileTarget {
     /// `is_explicit`: the user typed this file name. A name taken from a key is never written
     /// through a symlink or to a device.
     pub(crate) fn at(path: &Path, is_explicit: bool, force: bool) -> Result<Self, Fault> {
-        let conflict = |why: &str| {
-            Err(Fault::new(Kind::Conflict, format!("cannot write {}: {why}", path.display())))
+        let conflict = |reason: &str| {
+            Err(Fault::new(Kind::Conflict, format!("cannot write {}: {reason}", path.display())))
         };
         let Some(entry) = existing(path)? else { return Ok(Self::Regular(path.to_owned())) };
         // A dangling symlink is replaced like a file.

@@ -22,7 +22,7 @@ use super::store::{Uploader, with_live_file};
 use crate::args::target::Name;
 use crate::args::{JOBS_DEFAULT, Labels, Preconditions};
 use crate::client::endpoint::BLOCK_REQUESTS_MAX;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::io_fault;
 
 /// Levels of directories in an unnamed tree.
@@ -52,20 +52,20 @@ pub(crate) async fn upload(
     report: &Report,
     object: Option<TreeObject<'_>>,
 ) -> Result<Option<StoredTree>, Fault> {
-    let doing = &format!("upload {}", path.display());
-    check_limits(scan).map_err(|why| {
-        Fault::new(Kind::Invalid, format!("cannot {doing}: {why}; use --to without --tree"))
+    let operation = &format!("upload {}", path.display());
+    check_limits(scan).map_err(|reason| {
+        Fault::new(Kind::Invalid, format!("cannot {operation}: {reason}; use --to without --tree"))
     })?;
     scan.report_omissions(path, true, report);
     if report.is_stopped() {
         return Ok(None);
     }
     if let Some(object) = object {
-        uploader.preflight(object.name, object.conditions, doing).await?;
+        uploader.preflight(object.name, object.conditions, operation).await?;
     }
-    let lease = Lease::begin(uploader.endpoints, doing, None).await?;
+    let lease = Lease::begin(uploader.endpoints, operation, None).await?;
     let tree =
-        TreeUpload { uploader, path, scan, report, doing, lease, staged: RefCell::default() };
+        TreeUpload { uploader, path, scan, report, operation, lease, staged: RefCell::default() };
     let stored = tokio::select! {
         stored = Box::pin(tree.store(object)) => stored,
         never = tree.renew_leases() => match never {},
@@ -95,7 +95,7 @@ struct TreeUpload<'a> {
     path: &'a Path,
     scan: &'a Scan,
     report: &'a Report,
-    doing: &'a str,
+    operation: &'a str,
     lease: Lease,
     /// Large files. Pinning the tree claims their blocks.
     staged: RefCell<Vec<StagedFile>>,
@@ -152,12 +152,12 @@ impl TreeUpload<'_> {
         }
         let root = directories.build("", &mut blocks)?;
         let puts =
-            stream::iter(&blocks).map(|block| self.lease.put(self.uploader, block, self.doing));
+            stream::iter(&blocks).map(|block| self.lease.put(self.uploader, block, self.operation));
         puts.buffer_unordered(BLOCK_REQUESTS_MAX).try_collect::<()>().await?;
         let timeout = commit_timeout(self.scan.entries.len() as u64 + (root.dag_bytes >> 20));
         let Some(TreeObject { name, labels, conditions }) = object else {
-            let pin = self.lease.pin(root.cid, root.dag_bytes, self.doing).within(timeout);
-            pin.tell(self.uploader.endpoints).await?;
+            let pin = self.lease.pin(root.cid, root.dag_bytes, self.operation).timeout(timeout);
+            pin.execute(self.uploader.endpoints).await?;
             return Ok(Some((root, None)));
         };
         let op = ObjectOp::Name {
@@ -168,9 +168,10 @@ impl TreeUpload<'_> {
             content_type: Some(DIRECTORY_TYPE.to_owned()),
             public: labels.public,
         };
-        let commit =
-            Question::on_object(name, &op, self.doing).conditions(conditions).within(timeout);
-        let object: Object = commit.ask(self.uploader.endpoints).await?;
+        let commit = ApiRequest::on_object(name, &op, self.operation)
+            .conditions(conditions)
+            .timeout(timeout);
+        let object: Object = commit.send(self.uploader.endpoints).await?;
         Ok(Some((root, Some(object))))
     }
 
@@ -184,7 +185,7 @@ impl TreeUpload<'_> {
             leases.extend(self.staged.borrow().iter().map(|staged| staged.lease.clone()));
             // If a lease is lost, the commit reports it.
             let renew =
-                async |lease: Lease| drop(lease.put(self.uploader, empty, self.doing).await);
+                async |lease: Lease| drop(lease.put(self.uploader, empty, self.operation).await);
             stream::iter(leases).for_each_concurrent(BLOCK_REQUESTS_MAX, renew).await;
         }
     }
@@ -194,8 +195,8 @@ impl TreeUpload<'_> {
             if !resumable::applies(self.uploader, source) {
                 return self.lease.stream(self.uploader, source).await;
             }
-            let doing = format!("upload {}", source.name());
-            let mut staged = resumable::stage(self.uploader, source, &doing).await?;
+            let operation = format!("upload {}", source.name());
+            let mut staged = resumable::stage(self.uploader, source, &operation).await?;
             staged.close_journal();
             let root = staged.root;
             self.staged.borrow_mut().push(staged);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol::dag::directory::{Entry, Listing};
-use protocol::dag::{ByteRange, Content, Ways, symlink};
+use protocol::dag::{BlockPaths, ByteRange, Content, symlink};
 use protocol::limits::BLOCK_BYTES_MAX;
 use protocol::{Cid, Fault, Kind};
 
@@ -24,7 +24,7 @@ use crate::client::origin::Origin;
 use crate::failure::io_fault;
 use crate::output::Progress;
 use crate::transfer::fetch::{Fetch, FetchError};
-use crate::transfer::part::{parent_of, rename_new, sync_parent};
+use crate::transfer::partial::{parent_of, rename_new, sync_parent};
 use crate::transfer::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
 /// The window of each file. The windows of all concurrent files add up to that of a single
@@ -36,7 +36,7 @@ const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;
 struct Task {
     cid: Cid,
     /// The path from the root to its parent block, shared with its siblings in that block.
-    above: Arc<[Cid]>,
+    ancestors: Arc<[Cid]>,
     path: PathBuf,
     depth: usize,
 }
@@ -70,15 +70,16 @@ pub(crate) async fn run(
         return Err(Fault::new(Kind::Conflict, detail));
     }
     // Dropping this removes the temporary directory and its contents, on every exit path.
-    let beside =
+    let staging =
         tempfile::Builder::new().prefix(".shoal.").suffix(".part").tempdir_in(parent_of(target));
-    let beside = beside.map_err(failed)?;
-    let tree = beside.path().join("tree");
+    let staging = staging.map_err(failed)?;
+    let tree = staging.path().join("tree");
     let (_, dag_bytes) = links_of(cid, root).map_err(|error| dag_fault(cid, &error))?;
     let progress = Progress::start(&target.display().to_string(), Some(dag_bytes));
     let download = TreeDownload { endpoints, origin, progress: &progress };
-    let fetched =
-        download.all(Task { cid, above: Arc::new([]), path: tree.clone(), depth: 0 }, root).await;
+    let fetched = download
+        .run(Task { cid, ancestors: Arc::new([]), path: tree.clone(), depth: 0 }, root)
+        .await;
     progress.finish();
     let bytes = fetched?;
     rename_new(&tree, target).map_err(failed)?;
@@ -93,7 +94,7 @@ struct TreeDownload<'a> {
 }
 
 impl TreeDownload<'_> {
-    async fn all(&self, top: Task, root: &Bytes) -> Result<u64, Fault> {
+    async fn run(&self, top: Task, root: &Bytes) -> Result<u64, Fault> {
         let top_path = top.path.clone();
         let mut waiting = self.list(&top, root).await?;
         let mut entries_seen = waiting.len();
@@ -110,7 +111,7 @@ impl TreeDownload<'_> {
             while running.len() < usize::from(JOBS_DEFAULT)
                 && let Some(task) = waiting.pop()
             {
-                running.push(self.one(task));
+                running.push(self.fetch_entry(task));
             }
             match running.next().await {
                 None => break,
@@ -127,8 +128,9 @@ impl TreeDownload<'_> {
         Ok(bytes)
     }
 
-    async fn one(&self, task: Task) -> Result<Outcome, Fault> {
-        let root = self.endpoints.block_below(self.origin, &task.above, task.cid).await?;
+    async fn fetch_entry(&self, task: Task) -> Result<Outcome, Fault> {
+        let root =
+            self.endpoints.block_with_ancestors(self.origin, &task.ancestors, task.cid).await?;
         let link = symlink::target(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))?;
         if let Some(target) = link {
             // Every entry is created exclusively, so no later entry can be written through this.
@@ -146,13 +148,13 @@ impl TreeDownload<'_> {
         let failed = |error| io_fault("cannot write", &task.path, &error);
         let output = File::create_new(&task.path).map_err(failed)?;
         let (endpoints, progress, range) = (self.endpoints, self.progress, ByteRange::default());
-        let (cid, above, window_bytes) = (task.cid, &task.above[..], WINDOW_BYTES);
+        let (cid, ancestors, window_bytes) = (task.cid, &task.ancestors[..], WINDOW_BYTES);
         let fetch = Fetch {
             endpoints,
             origin: self.origin,
             cid,
             root,
-            above,
+            ancestors,
             range,
             window_bytes,
             progress,
@@ -176,9 +178,9 @@ impl TreeDownload<'_> {
         std::fs::create_dir(&task.path)
             .map_err(|error| io_fault("cannot write", &task.path, &error))?;
         let entries = self.entries(task, root).await?;
-        let tasks = entries.into_iter().map(|(entry, above)| Task {
+        let tasks = entries.into_iter().map(|(entry, ancestors)| Task {
             cid: entry.cid,
-            above,
+            ancestors,
             path: task.path.join(entry.name),
             depth: task.depth + 1,
         });
@@ -188,35 +190,36 @@ impl TreeDownload<'_> {
     /// Returns a directory's entries, each with the path to its parent block.
     async fn entries(&self, task: &Task, root: &Bytes) -> Result<Vec<(Entry, Arc<[Cid]>)>, Fault> {
         let cid = task.cid;
-        let wrong = |error| dag_fault(cid, &error);
-        let mut ways = Ways::new(cid);
-        ways.learn(cid, root).map_err(wrong)?;
+        let malformed = |error| dag_fault(cid, &error);
+        let mut paths = BlockPaths::new(cid);
+        paths.learn(cid, root).map_err(malformed)?;
         let mut listing = Listing::new(cid);
         listing.next_wanted().expect("a listing wants its root");
         // The full path to one of the directory's blocks, including that block.
-        let to = |way: Vec<Cid>| -> Arc<[Cid]> {
-            task.above.iter().copied().chain([cid]).chain(way).collect()
+        let to = |block_path: Vec<Cid>| -> Arc<[Cid]> {
+            task.ancestors.iter().copied().chain([cid]).chain(block_path).collect()
         };
-        let named = |entries: Vec<Entry>, above: &Arc<[Cid]>| {
-            entries.into_iter().map(|entry| (entry, Arc::clone(above))).collect::<Vec<_>>()
+        let named = |entries: Vec<Entry>, ancestors: &Arc<[Cid]>| {
+            entries.into_iter().map(|entry| (entry, Arc::clone(ancestors))).collect::<Vec<_>>()
         };
-        let mut entries = named(listing.supply(cid, root).map_err(wrong)?, &to(Vec::new()));
+        let mut entries = named(listing.supply(cid, root).map_err(malformed)?, &to(Vec::new()));
         let mut requests = FuturesUnordered::new();
         while !listing.is_finished() {
             while requests.len() < BLOCK_REQUESTS_MAX
                 && let Some(shard) = listing.next_wanted()
             {
-                let way = to(ways.to(shard).map_err(wrong)?);
+                let block_path = to(paths.to(shard).map_err(malformed)?);
                 requests.push(async move {
-                    let above = &way[..way.len() - 1];
-                    let block = self.endpoints.block_below(self.origin, above, shard).await;
-                    (shard, way, block)
+                    let ancestors = &block_path[..block_path.len() - 1];
+                    let block =
+                        self.endpoints.block_with_ancestors(self.origin, ancestors, shard).await;
+                    (shard, block_path, block)
                 });
             }
-            let Some((shard, way, block)) = requests.next().await else { break };
+            let Some((shard, block_path, block)) = requests.next().await else { break };
             let block = block?;
-            ways.learn(shard, &block).map_err(wrong)?;
-            entries.extend(named(listing.supply(shard, &block).map_err(wrong)?, &way));
+            paths.learn(shard, &block).map_err(malformed)?;
+            entries.extend(named(listing.supply(shard, &block).map_err(malformed)?, &block_path));
             if entries.len() > TREE_ENTRIES_MAX {
                 let detail = format!("cannot download {cid}: more than {TREE_ENTRIES_MAX} entries");
                 return Err(Fault::new(Kind::Invalid, detail));

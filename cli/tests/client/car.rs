@@ -23,7 +23,7 @@ fn a_file_round_trips_through_pipes_and_files() {
     let mut import = command(&[&f.peer.url], &["car", "import", "-", "--json"], &f.path(""));
     let rows = json(&import.stdin(File::open(f.path("in.car")).unwrap()).output().unwrap());
     assert_eq!(rows[0]["cid"], root.to_string());
-    let pins = f.peer.seen(&format!("PUT /api/v1/content/{root}"));
+    let pins = f.peer.recorded(&format!("PUT /api/v1/content/{root}"));
     assert!(pins[0].line.ends_with(&format!("size={}", 2 * MIB + 100)));
     assert_eq!(f.run(&format!("cat {root}")).stdout, bytes_of(1, 2 * MIB + 100));
 
@@ -50,8 +50,8 @@ fn a_damaged_car_pins_nothing_and_ends_its_upload() {
         let f = Fixture::new();
         f.write("bad.car", input);
         assert_exit(&f.run("car import bad.car"), status, message);
-        assert!(f.peer.seen("PUT /api/v1/content").is_empty());
-        assert_eq!(f.peer.seen("DELETE /api/v1/uploads").len(), 1);
+        assert!(f.peer.recorded("PUT /api/v1/content").is_empty());
+        assert_eq!(f.peer.recorded("DELETE /api/v1/uploads").len(), 1);
     }
 }
 
@@ -66,7 +66,7 @@ fn all_roots_are_checked_before_any_is_pinned() {
     let partial = [car::header(&roots).to_vec(), section("a"), section("unrelated")].concat();
     f.write("partial.car", &partial);
     assert_exit(&f.run("car import partial.car"), 7, "is missing");
-    assert!(f.peer.seen("PUT /api/v1/content").is_empty());
+    assert!(f.peer.recorded("PUT /api/v1/content").is_empty());
 
     f.write("whole.car", [partial, section("b")].concat());
     let imported = f.run("car import whole.car");

@@ -4,37 +4,42 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::fake::{Fake, refused};
-use crate::{Dead, assert_exit, command, home, json as json_of, names_in, shoal, text};
+use crate::fake::{FakePeer, refused};
+use crate::{DeadPeer, assert_exit, command, home, json as json_of, names_in, shoal, text};
 
 #[test]
-fn users_and_tokens_come_page_by_page() {
-    let (peer, home) = (Fake::start(), home());
+fn paginates_users_and_tokens() {
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let user = |name: &&str| json!({ "name": name, "role": "user", "created": "2026" });
     let token = |id: &&str| json!({ "id": id, "user": "ann", "label": "l", "created": "2026" });
-    let page = |what: &str, rows: Vec<Value>, next: Option<&str>| {
-        json!({ what: rows, "next": next }).to_string()
+    let page = |collection: &str, rows: Vec<Value>, next: Option<&str>| {
+        json!({ collection: rows, "next": next }).to_string()
     };
     let users = |names: &[&str], next| page("users", names.iter().map(user).collect(), next);
     let tokens = |ids: &[&str], next| page("tokens", ids.iter().map(token).collect(), next);
-    let first = ["users", "tokens"].map(|what| format!("GET /api/v1/{what}?limit=1000"));
+    let first =
+        ["users", "tokens"].map(|collection| format!("GET /api/v1/{collection}?limit=1000"));
     peer.script(&first[0], &[(200, &users(&["ann", "bob"], Some("bob")))]);
     peer.script(&format!("{}&after=bob", first[0]), &[(200, &users(&[], Some("c&d")))]);
     peer.script(&format!("{}&after=c%26d", first[0]), &[(200, &users(&["eve"], None))]);
     peer.script(&first[1], &[(200, &tokens(&["7"], Some("7")))]);
     peer.script(&format!("{}&after=7", first[1]), &[(200, &tokens(&["8", "9"], None))]);
-    for (args, what, of, wanted) in [
+    for (args, collection, field, expected) in [
         (["user", "ls"], "users", "name", &["ann", "bob", "eve"][..]),
         (["key", "ls"], "tokens", "id", &["7", "8", "9"]),
     ] {
         let found = json_of(&run(&[args[0], args[1], "--json"]));
-        let rows: Vec<_> =
-            found[what].as_array().unwrap().iter().map(|row| row[of].as_str().unwrap()).collect();
-        assert_eq!(rows, wanted);
+        let rows: Vec<_> = found[collection]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|row| row[field].as_str().unwrap())
+            .collect();
+        assert_eq!(rows, expected);
         assert_eq!(found["next"], Value::Null, "all of them are told");
         let table = text(&run(&args));
-        assert!(wanted.iter().all(|name| table.contains(name)), "{table}");
+        assert!(expected.iter().all(|name| table.contains(name)), "{table}");
     }
     // A peer that repeats a page must not cause an endless loop.
     peer.script(&format!("{}&after=c%26d", first[0]), &[(200, &users(&["eve"], Some("c&d")))]);
@@ -44,22 +49,22 @@ fn users_and_tokens_come_page_by_page() {
 }
 
 #[test]
-fn the_token_of_this_machine_is_found_and_stays_here() {
-    let (peer, home) = (Fake::start(), home());
+fn uses_the_local_admin_token_by_default() {
+    let (peer, home) = (FakePeer::start(), home());
     let data = home.path().join("data-home/shoal");
     fs::create_dir_all(&data).unwrap();
     fs::write(data.join("admin-token"), "of-this-machine\n").unwrap();
     let sent = |args: &[&str]| {
         assert_exit(&shoal(&[&peer.url], args, home.path()), 0, "");
-        peer.seen("GET /api/v1/cluster").pop().unwrap().headers.get("authorization").cloned()
+        peer.recorded("GET /api/v1/cluster").pop().unwrap().headers.get("authorization").cloned()
     };
     assert_eq!(sent(&["cluster", "status"]).as_deref(), Some("Bearer of-this-machine"));
     assert_eq!(sent(&["cluster", "status", "--token", "given"]).as_deref(), Some("Bearer given"));
     fs::remove_file(data.join("admin-token")).unwrap();
     assert_eq!(sent(&["cluster", "status"]), None);
-    let mut told = command(&[&peer.url], &["cluster", "status"], home.path());
-    assert_exit(&told.env("SHOAL_TOKEN", "told").output().unwrap(), 0, "");
-    assert_eq!(peer.seen("GET /api/v1/cluster")[3].headers["authorization"], "Bearer told");
+    let mut with_variable = command(&[&peer.url], &["cluster", "status"], home.path());
+    assert_exit(&with_variable.env("SHOAL_TOKEN", "told").output().unwrap(), 0, "");
+    assert_eq!(peer.recorded("GET /api/v1/cluster")[3].headers["authorization"], "Bearer told");
     let wrong = shoal(&[&peer.url], &["cluster", "status", "--token", "a b"], home.path());
     assert_exit(&wrong, 2, "invalid characters");
     let mut help = command(&[&peer.url], &["--help"], home.path());
@@ -68,31 +73,31 @@ fn the_token_of_this_machine_is_found_and_stays_here() {
 }
 
 #[test]
-fn a_peer_that_knows_nobody_does_not_keep_the_next_from_answering() {
-    let (strange, known, dead) = (Fake::start(), Fake::start(), Dead::bind());
+fn fails_over_after_a_401() {
+    let (unauthorized, known, dead) = (FakePeer::start(), FakePeer::start(), DeadPeer::bind());
     let home = home();
     let (_, document) = refused(401, "denied", "no token");
-    strange.script("GET", &[(401, &document)]);
-    let peers = [strange.url.as_str(), &known.url];
+    unauthorized.script("GET", &[(401, &document)]);
+    let peers = [unauthorized.url.as_str(), &known.url];
     assert_exit(&shoal(&peers, &["cluster", "status"], home.path()), 0, "");
-    let peers = [strange.url.as_str(), &dead.url];
+    let peers = [unauthorized.url.as_str(), &dead.url];
     assert_exit(&shoal(&peers, &["cluster", "status"], home.path()), 5, "SHOAL_TOKEN");
 }
 
 #[test]
 fn peers_are_drained_removed_and_changed_by_name() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let view = r#"{"peer_id":"12D3KooX","name":"a0","zone":"z","capacity":1,"used":0,"state":"draining","raft":"voter","addrs":[]}"#;
     let drain = "POST /api/v1/cluster/peers/12D3KooX/drain?wait_ms=5000";
     peer.script(drain, &[(202, view), (202, view), (200, view)]);
     assert_eq!(json_of(&run(&["cluster", "drain", "a0", "--json"]))["peer_id"], "12D3KooX");
-    assert_eq!(peer.seen(drain).len(), 3, "asked until it is done");
+    assert_eq!(peer.recorded(drain).len(), 3, "asked until it is done");
     peer.script("POST /api/v1/cluster/peers/12D3KooX/drain?wait_ms=0", &[(202, view)]);
     assert_exit(&run(&["cluster", "drain", "12D3", "--wait", "0"]), 6, "do not switch it off");
     peer.script("PATCH /api/v1/cluster/peers/12D3KooX", &[(200, view)]);
     assert_exit(&run(&["cluster", "set", "a0", "--zone", "", "--capacity", "2kB"]), 0, "");
-    let body = &peer.seen("PATCH /api/v1/cluster/peers/12D3KooX")[0].body;
+    let body = &peer.recorded("PATCH /api/v1/cluster/peers/12D3KooX")[0].body;
     assert_eq!(body, r#"{"zone":"","capacity":2000}"#);
     peer.script("DELETE /api/v1/cluster/peers/12D3KooX", &[(204, "")]);
     assert_exit(&run(&["cluster", "remove", "12D3KooX"]), 0, "");
@@ -103,16 +108,16 @@ fn peers_are_drained_removed_and_changed_by_name() {
     );
     assert_eq!(text(&run(&["cluster", "invite", "--valid-for", "1h"])), "t\n");
     assert_eq!(
-        peer.seen("POST /api/v1/cluster/invites")[0].body,
+        peer.recorded("POST /api/v1/cluster/invites")[0].body,
         r#"{"valid_ms":3600000,"label":""}"#
     );
 }
 
 #[test]
-fn buckets_users_and_tokens_are_made_and_removed() {
-    let (peer, home) = (Fake::start(), home());
+fn creates_and_removes_buckets_users_and_tokens() {
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
-    let body = |line: &str| peer.seen(line).pop().unwrap().body;
+    let body = |line: &str| peer.recorded(line).pop().unwrap().body;
     let bucket = r#"{"name":"b","owner":"ann","created":"2026","objects":0,"versions":0,"bytes":0,"keep_versions":3,"quota_bytes":null,"quota_objects":null}"#;
     peer.script("PUT /api/v1/buckets/b", &[(201, bucket)]);
     assert_eq!(
@@ -142,7 +147,7 @@ fn buckets_users_and_tokens_are_made_and_removed() {
 
 #[test]
 fn a_quota_is_shown_and_changed_one_limit_at_a_time() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let run =
         |args: &[&str]| shoal(&[&peer.url], &[&["user", "quota"], args].concat(), home.path());
     let report = r#"{"user":"ann","quota_bytes":null,"quota_buckets":3,"buckets":1,"bytes":10,"object_bytes":1,"part_bytes":2,"pin_bytes":3,"upload_bytes":4,"counting":false}"#;
@@ -157,7 +162,7 @@ fn a_quota_is_shown_and_changed_one_limit_at_a_time() {
         ("--buckets", "0", r#"{"quota_buckets":0}"#),
     ] {
         assert_exit(&run(&["ann", flag, value]), 0, "");
-        assert_eq!(peer.seen(patch).pop().unwrap().body, body);
+        assert_eq!(peer.recorded(patch).pop().unwrap().body, body);
     }
     assert_exit(&run(&["ann", "--buckets", "many"]), 2, "whole number");
     assert_exit(&run(&["--bytes", "1GB"]), 2, "NAME");

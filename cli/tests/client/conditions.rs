@@ -7,15 +7,15 @@ use protocol::Cid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::fake::{Fake, object, problem};
+use crate::fake::{FakePeer, object, problem};
 use crate::{assert_exit, command, home, shoal};
 
-const LOOK: &str = "GET /api/v1/objects/b/k?meta";
+const GET_METADATA: &str = "GET /api/v1/objects/b/k?meta";
 const SET: &str = "POST /api/v1/objects/b/k";
 const PUT: &str = "PUT /api/v1/objects/b/k";
 
 /// Returns the JSON of an object version whose tag `a` has the given value.
-fn at(version: u64, cid: Cid, a: &str) -> String {
+fn version_json(version: u64, cid: Cid, a: &str) -> String {
     let text = object("b", "k", &json!({ "cid": cid.to_string(), "size": 3 }), "text/plain");
     let mut object: Value = serde_json::from_str(&text).unwrap();
     object["version"] = json!(version.to_string());
@@ -23,22 +23,22 @@ fn at(version: u64, cid: Cid, a: &str) -> String {
     object.to_string()
 }
 
-fn moved() -> String {
+fn precondition_failed() -> String {
     let detail = "the precondition failed: the object is at version 8";
     String::from_utf8(problem(412, "precondition_failed", detail)).unwrap()
 }
 
 /// A fake peer, the old and new content of an object, and a local file with the new content.
-struct Scene {
-    peer: Fake,
+struct UpdateFixture {
+    peer: FakePeer,
     home: TempDir,
     old: Cid,
     new: Cid,
 }
 
-impl Scene {
+impl UpdateFixture {
     fn new() -> Self {
-        let (peer, home) = (Fake::start(), home());
+        let (peer, home) = (FakePeer::start(), home());
         fs::write(home.path().join("in"), b"new").unwrap();
         let (old, new) = (peer.add_file(b"old").cid, peer.add_file(b"new").cid);
         Self { peer, home, old, new }
@@ -49,7 +49,7 @@ impl Scene {
     }
 
     /// Returns the tag `a` and the precondition of each write request that starts with `line`.
-    fn asked(&self, line: &str) -> Vec<(String, String)> {
+    fn writes(&self, line: &str) -> Vec<(String, String)> {
         let tag_of = |line: &str, body: &str| match line.split_once("tag=a%3D") {
             Some((_, value)) => value.to_owned(),
             None => {
@@ -57,8 +57,11 @@ impl Scene {
                 body["tags"]["a"].as_str().unwrap().to_owned()
             }
         };
-        let seen = self.peer.seen(line).into_iter();
-        seen.map(|seen| (tag_of(&seen.line, &seen.body), seen.headers["if-match"].clone()))
+        let recorded = self.peer.recorded(line).into_iter();
+        recorded
+            .map(|recorded| {
+                (tag_of(&recorded.line, &recorded.body), recorded.headers["if-match"].clone())
+            })
             .collect()
     }
 }
@@ -68,80 +71,98 @@ fn pairs(expected: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn an_update_keeps_the_labels_that_somebody_set_meanwhile() {
-    let scene = Scene::new();
-    let Scene { peer, old, new, .. } = &scene;
-    peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
-    peer.script(PUT, &[(412, &moved()), (200, &at(9, *new, "2"))]);
-    assert_exit(&scene.run(&["update", "in", "b/k"]), 0, "");
-    assert_eq!(scene.asked(PUT), pairs(&[("1", "7"), ("2", "8")]));
-    let ids: Vec<_> =
-        peer.seen(PUT).iter().map(|seen| seen.headers["x-shoal-request"].clone()).collect();
+fn update_keeps_concurrently_changed_labels() {
+    let fixture = UpdateFixture::new();
+    let UpdateFixture { peer, old, new, .. } = &fixture;
+    peer.script(
+        GET_METADATA,
+        &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
+    );
+    peer.script(PUT, &[(412, &precondition_failed()), (200, &version_json(9, *new, "2"))]);
+    assert_exit(&fixture.run(&["update", "in", "b/k"]), 0, "");
+    assert_eq!(fixture.writes(PUT), pairs(&[("1", "7"), ("2", "8")]));
+    let ids: Vec<_> = peer
+        .recorded(PUT)
+        .iter()
+        .map(|recorded| recorded.headers["x-shoal-request"].clone())
+        .collect();
     assert_ne!(ids[0], ids[1], "other labels are another request");
 }
 
 #[test]
-fn an_update_gives_up_when_others_never_stop() {
-    let scene = Scene::new();
-    scene.peer.script(LOOK, &[(200, &at(7, scene.old, "1"))]);
-    scene.peer.script(PUT, &[(412, &moved())]);
-    assert_exit(&scene.run(&["update", "in", "b/k"]), 4, "the object is at version 8");
-    assert_eq!(scene.asked(PUT).len(), 8);
+fn update_fails_after_repeated_conflicts() {
+    let fixture = UpdateFixture::new();
+    fixture.peer.script(GET_METADATA, &[(200, &version_json(7, fixture.old, "1"))]);
+    fixture.peer.script(PUT, &[(412, &precondition_failed())]);
+    assert_exit(&fixture.run(&["update", "in", "b/k"]), 4, "the object is at version 8");
+    assert_eq!(fixture.writes(PUT).len(), 8);
 }
 
 #[test]
-fn an_update_from_standard_input_that_somebody_overtook_says_what_to_do() {
-    let scene = Scene::new();
-    scene.peer.script(LOOK, &[(200, &at(7, scene.old, "1"))]);
-    scene.peer.script(PUT, &[(412, &moved())]);
-    let stdin = fs::File::open(scene.home.path().join("in")).unwrap();
-    let mut update = command(&[&scene.peer.url], &["update", "-", "b/k"], scene.home.path());
+fn update_from_standard_input_reports_a_conflict() {
+    let fixture = UpdateFixture::new();
+    fixture.peer.script(GET_METADATA, &[(200, &version_json(7, fixture.old, "1"))]);
+    fixture.peer.script(PUT, &[(412, &precondition_failed())]);
+    let stdin = fs::File::open(fixture.home.path().join("in")).unwrap();
+    let mut update = command(&[&fixture.peer.url], &["update", "-", "b/k"], fixture.home.path());
     let failed = update.stdin(stdin).output().unwrap();
     assert_exit(&failed, 4, "nothing was replaced; run the command again");
-    assert_eq!(scene.asked(PUT), pairs(&[("1", "7")]));
+    assert_eq!(fixture.writes(PUT), pairs(&[("1", "7")]));
 }
 
 #[test]
-fn an_update_under_a_condition_keeps_the_labels_of_the_version_that_it_holds_of() {
-    let scene = Scene::new();
-    let Scene { peer, old, new, .. } = &scene;
-    peer.script(LOOK, &[(200, &at(7, *old, "1"))]);
-    let failed = scene.run(&["update", "in", "b/k", "--if-match", "5"]);
+fn conditional_update_keeps_the_labels_of_the_matching_version() {
+    let fixture = UpdateFixture::new();
+    let UpdateFixture { peer, old, new, .. } = &fixture;
+    peer.script(GET_METADATA, &[(200, &version_json(7, *old, "1"))]);
+    let failed = fixture.run(&["update", "in", "b/k", "--if-match", "5"]);
     assert_exit(&failed, 4, "it is at version 7");
-    assert!(scene.asked(PUT).is_empty(), "no byte is sent");
+    assert!(fixture.writes(PUT).is_empty(), "no byte is sent");
     // A CID precondition still holds after the tags change.
-    peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
-    peer.script(PUT, &[(412, &moved()), (200, &at(9, *new, "2"))]);
+    peer.script(
+        GET_METADATA,
+        &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
+    );
+    peer.script(PUT, &[(412, &precondition_failed()), (200, &version_json(9, *new, "2"))]);
     let by_content = ["update", "in", "b/k", "--if-match", &old.to_string()];
-    assert_exit(&scene.run(&by_content), 0, "");
-    assert_eq!(scene.asked(PUT), pairs(&[("1", "7"), ("2", "8")]));
+    assert_exit(&fixture.run(&by_content), 0, "");
+    assert_eq!(fixture.writes(PUT), pairs(&[("1", "7"), ("2", "8")]));
     // It fails after the content changes.
-    peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *new, "2"))]);
-    peer.script(PUT, &[(412, &moved())]);
-    assert_exit(&scene.run(&by_content), 4, "it is at version 8");
+    peer.script(
+        GET_METADATA,
+        &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *new, "2"))],
+    );
+    peer.script(PUT, &[(412, &precondition_failed())]);
+    assert_exit(&fixture.run(&by_content), 4, "it is at version 8");
     // A version precondition fails after any change.
-    peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
+    peer.script(
+        GET_METADATA,
+        &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
+    );
     let by_version = ["update", "in", "b/k", "--if-match", "7"];
-    assert_exit(&scene.run(&by_version), 4, "it is at version 8");
-    assert_eq!(scene.asked(PUT)[2..], pairs(&[("1", "7"), ("1", "7")]));
+    assert_exit(&fixture.run(&by_version), 4, "it is at version 8");
+    assert_eq!(fixture.writes(PUT)[2..], pairs(&[("1", "7"), ("1", "7")]));
 }
 
 #[test]
-fn tags_are_set_under_a_condition() {
-    let scene = Scene::new();
-    let Scene { peer, old, new, .. } = &scene;
-    peer.script(LOOK, &[(200, &at(7, *old, "1"))]);
-    peer.script(SET, &[(200, &at(8, *old, "1"))]);
-    assert_exit(&scene.run(&["tag", "b/k", "c=3", "--if-match", "7"]), 0, "");
-    assert_eq!(scene.asked(SET), pairs(&[("1", "7")]));
-    let failed = scene.run(&["tag", "b/k", "c=3", "--if-match", "6"]);
+fn tag_honours_preconditions() {
+    let fixture = UpdateFixture::new();
+    let UpdateFixture { peer, old, new, .. } = &fixture;
+    peer.script(GET_METADATA, &[(200, &version_json(7, *old, "1"))]);
+    peer.script(SET, &[(200, &version_json(8, *old, "1"))]);
+    assert_exit(&fixture.run(&["tag", "b/k", "c=3", "--if-match", "7"]), 0, "");
+    assert_eq!(fixture.writes(SET), pairs(&[("1", "7")]));
+    let failed = fixture.run(&["tag", "b/k", "c=3", "--if-match", "6"]);
     assert_exit(&failed, 4, "it is at version 7");
-    assert_exit(&scene.run(&["tag", "b/k", "--if-match", &new.to_string()]), 4, "version 7");
-    assert_eq!(scene.asked(SET).len(), 1, "nothing is set");
+    assert_exit(&fixture.run(&["tag", "b/k", "--if-match", &new.to_string()]), 4, "version 7");
+    assert_eq!(fixture.writes(SET).len(), 1, "nothing is set");
     // With a CID precondition, while another client sets a tag.
-    peer.script(LOOK, &[(200, &at(7, *old, "1")), (200, &at(8, *old, "2"))]);
-    peer.script(SET, &[(412, &moved()), (200, &at(9, *old, "2"))]);
+    peer.script(
+        GET_METADATA,
+        &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
+    );
+    peer.script(SET, &[(412, &precondition_failed()), (200, &version_json(9, *old, "2"))]);
     let by_content = ["tag", "b/k", "c=3", "--if-match", &old.to_string()];
-    assert_exit(&scene.run(&by_content), 0, "");
-    assert_eq!(scene.asked(SET)[1..], pairs(&[("1", "7"), ("2", "8")]));
+    assert_exit(&fixture.run(&by_content), 0, "");
+    assert_eq!(fixture.writes(SET)[1..], pairs(&[("1", "7"), ("2", "8")]));
 }

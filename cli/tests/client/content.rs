@@ -9,14 +9,14 @@ use protocol::dag::pb::{Link, Node};
 use protocol::{Cid, Codec};
 use serde_json::Value;
 
-use crate::fake::{self, Fake, OnContent, problem};
+use crate::fake::{self, FakePeer, OnContent, problem};
 use crate::{
-    Dead, MIB, assert_exit, bytes_of, command, home, json, names_in, shoal, text, write_tree,
+    DeadPeer, MIB, assert_exit, bytes_of, command, home, json, names_in, shoal, text, write_tree,
 };
 
 #[test]
-fn files_get_the_cids_that_everybody_computes_and_come_back() {
-    let (peer, home) = (Fake::start(), home());
+fn files_match_reference_cids_and_round_trip() {
+    let (peer, home) = (FakePeer::start(), home());
     let vectors = [
         (0, "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku"),
         (1, "bafkreiecktbstkjikd3nkoo5g5xuqfxoe5sfc7nf4arvkffpimywisanpi"),
@@ -39,7 +39,7 @@ fn files_get_the_cids_that_everybody_computes_and_come_back() {
 }
 
 #[test]
-fn directories_get_the_cids_that_everybody_computes() {
+fn directories_match_reference_cids() {
     let mut hamt_nested: Vec<_> = (0..6000).map(|k| (format!("big/f{k:013}"), 3)).collect();
     hamt_nested.push(("small/x".to_owned(), 1));
     let vectors = [
@@ -48,7 +48,7 @@ fn directories_get_the_cids_that_everybody_computes() {
         (hamt_nested, "bafybeiaqj6ys6gqi5bvd6zilfltsifyikwbtmcrtqgwjj6xcksrlzqom5e"),
     ];
     for (entries, cid) in vectors {
-        let (peer, home) = (Fake::start(), home());
+        let (peer, home) = (FakePeer::start(), home());
         fs::create_dir(home.path().join("in")).unwrap();
         write_tree(&home.path().join("in"), &entries);
         let uploaded = shoal(&[&peer.url], &["upload", "in"], home.path());
@@ -63,8 +63,8 @@ fn directories_get_the_cids_that_everybody_computes() {
 }
 
 #[test]
-fn trees_come_back_as_they_were() {
-    let (peer, home) = (Fake::start(), home());
+fn trees_round_trip() {
+    let (peer, home) = (FakePeer::start(), home());
     let mut entries = nested_tree();
     // Enough long names to shard the directory.
     entries.extend((0..1000).map(|k| (format!("wide/{k:0240}"), 3)));
@@ -98,9 +98,9 @@ fn nested_tree() -> Vec<(String, usize)> {
 }
 
 #[test]
-fn a_dead_peer_costs_no_request() {
-    let (peer, home) = (Fake::start(), home());
-    let dead = Dead::bind();
+fn fails_over_from_a_dead_peer() {
+    let (peer, home) = (FakePeer::start(), home());
+    let dead = DeadPeer::bind();
     fs::write(home.path().join("in"), b"hello").unwrap();
     let uploaded = shoal(&[&dead.url, &peer.url], &["upload", "in"], home.path());
     assert_exit(&uploaded, 0, "");
@@ -117,46 +117,46 @@ fn a_dead_peer_costs_no_request() {
 }
 
 #[test]
-fn an_upload_that_is_cut_says_so_or_goes_to_the_next_peer() {
-    let (cut, whole) = (Fake::start(), Fake::start());
+fn interrupted_upload_fails_over_or_reports_the_error() {
+    let (flaky, healthy) = (FakePeer::start(), FakePeer::start());
     let home = home();
-    cut.state.lock().unwrap().on_content = OnContent::CutAfter(3 * MIB);
+    flaky.state.lock().unwrap().on_content = OnContent::DisconnectAfter(3 * MIB);
     fs::write(home.path().join("in"), bytes_of(1, 9 * MIB)).unwrap();
-    let failed = shoal(&[&cut.url], &["upload", "in"], home.path());
+    let failed = shoal(&[&flaky.url], &["upload", "in"], home.path());
     assert_exit(&failed, 6, "cannot upload in: http://127.0.0.1");
     assert_exit(&failed, 6, "the connection failed after");
     assert!(failed.stdout.is_empty());
-    assert_exit(&shoal(&[&cut.url, &whole.url], &["upload", "in"], home.path()), 0, "");
-    assert_eq!(whole.requests_with("POST"), 1);
+    assert_exit(&shoal(&[&flaky.url, &healthy.url], &["upload", "in"], home.path()), 0, "");
+    assert_eq!(healthy.requests_with("POST"), 1);
 }
 
 #[test]
 fn standard_input_is_not_sent_twice() {
-    let (cut, whole) = (Fake::start(), Fake::start());
+    let (flaky, healthy) = (FakePeer::start(), FakePeer::start());
     let home = home();
-    cut.state.lock().unwrap().on_content = OnContent::CutAfter(MIB);
+    flaky.state.lock().unwrap().on_content = OnContent::DisconnectAfter(MIB);
     fs::write(home.path().join("in"), bytes_of(1, 9 * MIB)).unwrap();
     let stdin = fs::File::open(home.path().join("in")).unwrap();
     let failed =
-        command(&[&cut.url, &whole.url], &["upload", "-"], home.path()).stdin(stdin).output();
+        command(&[&flaky.url, &healthy.url], &["upload", "-"], home.path()).stdin(stdin).output();
     assert_exit(&failed.unwrap(), 6, "the input cannot be read twice");
-    assert_eq!(whole.requests_with("POST /api/v1/content"), 0);
+    assert_eq!(healthy.requests_with("POST /api/v1/content"), 0);
 }
 
 #[test]
-fn a_full_cluster_is_told_in_the_peers_words() {
-    let (peer, home) = (Fake::start(), home());
+fn reports_the_peers_out_of_space_error() {
+    let (peer, home) = (FakePeer::start(), home());
     let document = String::from_utf8(problem(507, "full", "no peer has room for 5 bytes")).unwrap();
-    peer.state.lock().unwrap().on_content = OnContent::Refuse(507, document);
+    peer.state.lock().unwrap().on_content = OnContent::Reject(507, document);
     fs::write(home.path().join("in"), b"hello").unwrap();
     let failed = shoal(&[&peer.url], &["upload", "in"], home.path());
     assert_exit(&failed, 5, "no peer has room for 5 bytes");
 }
 
 #[test]
-fn a_peer_that_stored_something_else_is_found_out() {
-    let (peer, home) = (Fake::start(), home());
-    peer.state.lock().unwrap().on_content = OnContent::AnswerWrongly;
+fn detects_a_wrong_cid_for_uploaded_content() {
+    let (peer, home) = (FakePeer::start(), home());
+    peer.state.lock().unwrap().on_content = OnContent::ReturnWrongCid;
     fs::write(home.path().join("in"), b"hello").unwrap();
     let failed = shoal(&[&peer.url], &["upload", "in", "--json"], home.path());
     assert_exit(&failed, 7, "do not rely on it");
@@ -164,8 +164,8 @@ fn a_peer_that_stored_something_else_is_found_out() {
 }
 
 #[test]
-fn an_existing_target_is_not_touched_unless_forced() {
-    let (peer, home) = (Fake::start(), home());
+fn replaces_an_existing_target_only_with_force() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"new").cid.to_string();
     fs::write(home.path().join("out"), b"old").unwrap();
     let refused = shoal(&[&peer.url], &["download", &cid, "-o", "out"], home.path());
@@ -181,8 +181,8 @@ fn an_existing_target_is_not_touched_unless_forced() {
 }
 
 #[test]
-fn a_corrupt_copy_is_fetched_from_another_peer() {
-    let (bad, good) = (Fake::start(), Fake::start());
+fn refetches_a_corrupt_block_from_another_peer() {
+    let (bad, good) = (FakePeer::start(), FakePeer::start());
     let home = home();
     let bytes = bytes_of(3, 4 * MIB + 7);
     let cid = good.add_file(&bytes).cid.to_string();
@@ -196,8 +196,8 @@ fn a_corrupt_copy_is_fetched_from_another_peer() {
 }
 
 #[test]
-fn bytes_that_are_corrupt_everywhere_never_reach_the_target() {
-    let (peer, home) = (Fake::start(), home());
+fn never_writes_corrupt_blocks() {
+    let (peer, home) = (FakePeer::start(), home());
     let bytes = bytes_of(3, 4 * MIB);
     let cid = peer.add_file(&bytes).cid.to_string();
     let last = Cid::of(Codec::Raw, &bytes[3 * MIB..]);
@@ -211,8 +211,8 @@ fn bytes_that_are_corrupt_everywhere_never_reach_the_target() {
 }
 
 #[test]
-fn a_download_that_was_cut_goes_on_where_it_stopped() {
-    let (peer, home) = (Fake::start(), home());
+fn resumes_an_interrupted_download() {
+    let (peer, home) = (FakePeer::start(), home());
     let bytes = bytes_of(4, 6 * MIB + 9);
     let cid = peer.add_file(&bytes).cid.to_string();
     let leaf = |i: usize| Cid::of(Codec::Raw, &bytes[i * MIB..bytes.len().min((i + 1) * MIB)]);
@@ -238,8 +238,8 @@ fn a_download_that_was_cut_goes_on_where_it_stopped() {
 }
 
 #[test]
-fn ranges_are_the_same_slices_of_the_file() {
-    let (peer, home) = (Fake::start(), home());
+fn ranges_return_the_requested_bytes() {
+    let (peer, home) = (FakePeer::start(), home());
     let bytes = bytes_of(5, 3 * MIB + 100);
     let cid = peer.add_file(&bytes).cid.to_string();
     let size = bytes.len();
@@ -258,8 +258,8 @@ fn ranges_are_the_same_slices_of_the_file() {
 }
 
 #[test]
-fn trees_that_cannot_be_stored_cost_no_request() {
-    let (peer, home) = (Fake::start(), home());
+fn rejects_invalid_trees_before_any_request() {
+    let (peer, home) = (FakePeer::start(), home());
     write_tree(&home.path().join("in"), &[("a".to_owned(), 1)]);
     fs::create_dir_all(home.path().join("in").join("d/".repeat(257))).unwrap();
     let refused = shoal(&[&peer.url], &["upload", "in"], home.path());
@@ -269,8 +269,8 @@ fn trees_that_cannot_be_stored_cost_no_request() {
 }
 
 #[test]
-fn what_is_below_a_directory_is_asked_for_by_the_way_that_leads_to_it() {
-    let (peer, home) = (Fake::start(), home());
+fn block_requests_include_the_path_from_the_root() {
+    let (peer, home) = (FakePeer::start(), home());
     let file = peer.add_file(&bytes_of(1, MIB + 1)).cid;
     let leaf = Cid::of(Codec::Raw, &bytes_of(1, MIB));
     let directory = |name: &str, cid| {
@@ -283,20 +283,21 @@ fn what_is_below_a_directory_is_asked_for_by_the_way_that_leads_to_it() {
     let fetched = shoal(&[&peer.url], &["download", &root.to_string(), "-o", "tree"], home.path());
     assert_exit(&fetched, 0, "");
     // Another cluster serves a block only if the request has its path from the root.
-    let asked = |cid: Cid, above: &[Cid]| {
-        let way: Vec<String> = above.iter().map(Cid::to_string).collect();
-        let way = if way.is_empty() { way.concat() } else { format!("?below={}", way.join("%2C")) };
-        assert_eq!(peer.seen(&format!("GET /api/v1/blocks/{cid}{way}")).len(), 1, "{cid}");
+    let assert_requested = |cid: Cid, ancestors: &[Cid]| {
+        let query: Vec<String> = ancestors.iter().map(Cid::to_string).collect();
+        let query =
+            if query.is_empty() { query.concat() } else { format!("?below={}", query.join("%2C")) };
+        assert_eq!(peer.recorded(&format!("GET /api/v1/blocks/{cid}{query}")).len(), 1, "{cid}");
     };
-    asked(root, &[]);
-    asked(inner, &[root]);
-    asked(file, &[root, inner]);
-    asked(leaf, &[root, inner, file]);
+    assert_requested(root, &[]);
+    assert_requested(inner, &[root]);
+    assert_requested(file, &[root, inner]);
+    assert_requested(leaf, &[root, inner, file]);
 }
 
 #[test]
 fn hostile_trees_write_nothing() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let file = peer.add_file(b"evil").cid;
     let link = |name: &str| Link { cid: file, name: Bytes::from(name.to_owned()), dag_bytes: 4 };
     let directory = |links: Vec<Link>| {
@@ -321,8 +322,8 @@ fn hostile_trees_write_nothing() {
 }
 
 #[test]
-fn a_busy_peer_is_asked_again() {
-    let (peer, home) = (Fake::start(), home());
+fn retries_a_busy_peer() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"hello").cid.to_string();
     peer.state.lock().unwrap().busy_count = 2;
     let read = shoal(&[&peer.url], &["cat", &cid], home.path());
@@ -333,8 +334,8 @@ fn a_busy_peer_is_asked_again() {
 }
 
 #[test]
-fn a_reader_that_leaves_is_no_error() {
-    let (peer, home) = (Fake::start(), home());
+fn cat_succeeds_on_a_closed_pipe() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(&bytes_of(6, 5 * MIB)).cid.to_string();
     let mut cat = command(&[&peer.url], &["cat", &cid], home.path());
     let mut cat = cat.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -343,8 +344,8 @@ fn a_reader_that_leaves_is_no_error() {
 }
 
 #[test]
-fn json_has_the_shapes_of_the_contract() {
-    let (peer, home) = (Fake::start(), home());
+fn json_output_matches_the_documented_schema() {
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| json(&shoal(&[&peer.url], args, home.path()));
     let assert_row = |row: &Value, cid: &str, size: usize| {
         for key in ["bucket", "key", "version", "content_type", "owner", "modified"] {
@@ -380,8 +381,8 @@ fn json_has_the_shapes_of_the_contract() {
 }
 
 #[test]
-fn what_is_asked_wrongly_is_told_with_status_2() {
-    let (peer, home) = (Fake::start(), home());
+fn usage_errors_exit_with_status_2() {
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     for verb in ["download", "cat", "stat", "rm"] {
         assert_exit(&run(&[verb, "word"]), 2, "BUCKET/KEY");

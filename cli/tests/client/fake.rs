@@ -18,11 +18,11 @@ pub(crate) enum OnContent {
     #[default]
     Store,
     /// Closes the connection after some bytes.
-    CutAfter(usize),
+    DisconnectAfter(usize),
     /// Rejects it with this status and problem document.
-    Refuse(u16, String),
+    Reject(u16, String),
     /// Stores it, but responds with the wrong CID.
-    AnswerWrongly,
+    ReturnWrongCid,
 }
 
 #[derive(Debug, Default)]
@@ -40,14 +40,14 @@ pub(crate) struct State {
     /// Scripted responses.
     pub(crate) scripts: Vec<Script>,
     /// Every request in full, except for content bodies.
-    pub(crate) seen: Vec<Seen>,
+    pub(crate) recorded: Vec<RecordedRequest>,
 }
 
 /// The responses to requests with a given prefix, in order. The last one repeats.
 #[derive(Debug)]
 pub(crate) struct Script {
-    begins: String,
-    answers: VecDeque<(u16, String)>,
+    prefix: String,
+    responses: VecDeque<(u16, String)>,
 }
 
 /// A pseudo-status for a lost response: the peer reads the request and closes the connection.
@@ -58,7 +58,7 @@ pub(crate) const SILENT: u16 = 1;
 
 /// A recorded request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct RecordedRequest {
     pub(crate) line: String,
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
@@ -66,18 +66,18 @@ pub(crate) struct Seen {
 
 /// A running fake peer. Its threads end with the process.
 #[derive(Clone, Debug)]
-pub(crate) struct Fake {
+pub(crate) struct FakePeer {
     pub(crate) url: String,
     pub(crate) state: Arc<Mutex<State>>,
 }
 
-impl Fake {
+impl FakePeer {
     pub(crate) fn start() -> Self {
-        Self::sharing(Arc::default())
+        Self::with_state(Arc::default())
     }
 
     /// Starts another peer with the same blocks and faults.
-    pub(crate) fn sharing(state: Arc<Mutex<State>>) -> Self {
+    pub(crate) fn with_state(state: Arc<Mutex<State>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let fake = Self { url, state };
@@ -95,19 +95,25 @@ impl Fake {
         self.state.lock().unwrap().requests.iter().filter(|line| line.contains(text)).count()
     }
 
-    /// Scripts the responses to requests that start with `begins`, such as `"POST
+    /// Scripts the responses to requests that start with `prefix`, such as `"POST
     /// /api/v1/locks/x"`.
-    pub(crate) fn script(&self, begins: &str, answers: &[(u16, &str)]) {
-        let answers = answers.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
-        let script = Script { begins: begins.to_owned(), answers };
+    pub(crate) fn script(&self, prefix: &str, responses: &[(u16, &str)]) {
+        let responses =
+            responses.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
+        let script = Script { prefix: prefix.to_owned(), responses };
         // The newest script takes precedence.
         self.state.lock().unwrap().scripts.insert(0, script);
     }
 
-    /// Returns the requests that begin with `begins`.
-    pub(crate) fn seen(&self, begins: &str) -> Vec<Seen> {
+    /// Returns the requests that begin with `prefix`.
+    pub(crate) fn recorded(&self, prefix: &str) -> Vec<RecordedRequest> {
         let state = self.state.lock().unwrap();
-        state.seen.iter().filter(|seen| seen.line.starts_with(begins)).cloned().collect()
+        state
+            .recorded
+            .iter()
+            .filter(|recorded| recorded.line.starts_with(prefix))
+            .cloned()
+            .collect()
     }
 
     /// Stores a file's blocks and returns its root.
@@ -133,8 +139,9 @@ impl Fake {
             }
             let mut words = line.split_whitespace().map(str::to_owned);
             let (method, path) = (words.next()?, words.next()?);
-            let mut seen = Seen { line: format!("{method} {path}"), ..Seen::default() };
-            self.state.lock().unwrap().requests.push(seen.line.clone());
+            let mut recorded =
+                RecordedRequest { line: format!("{method} {path}"), ..RecordedRequest::default() };
+            self.state.lock().unwrap().requests.push(recorded.line.clone());
             let mut length = Some(0);
             loop {
                 let mut header = String::new();
@@ -144,7 +151,7 @@ impl Fake {
                     break;
                 }
                 if let Some((name, value)) = header.split_once(": ") {
-                    seen.headers.insert(name.to_ascii_lowercase(), value.to_owned());
+                    recorded.headers.insert(name.to_ascii_lowercase(), value.to_owned());
                 }
                 let header = header.to_ascii_lowercase();
                 if let Some(value) = header.strip_prefix("content-length:") {
@@ -166,12 +173,12 @@ impl Fake {
                     &mut chunked
                 }
             };
-            let (status, answer) = match self.scripted(&seen.line) {
-                Some((status, answer)) => {
+            let (status, response) = match self.scripted(&recorded.line) {
+                Some((status, response)) => {
                     let mut bytes = Vec::new();
                     body.read_to_end(&mut bytes).ok()?;
-                    seen.body = String::from_utf8_lossy(&bytes).into_owned();
-                    self.state.lock().unwrap().seen.push(seen);
+                    recorded.body = String::from_utf8_lossy(&bytes).into_owned();
+                    self.state.lock().unwrap().recorded.push(recorded);
                     if status == LOST {
                         return None;
                     }
@@ -180,17 +187,17 @@ impl Fake {
                             std::thread::park();
                         }
                     }
-                    (status, answer.into_bytes())
+                    (status, response.into_bytes())
                 }
                 None => {
-                    let content_type = seen.headers.get("content-type").cloned();
-                    self.state.lock().unwrap().seen.push(seen);
-                    let answer = self.answer(&method, &path, content_type, body)?;
+                    let content_type = recorded.headers.get("content-type").cloned();
+                    self.state.lock().unwrap().recorded.push(recorded);
+                    let response = self.respond(&method, &path, content_type, body)?;
                     std::io::copy(body, &mut std::io::sink()).ok()?;
-                    answer
+                    response
                 }
             };
-            let body = answer;
+            let body = response;
             let mut output = stream;
             let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n", body.len());
             output.write_all(head.as_bytes()).ok()?;
@@ -200,16 +207,16 @@ impl Fake {
 
     fn scripted(&self, line: &str) -> Option<(u16, String)> {
         let mut state = self.state.lock().unwrap();
-        let script = state.scripts.iter_mut().find(|script| line.starts_with(&script.begins))?;
-        if script.answers.len() > 1 {
-            script.answers.pop_front()
+        let script = state.scripts.iter_mut().find(|script| line.starts_with(&script.prefix))?;
+        if script.responses.len() > 1 {
+            script.responses.pop_front()
         } else {
-            script.answers.front().cloned()
+            script.responses.front().cloned()
         }
     }
 
     /// Returns the status and body, or `None` to close the connection.
-    fn answer(
+    fn respond(
         &self,
         method: &str,
         path: &str,
@@ -222,7 +229,7 @@ impl Fake {
             return Some((200, Vec::new()));
         }
         let (_, path) = path.split_once("/api/v1/")?;
-        let answer = match (method, path.split_once('/').unwrap_or((path, ""))) {
+        let response = match (method, path.split_once('/').unwrap_or((path, ""))) {
             ("POST", ("content", "")) => return self.content(query, body),
             ("DELETE", ("content", cid)) => {
                 let removed = self.state.lock().unwrap().blocks.remove(&cid.parse().ok()?);
@@ -238,11 +245,11 @@ impl Fake {
                 (201, Vec::new())
             }
             ("PUT", ("objects", name)) => {
-                let (status, answer) = self.content(query, body)?;
+                let (status, response) = self.content(query, body)?;
                 if status != 201 {
-                    return Some((status, answer));
+                    return Some((status, response));
                 }
-                let stored: serde_json::Value = serde_json::from_slice(&answer).ok()?;
+                let stored: serde_json::Value = serde_json::from_slice(&response).ok()?;
                 let (bucket, key) = name.split_once('/')?;
                 (201, object(bucket, key, &stored, &content_type?).into_bytes())
             }
@@ -251,7 +258,7 @@ impl Fake {
             ("GET", ("cluster", "")) => (200, CLUSTER.into()),
             _ => missing(),
         };
-        Some(answer)
+        Some(response)
     }
 
     fn block(&self, cid: Cid) -> Option<(u16, Vec<u8>)> {
@@ -274,26 +281,26 @@ impl Fake {
     fn content(&self, query: &str, body: &mut dyn Read) -> Option<(u16, Vec<u8>)> {
         let on_content = self.state.lock().unwrap().on_content.clone();
         match on_content {
-            OnContent::CutAfter(bytes) => {
+            OnContent::DisconnectAfter(bytes) => {
                 body.read_exact(&mut vec![0; bytes]).ok()?;
                 return None;
             }
-            OnContent::Refuse(status, document) => {
+            OnContent::Reject(status, document) => {
                 std::io::copy(body, &mut std::io::sink()).ok()?;
                 return Some((status, document.into_bytes()));
             }
-            OnContent::Store | OnContent::AnswerWrongly => {}
+            OnContent::Store | OnContent::ReturnWrongCid => {}
         }
         let is_cdc = query.contains("chunker=fastcdc");
         let chunker = if is_cdc { Chunker::FastCdc } else { Chunker::Fixed };
         let mut root = store(&self.state, body, chunker)?;
-        if matches!(on_content, OnContent::AnswerWrongly) {
+        if matches!(on_content, OnContent::ReturnWrongCid) {
             root.cid = Cid::of(Codec::Raw, b"something else");
         }
         let Root { cid, size, dag_bytes } = root;
-        let answer =
+        let response =
             format!(r#"{{"cid":"{cid}","size":{size},"dag_bytes":{dag_bytes},"blocks":1}}"#);
-        Some((201, answer.into_bytes()))
+        Some((201, response.into_bytes()))
     }
 }
 

@@ -11,18 +11,18 @@ use std::process::Output;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::fake::{Fake, object, refused};
+use crate::fake::{FakePeer, object, refused};
 use crate::{assert_exit, home, names_in, shoal, text};
 
 /// A fake peer and a working directory.
 pub(crate) struct Fixture {
-    pub(crate) peer: Fake,
+    pub(crate) peer: FakePeer,
     home: TempDir,
 }
 
 impl Fixture {
     pub(crate) fn new() -> Self {
-        Self { peer: Fake::start(), home: home() }
+        Self { peer: FakePeer::start(), home: home() }
     }
 
     pub(crate) fn path(&self, relative: &str) -> PathBuf {
@@ -67,8 +67,8 @@ impl Fixture {
     /// Returns the sorted keys of all requests with this method.
     pub(crate) fn keys(&self, method: &str) -> Vec<String> {
         let start = format!("{method} /api/v1/objects/b/");
-        let seen = self.peer.seen(&start).into_iter();
-        let mut keys: Vec<_> = seen.map(|seen| seen.line.replace(&start, "")).collect();
+        let recorded = self.peer.recorded(&start).into_iter();
+        let mut keys: Vec<_> = recorded.map(|recorded| recorded.line.replace(&start, "")).collect();
         keys.sort();
         keys
     }
@@ -164,7 +164,7 @@ fn sync_up_compares_content_and_deletes_only_what_the_source_lacks() {
     assert_eq!(f.counts(sync, 0), [4, 1, 2, 0, 3]);
     assert_eq!(f.keys("PUT"), ["p/edit?tag=a%3D1", "p/new", "p/was-file/x", "p/was-folder"]);
     assert_eq!(f.keys("DELETE"), ["p/gone", "p/was-file", "p/was-folder/x"]);
-    assert_eq!(f.peer.seen("DELETE")[0].headers["if-match"], "\"7\"");
+    assert_eq!(f.peer.recorded("DELETE")[0].headers["if-match"], "\"7\"");
 }
 
 #[test]

@@ -10,8 +10,8 @@ use rustls::pki_types::PrivateKeyDer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
-use crate::fake::Fake;
-use crate::{Dead, assert_exit, bytes_of, command, home, login, shoal, text};
+use crate::fake::FakePeer;
+use crate::{DeadPeer, assert_exit, bytes_of, command, home, login, shoal, text};
 
 /// Terminates TLS in front of a fake peer.
 struct TlsProxy {
@@ -21,7 +21,7 @@ struct TlsProxy {
 }
 
 impl TlsProxy {
-    fn start(peer: &Fake, (certificate, key): &(Certificate, KeyPair)) -> Self {
+    fn start(peer: &FakePeer, (certificate, key): &(Certificate, KeyPair)) -> Self {
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let config = rustls::ServerConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()
@@ -95,7 +95,7 @@ fn a_private_ca_is_trusted_by_flag_variable_or_profile() {
 
 #[test]
 fn a_bad_certificate_is_explained_and_not_retried() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let (expired, misnamed) = (self_signed("127.0.0.1", 2001), self_signed("other", 4000));
     fs::write(home.path().join("ca.pem"), expired.0.pem() + &misnamed.0.pem()).unwrap();
     for (identity, message) in [
@@ -116,18 +116,18 @@ fn a_bad_certificate_is_explained_and_not_retried() {
 
 #[test]
 fn a_trusted_self_signed_peer_takes_over_from_an_untrusted_one() {
-    let (peer, home, identity) = (Fake::start(), home(), self_signed("127.0.0.1", 4000));
+    let (peer, home, identity) = (FakePeer::start(), home(), self_signed("127.0.0.1", 4000));
     fs::write(home.path().join("ca.pem"), identity.0.pem()).unwrap();
     let good = TlsProxy::start(&peer, &identity);
     let bad = TlsProxy::start(&peer, &self_signed("127.0.0.1", 4000));
     let args = ["cluster", "status", "--ca-cert", "ca.pem"];
     assert_exit(&shoal(&[&bad.url, &good.url], &args, home.path()), 0, "");
-    assert_exit(&shoal(&[&Dead::bind().url, &bad.url], &args, home.path()), 5, "--ca-cert");
+    assert_exit(&shoal(&[&DeadPeer::bind().url, &bad.url], &args, home.path()), 5, "--ca-cert");
 }
 
 #[test]
 fn roots_are_loaded_only_for_https() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let run = |url: &str, variable: &str, file: &str| {
         command(&[url], &["cluster", "status"], home.path()).env(variable, file).output().unwrap()
     };

@@ -11,7 +11,7 @@ use crate::{MIB, assert_exit, command, names_in, text};
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_file_that_outgrows_a_size_of_zero_sends_no_request() {
+fn a_file_longer_than_its_reported_size_is_not_sent() {
     let f = Fixture::new();
     f.remote(&["k"]);
     symlink("/proc/version", f.path("in")).unwrap();
@@ -24,7 +24,7 @@ fn a_file_that_outgrows_a_size_of_zero_sends_no_request() {
     ] {
         assert_exit(&f.run(line), 4, "changed while it was read");
     }
-    assert_eq!(f.peer.seen("").len(), f.peer.seen("GET").len());
+    assert_eq!(f.peer.recorded("").len(), f.peer.recorded("GET").len());
 }
 
 #[test]
@@ -33,16 +33,21 @@ fn content_is_verified_before_it_is_committed() {
     f.write("short", "hello");
     assert_exit(&f.run("upload short --to b/k"), 0, "");
     let digest = "sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:";
-    assert_eq!(f.peer.seen("PUT")[0].headers["content-digest"], digest);
+    assert_eq!(f.peer.recorded("PUT")[0].headers["content-digest"], digest);
 
     f.write("long", vec![1; 2 * MIB]);
     f.remote(&["k"]);
-    f.peer.state.lock().unwrap().on_content = OnContent::AnswerWrongly;
+    f.peer.state.lock().unwrap().on_content = OnContent::ReturnWrongCid;
     let mut piped = command(&[&f.peer.url], &["upload", "-", "--to", "b/p/k"], &f.path(""));
     let failed = piped.stdin(File::open(f.path("long")).unwrap()).output().unwrap();
     assert_exit(&failed, 7, "do not rely on it");
-    assert_eq!(f.peer.seen("PUT").len(), 1);
-    assert!(f.peer.seen("POST /api/v1/objects").iter().all(|seen| seen.body == r#"{"op":"set"}"#));
+    assert_eq!(f.peer.recorded("PUT").len(), 1);
+    assert!(
+        f.peer
+            .recorded("POST /api/v1/objects")
+            .iter()
+            .all(|recorded| recorded.body == r#"{"op":"set"}"#)
+    );
 }
 
 #[test]

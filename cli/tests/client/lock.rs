@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::fake::{Fake, LOST, SILENT, problem};
+use crate::fake::{FakePeer, LOST, SILENT, problem};
 use crate::{assert_exit, command, home, shoal, text};
 
 const LOCK: &str = "POST /api/v1/locks/n";
@@ -17,13 +17,13 @@ const QUEUED: &str = r#"{"state":"queued","position":3}"#;
 const RELEASED: &str = r#"{"state":"released"}"#;
 
 /// Returns the operation and JSON body of each lock request.
-fn operations(peer: &Fake) -> Vec<(String, Value)> {
-    let bodies = peer.seen(LOCK).into_iter();
-    let bodies = bodies.map(|seen| serde_json::from_str::<Value>(&seen.body).unwrap());
+fn operations(peer: &FakePeer) -> Vec<(String, Value)> {
+    let bodies = peer.recorded(LOCK).into_iter();
+    let bodies = bodies.map(|recorded| serde_json::from_str::<Value>(&recorded.body).unwrap());
     bodies.map(|body| (body["op"].as_str().unwrap().to_owned(), body)).collect()
 }
 
-fn ops(peer: &Fake) -> Vec<String> {
+fn ops(peer: &FakePeer) -> Vec<String> {
     operations(peer).into_iter().map(|(op, _)| op).collect()
 }
 
@@ -31,22 +31,22 @@ fn lost() -> String {
     String::from_utf8(problem(409, "conflict", "the lease is over")).unwrap()
 }
 
-fn locked(peer: &Fake, options: &[&str], script: &str, directory: &Path) -> Output {
+fn locked(peer: &FakePeer, options: &[&str], script: &str, directory: &Path) -> Output {
     let args = [&["lock", "n"], options, &["--", "sh", "-c", script]].concat();
     shoal(&[&peer.url], &args, directory)
 }
 
 #[test]
-fn a_command_runs_with_its_fence_and_its_exit_status_is_ours() {
-    let (peer, home) = (Fake::start(), home());
+fn passes_the_fencing_token_and_forwards_the_exit_status() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED_LONG), (200, RELEASED)]);
-    let ran = locked(&peer, &["--ttl", "60"], "echo $SHOAL_FENCE; exit 42", home.path());
-    assert_exit(&ran, 42, "");
-    assert_eq!(text(&ran), "7\n");
-    let asked = operations(&peer);
+    let output = locked(&peer, &["--ttl", "60"], "echo $SHOAL_FENCE; exit 42", home.path());
+    assert_exit(&output, 42, "");
+    assert_eq!(text(&output), "7\n");
+    let requests = operations(&peer);
     assert_eq!(ops(&peer), ["acquire", "release"]);
-    assert_eq!((&asked[0].1["ttl_ms"], &asked[1].1["fence"]), (&json!(60_000), &json!(7)));
-    assert_eq!(asked[0].1["owner"], asked[1].1["owner"]);
+    assert_eq!((&requests[0].1["ttl_ms"], &requests[1].1["fence"]), (&json!(60_000), &json!(7)));
+    assert_eq!(requests[0].1["owner"], requests[1].1["owner"]);
     peer.script(LOCK, &[(200, GRANTED_LONG), (200, RELEASED)]);
     assert_exit(&locked(&peer, &[], "kill -9 $$", home.path()), 137, "");
     peer.script(LOCK, &[(200, GRANTED_LONG), (200, RELEASED)]);
@@ -56,11 +56,11 @@ fn a_command_runs_with_its_fence_and_its_exit_status_is_ours() {
 }
 
 #[test]
-fn a_place_in_the_queue_is_asked_for_again_by_the_same_owner() {
-    let (peer, home) = (Fake::start(), home());
+fn retries_a_queued_acquisition_as_the_same_owner() {
+    let (peer, home) = (FakePeer::start(), home());
     // During the wait, a response is lost and the cluster briefly has no leader.
     let no_leader = String::from_utf8(problem(503, "unavailable", "no leader")).unwrap();
-    let answers = [
+    let responses = [
         (202, QUEUED),
         (LOST, ""),
         (503, &*no_leader),
@@ -68,20 +68,20 @@ fn a_place_in_the_queue_is_asked_for_again_by_the_same_owner() {
         (200, GRANTED_LONG),
         (200, RELEASED),
     ];
-    peer.script(LOCK, &answers);
+    peer.script(LOCK, &responses);
     assert_exit(&locked(&peer, &["--ttl", "9"], "true", home.path()), 0, "");
-    let asked = operations(&peer);
+    let requests = operations(&peer);
     assert_eq!(ops(&peer), ["acquire", "acquire", "acquire", "acquire", "acquire", "release"]);
-    assert!(asked.iter().all(|(_, body)| body["owner"] == asked[0].1["owner"]));
-    assert_eq!(asked[0].1["wait_ms"], 3000, "shorter than the lease of its place");
-    peer.state.lock().unwrap().seen.clear();
+    assert!(requests.iter().all(|(_, body)| body["owner"] == requests[0].1["owner"]));
+    assert_eq!(requests[0].1["wait_ms"], 3000, "shorter than the lease of its place");
+    peer.state.lock().unwrap().recorded.clear();
     peer.script(LOCK, &[(LOST, "")]);
     assert_exit(&locked(&peer, &[], "true", home.path()), 6, "check that shoald is running");
 }
 
 #[test]
-fn whoever_waited_long_enough_gives_the_place_up() {
-    let (peer, home) = (Fake::start(), home());
+fn leaves_the_queue_when_the_wait_times_out() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(202, QUEUED), (200, RELEASED)]);
     let late = locked(&peer, &["--wait", "0"], "echo ran", home.path());
     assert_exit(&late, 6, "lock n was not granted in 0 s, 2 ahead in the queue");
@@ -92,25 +92,25 @@ fn whoever_waited_long_enough_gives_the_place_up() {
 }
 
 #[test]
-fn a_lost_lease_ends_the_command_and_what_it_started() {
-    let (peer, home) = (Fake::start(), home());
+fn lost_lease_terminates_the_process_group() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED), (200, GRANTED), (409, &lost())]);
     let script = "trap 'echo told >> log; exit 0' TERM; sleep 1000 > /dev/null 2>&1 & echo $! > pid; echo started >> log; wait";
-    let ended = locked(&peer, &["--ttl", "3"], script, home.path());
-    assert_exit(&ended, 4, "lost lock n");
-    assert_exit(&ended, 4, "the lease is over");
+    let output = locked(&peer, &["--ttl", "3"], script, home.path());
+    assert_exit(&output, 4, "lost lock n");
+    assert_exit(&output, 4, "the lease is over");
     assert_eq!(fs::read_to_string(home.path().join("log")).unwrap(), "started\ntold\n");
     let pid = fs::read_to_string(home.path().join("pid")).unwrap();
-    assert!(ends(pid.trim()), "what it started has ended, too");
+    assert!(wait_for_exit(pid.trim()), "what it started has ended, too");
     let renewed = &operations(&peer)[1];
     assert_eq!((renewed.0.as_str(), &renewed.1["fence"]), ("renew", &json!(7)));
 }
 
 /// Waits for a process to exit. A killed one lingers until it is next scheduled.
 #[expect(clippy::disallowed_methods, reason = "a real process ends in real time")]
-fn ends(pid: &str) -> bool {
-    let begun = Instant::now();
-    while is_running(pid) && begun.elapsed() < Duration::from_secs(60) {
+fn wait_for_exit(pid: &str) -> bool {
+    let started = Instant::now();
+    while is_running(pid) && started.elapsed() < Duration::from_secs(60) {
         std::thread::yield_now();
     }
     !is_running(pid)
@@ -122,18 +122,18 @@ fn is_running(pid: &str) -> bool {
 }
 
 #[test]
-fn a_lease_that_nobody_renews_ends_the_command_although_it_takes_no_notice() {
-    let (peer, home) = (Fake::start(), home());
+fn failed_renewal_kills_a_command_that_ignores_sigterm() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED), (LOST, "")]);
     let script = "trap '' TERM; echo started > log; while :; do sleep 0.1; done";
-    let ended = locked(&peer, &["--ttl", "3"], script, home.path());
-    assert_exit(&ended, 4, "no peer could renew it in time");
+    let output = locked(&peer, &["--ttl", "3"], script, home.path());
+    assert_exit(&output, 4, "no peer could renew it in time");
     assert!(home.path().join("log").exists());
 }
 
 #[test]
-fn a_lease_that_was_over_before_the_release_is_told() {
-    let (peer, home) = (Fake::start(), home());
+fn reports_a_lease_that_expired_before_release() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED_LONG), (409, &lost())]);
     assert_exit(&locked(&peer, &["--ttl", "60"], "true", home.path()), 4, "the lease is over");
     peer.script(LOCK, &[(200, GRANTED_LONG), (LOST, "")]);
@@ -142,19 +142,19 @@ fn a_lease_that_was_over_before_the_release_is_told() {
 }
 
 #[test]
-fn signals_are_passed_on() {
-    let (peer, home) = (Fake::start(), home());
+fn forwards_signals() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED_LONG), (200, GRANTED_LONG)]);
     let script = "trap 'echo int; exit 9' INT; trap 'echo usr1; kill -INT $PPID' USR1; kill -USR1 $PPID; while :; do sleep 0.1; done";
     let args = ["lock", "n", "--ttl", "60", "--", "sh", "-c", script];
-    let ran = shoal(&[&peer.url], &args, home.path());
-    assert_exit(&ran, 9, "");
-    assert_eq!(text(&ran), "usr1\nint\n");
+    let output = shoal(&[&peer.url], &args, home.path());
+    assert_exit(&output, 9, "");
+    assert_eq!(text(&output), "usr1\nint\n");
 }
 
 #[test]
-fn an_interrupted_wait_gives_the_place_up() {
-    let (peer, home) = (Fake::start(), home());
+fn interrupted_wait_leaves_the_queue() {
+    let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(202, QUEUED)]);
     let mut waiting = command(&[&peer.url], &["lock", "n", "--", "true"], home.path());
     let waiting = waiting.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -167,13 +167,13 @@ fn an_interrupted_wait_gives_the_place_up() {
 }
 
 #[test]
-fn an_interrupted_wait_releases_what_was_granted_meanwhile() {
+fn interrupted_wait_releases_a_concurrent_grant() {
     let holds = String::from_utf8(problem(400, "invalid", "release needs the fence")).unwrap();
     // The withdrawal either is rejected because the lock is held, or succeeds just before the
     // acquisition arrives.
     for withdrawn in [(400, &*holds), (200, RELEASED)] {
         for holder in [None, Some("somebody else")] {
-            let (peer, home) = (Fake::start(), home());
+            let (peer, home) = (FakePeer::start(), home());
             peer.script(LOCK, &[(SILENT, ""), withdrawn, (200, RELEASED)]);
             let mut waiting = command(&[&peer.url], &["lock", "n", "--", "true"], home.path());
             let waiting = waiting.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -195,8 +195,8 @@ fn an_interrupted_wait_releases_what_was_granted_meanwhile() {
 }
 
 #[test]
-fn a_grant_that_cannot_be_renewed_at_once_is_released_with_its_fence() {
-    let (peer, home) = (Fake::start(), home());
+fn releases_a_grant_whose_first_renewal_fails() {
+    let (peer, home) = (FakePeer::start(), home());
     let stale = r#"{"state":"granted","fence":7,"expires_in_ms":0}"#;
     let no_leader = String::from_utf8(problem(503, "unavailable", "no leader")).unwrap();
     peer.script(LOCK, &[(200, stale), (503, &no_leader), (200, RELEASED)]);
@@ -206,7 +206,7 @@ fn a_grant_that_cannot_be_renewed_at_once_is_released_with_its_fence() {
 }
 
 #[test]
-fn the_help_says_what_becomes_of_the_command_when_the_client_is_killed() {
+fn help_explains_the_effect_of_sigkill() {
     let home = home();
     let help = text(&shoal(&["http://h"], &["lock", "--help"], home.path()));
     let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -219,8 +219,8 @@ fn interrupt(child: &Child) {
 }
 
 #[test]
-fn without_a_command_the_lock_is_shown() {
-    let (peer, home) = (Fake::start(), home());
+fn shows_the_lock_without_a_command() {
+    let (peer, home) = (FakePeer::start(), home());
     let free = r#"{"name":"n","owner":null,"fence":null,"waiting":0}"#;
     peer.script("GET /api/v1/locks/n", &[(200, free)]);
     let shown = shoal(&[&peer.url], &["lock", "n"], home.path());

@@ -4,20 +4,20 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use crate::fake::Fake;
+use crate::fake::FakePeer;
 use crate::{assert_exit, command, home, json, shoal, text};
 
 const FILE: &str = "config-home/shoal/profiles.toml";
 
 /// Starts a peer that accepts any token.
-pub(crate) fn peer() -> Fake {
-    let peer = Fake::start();
+pub(crate) fn peer() -> FakePeer {
+    let peer = FakePeer::start();
     peer.script("GET /api/v1/whoami", &[(200, r#"{"name":"ann","role":"user","created":"2026"}"#)]);
     peer
 }
 
-fn last_token(peer: &Fake) -> Option<String> {
-    let request = peer.seen("GET /api/v1/cluster").pop().unwrap();
+fn last_token(peer: &FakePeer) -> Option<String> {
+    let request = peer.recorded("GET /api/v1/cluster").pop().unwrap();
     request.headers.get("authorization").map(|header| header.replace("Bearer ", ""))
 }
 
@@ -105,7 +105,7 @@ fn concurrent_logins_are_all_saved() {
 }
 
 #[test]
-fn an_edited_file_is_understood_or_refused_without_showing_the_token() {
+fn parses_edited_profiles_without_leaking_the_token() {
     let (peer, home) = (peer(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     assert_exit(&run(&["login", "--token", "secret"]), 0, "");

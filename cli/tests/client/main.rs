@@ -74,10 +74,10 @@ fn shoal(peers: &[&str], args: &[&str], directory: &Path) -> Output {
 
 #[track_caller]
 fn assert_exit(output: &Output, status: i32, message: &str) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(status), "{said}");
-    assert!(said.contains(message), "expected {message:?} in {said:?}");
-    assert!(said.lines().count() <= 1, "more than a line: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(status), "{stderr}");
+    assert!(stderr.contains(message), "expected {message:?} in {stderr:?}");
+    assert!(stderr.lines().count() <= 1, "more than a line: {stderr}");
 }
 
 fn text(output: &Output) -> String {
@@ -95,12 +95,12 @@ fn names_in(directory: &Path) -> Vec<String> {
 }
 
 /// An address that refuses connections. Its socket stays bound, so no other test can listen there.
-struct Dead {
+struct DeadPeer {
     url: String,
     _bound: TcpSocket,
 }
 
-impl Dead {
+impl DeadPeer {
     fn bind() -> Self {
         let bound = TcpSocket::new_v4().unwrap();
         bound.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();

@@ -32,7 +32,7 @@ fn bucket(f: &Fixture, created: &str) {
 }
 
 #[test]
-fn a_different_empty_directory_deletes_nothing() {
+fn replaced_empty_source_deletes_nothing() {
     let f = synced(&["a", "d/b"]);
     replace(&f, "in");
     assert_exit(&f.run(PUSH), 4, "is not the directory that was synced last time");
@@ -79,7 +79,7 @@ fn a_restored_directory_can_be_emptied() {
 }
 
 #[test]
-fn a_different_empty_subdirectory_keeps_only_its_own_objects() {
+fn replaced_empty_subdirectory_keeps_its_objects() {
     let f = synced(&["kept", "disk/deep/a", "emptied/b", "removed/c"]);
     replace(&f, "in/disk");
     fs::remove_file(f.path("in/emptied/b")).unwrap();
@@ -182,14 +182,14 @@ fn different_objects_that_share_a_local_file_fail_the_download() {
 }
 
 #[test]
-fn uploading_a_directory_without_files_says_so() {
+fn warns_when_a_directory_has_no_files() {
     let f = Fixture::new();
     fs::create_dir(f.path("in")).unwrap();
     assert_exit(&f.run("upload in --to b/p"), 0, "in has no files");
 }
 
 #[test]
-fn a_closed_pipe_does_not_cut_a_recursive_change_short() {
+fn recursive_commands_finish_despite_a_closed_pipe() {
     let names: Vec<String> = (0..40).map(|number| format!("{number:02}")).collect();
     for (verb, method) in [("rm", "DELETE"), ("unpublish", "POST")] {
         let f = Fixture::new();

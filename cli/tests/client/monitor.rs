@@ -8,11 +8,11 @@ use protocol::api::{Health, Peer, PeerStatus, Queue, RepairStatus, Status};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
-use crate::fake::{CLUSTER, Fake, LOST};
-use crate::{Dead, assert_exit, command, home, login, shoal, text};
+use crate::fake::{CLUSTER, FakePeer, LOST};
+use crate::{DeadPeer, assert_exit, command, home, login, shoal, text};
 
 /// Starts a peer of a cluster that has warnings but no failures, and very long names.
-fn peer(cluster_id: &str, summary: &str) -> Fake {
+fn peer(cluster_id: &str, summary: &str) -> FakePeer {
     let peer = Peer {
         peer_id: "1".repeat(52),
         name: "倉庫\x1b[2J".repeat(6),
@@ -29,14 +29,14 @@ fn peer(cluster_id: &str, summary: &str) -> Fake {
         peers: vec![PeerStatus { peer, reachable: true, ..PeerStatus::default() }],
         ..Status::default()
     };
-    let fake = Fake::start();
+    let fake = FakePeer::start();
     fake.script("GET /api/v1/status", &[(200, &json!(status).to_string())]);
     fake
 }
 
 #[test]
 fn piped_and_json_status_show_the_usable_space() {
-    let (home, fake) = (home(), Fake::start());
+    let (home, fake) = (home(), FakePeer::start());
     let capacity = json!({ "state": "full", "summary": "", "replicas": 3, "raw_bytes": 9000,
         "usable_bytes": 2048, "free_bytes": 0, "writable_bytes": 0, "limited_by": ["b", "c"] });
     let mut status = json!(Status::default());
@@ -52,8 +52,8 @@ fn piped_and_json_status_show_the_usable_space() {
 }
 
 #[test]
-fn maintenance_commands_say_what_they_started() {
-    let (home, fake) = (home(), Fake::start());
+fn maintenance_commands_confirm_the_start() {
+    let (home, fake) = (home(), FakePeer::start());
     fake.script("POST /api/v1/repair/", &[(202, "")]);
     let run = |args: &[&str]| text(&shoal(&[&fake.url], args, home.path()));
     assert!(run(&["gc"]).starts_with("garbage collection started"));
@@ -118,7 +118,7 @@ fn cluster_status_leads_with_health_and_fits_a_terminal() {
 
 #[test]
 fn queue_and_repair_change_their_layout_only_on_a_terminal() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     peer.script("GET /api/v1/queue", &[(200, &json!(Queue::default()).to_string())]);
     peer.script("GET /api/v1/repair", &[(200, &json!(RepairStatus::default()).to_string())]);
     for (line, terminal, piped) in [
@@ -138,7 +138,7 @@ fn the_login_prompt_hides_the_token() {
     let mut terminal = Terminal::start(&[&peer.url], "login", home.path());
     terminal.wait_for("API token");
     assert!(!terminal.finish("secret\n").contains("secret"));
-    assert_eq!(peer.seen("GET /api/v1/whoami")[0].headers["authorization"], "Bearer secret");
+    assert_eq!(peer.recorded("GET /api/v1/whoami")[0].headers["authorization"], "Bearer secret");
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn top_prints_snapshots_when_piped() {
 
 #[test]
 fn the_exit_status_of_doctor_reflects_its_worst_finding() {
-    let (own, other, dead, home) = (peer("a", ""), peer("b", ""), Dead::bind(), home());
+    let (own, other, dead, home) = (peer("a", ""), peer("b", ""), DeadPeer::bind(), home());
     for (peers, status, message) in [
         (&[own.url.as_str()][..], 0, "warning"),
         (&[&dead.url, &own.url], 8, &dead.url),
@@ -187,7 +187,7 @@ fn the_exit_status_of_doctor_reflects_its_worst_finding() {
 
 #[test]
 fn a_peer_without_the_status_route_is_still_assessed() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     peer.script("GET /api/v1/cluster", &[(200, &CLUSTER.replace("null", "\"12D3KooX\""))]);
     let shown = Terminal::start(&[&peer.url], "cluster status", home.path()).finish("");
     assert!(shown.starts_with("Healthy") && shown.contains("assumes"), "{shown}");

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use protocol::Cid;
 use serde_json::{Value, json};
 
-use crate::fake::{Fake, LOST, OnContent, object, refused};
+use crate::fake::{FakePeer, LOST, OnContent, object, refused};
 use crate::{MIB, assert_exit, bytes_of, command, home, json as json_of, shoal, text, write_tree};
 
 /// Returns an object of the content `cid` as JSON.
@@ -15,8 +15,8 @@ fn meta(cid: Cid, size: usize) -> String {
 }
 
 #[test]
-fn a_file_becomes_the_object_that_is_named() {
-    let (peer, home) = (Fake::start(), home());
+fn uploads_a_file_as_a_named_object() {
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("photo.jpg"), b"hello").unwrap();
     let args =
         ["upload", "photo.jpg", "--to", "b/ä k/1", "--tag", "a=1&2", "--tag", "c=", "--public"];
@@ -25,12 +25,12 @@ fn a_file_becomes_the_object_that_is_named() {
     assert_exit(&uploaded, 0, "");
     let path = "/api/v1/objects/b/%C3%A4%20k/1";
     let query = "tag=a%3D1%262&tag=c%3D&public=true&replicas=2";
-    let seen = peer.seen(&format!("PUT {path}?{query}"));
-    assert_eq!(seen.len(), 1, "{:?}", peer.state.lock().unwrap().requests);
-    assert_eq!(seen[0].headers["content-type"], "image/jpeg");
-    assert_eq!(seen[0].headers["if-none-match"], "*");
-    assert_eq!(seen[0].headers["if-match"], "\"7\"");
-    assert_eq!(seen[0].headers["x-shoal-request"].len(), 32);
+    let recorded = peer.recorded(&format!("PUT {path}?{query}"));
+    assert_eq!(recorded.len(), 1, "{:?}", peer.state.lock().unwrap().requests);
+    assert_eq!(recorded[0].headers["content-type"], "image/jpeg");
+    assert_eq!(recorded[0].headers["if-none-match"], "*");
+    assert_eq!(recorded[0].headers["if-match"], "\"7\"");
+    assert_eq!(recorded[0].headers["x-shoal-request"].len(), 32);
 
     let rows = json_of(&shoal(
         &[&peer.url],
@@ -46,7 +46,7 @@ fn a_file_becomes_the_object_that_is_named() {
 
 #[test]
 fn several_files_and_trees_keep_their_own_names() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let tree = [("tree/x.txt", 3), ("tree/sub/y", 4), ("a.png", 1), ("b", 2)];
     write_tree(home.path(), &tree.map(|(name, bytes)| (name.to_owned(), bytes)));
     let put = |args: &[&str]| {
@@ -67,7 +67,10 @@ fn several_files_and_trees_keep_their_own_names() {
         put(&["tree/.", "a.png", "--to", "b/p"]),
         ["b/p/a.png", "b/p/tree/sub/y", "b/p/tree/x.txt"]
     );
-    assert_eq!(peer.seen("PUT /api/v1/objects/b/p/x.txt")[0].headers["content-type"], "text/plain");
+    assert_eq!(
+        peer.recorded("PUT /api/v1/objects/b/p/x.txt")[0].headers["content-type"],
+        "text/plain"
+    );
 
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     peer.state.lock().unwrap().requests.clear();
@@ -83,8 +86,8 @@ fn several_files_and_trees_keep_their_own_names() {
 }
 
 #[test]
-fn a_precondition_that_fails_is_exit_status_4_and_a_denial_5() {
-    let (peer, home) = (Fake::start(), home());
+fn failed_precondition_exits_4_and_denial_exits_5() {
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let put = "PUT /api/v1/objects/b/k";
@@ -102,7 +105,7 @@ fn a_precondition_that_fails_is_exit_status_4_and_a_denial_5() {
 
 #[test]
 fn an_exhausted_quota_is_a_denial() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
     let (_, document) = refused(507, "full", "bucket b may have 3 bytes");
     peer.script("PUT /api/v1/objects/b/k", &[(507, &document)]);
@@ -111,8 +114,8 @@ fn an_exhausted_quota_is_a_denial() {
 }
 
 #[test]
-fn a_refusal_that_no_peer_would_change_is_not_tried_elsewhere_nor_is_that_advised() {
-    let (peer, home) = (Fake::start(), home());
+fn final_errors_do_not_suggest_a_retry() {
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
     let append = |status, kind| {
         let (_, document) = refused(status, kind, "the answer is no");
@@ -132,8 +135,8 @@ fn a_refusal_that_no_peer_would_change_is_not_tried_elsewhere_nor_is_that_advise
     for (status, kind, exit) in finals {
         let failed = append(status, kind);
         assert_exit(&failed, exit, "the answer is no");
-        let said = String::from_utf8_lossy(&failed.stderr).into_owned();
-        assert!(!said.contains("other peer") && !said.contains("again"), "{said}");
+        let stderr = String::from_utf8_lossy(&failed.stderr).into_owned();
+        assert!(!stderr.contains("other peer") && !stderr.contains("again"), "{stderr}");
     }
     for (status, kind, exit) in [(503, "unavailable", 6), (429, "busy", 6), (500, "internal", 1)] {
         assert_exit(
@@ -145,17 +148,17 @@ fn a_refusal_that_no_peer_would_change_is_not_tried_elsewhere_nor_is_that_advise
 }
 
 #[test]
-fn a_peer_that_stored_another_object_is_found_out() {
-    let (peer, home) = (Fake::start(), home());
-    peer.state.lock().unwrap().on_content = OnContent::AnswerWrongly;
+fn detects_a_wrong_cid_for_an_uploaded_object() {
+    let (peer, home) = (FakePeer::start(), home());
+    peer.state.lock().unwrap().on_content = OnContent::ReturnWrongCid;
     fs::write(home.path().join("in"), b"hello").unwrap();
     let failed = shoal(&[&peer.url], &["upload", "in", "--to", "b/k"], home.path());
     assert_exit(&failed, 7, "do not rely on it");
 }
 
 #[test]
-fn a_lost_answer_is_asked_for_again_under_the_same_id() {
-    let (first, second) = (Fake::start(), Fake::start());
+fn retries_a_lost_response_with_the_same_request_id() {
+    let (first, second) = (FakePeer::start(), FakePeer::start());
     let home = home();
     fs::write(home.path().join("in"), bytes_of(1, 3 * MIB)).unwrap();
     let line = "PATCH /api/v1/objects/b/k?append";
@@ -163,33 +166,37 @@ fn a_lost_answer_is_asked_for_again_under_the_same_id() {
     second.script(line, &[(200, &meta(second.add_file(b"x").cid, 1))]);
     let peers = [first.url.as_str(), &second.url];
     assert_exit(&shoal(&peers, &["append", "b/k", "in"], home.path()), 0, "");
-    let id = |peer: &Fake| peer.seen(line)[0].headers["x-shoal-request"].clone();
+    let id = |peer: &FakePeer| peer.recorded(line)[0].headers["x-shoal-request"].clone();
     assert_eq!(id(&first), id(&second));
     assert_exit(&shoal(&peers, &["append", "b/k", "in"], home.path()), 0, "");
-    let ids: Vec<_> =
-        second.seen(line).iter().map(|seen| seen.headers["x-shoal-request"].clone()).collect();
+    let ids: Vec<_> = second
+        .recorded(line)
+        .iter()
+        .map(|recorded| recorded.headers["x-shoal-request"].clone())
+        .collect();
     assert_ne!(ids[0], ids[1], "another append is another request");
 }
 
 #[test]
-fn a_cluster_without_a_leader_is_asked_again_when_it_says() {
-    let (peer, home) = (Fake::start(), home());
+fn retries_a_leaderless_cluster_after_retry_after() {
+    let (peer, home) = (FakePeer::start(), home());
     let no_leader =
         r#"{"kind":"unavailable","status":503,"detail":"no leader","retry_after_ms":1}"#;
     let line = "POST /api/v1/objects/b/k";
     let cid = peer.add_file(b"x").cid;
     peer.script(line, &[(503, no_leader), (503, no_leader), (200, &meta(cid, 1))]);
     assert_exit(&shoal(&[&peer.url], &["restore", "b/k", "3"], home.path()), 0, "");
-    let seen = peer.seen(line);
-    assert_eq!(seen.len(), 3);
-    let ids: Vec<_> = seen.iter().map(|seen| &seen.headers["x-shoal-request"]).collect();
+    let recorded = peer.recorded(line);
+    assert_eq!(recorded.len(), 3);
+    let ids: Vec<_> =
+        recorded.iter().map(|recorded| &recorded.headers["x-shoal-request"]).collect();
     assert!(ids[0] == ids[1] && ids[1] == ids[2]);
-    assert_eq!(seen[0].body, r#"{"op":"restore","version":"3"}"#);
+    assert_eq!(recorded[0].body, r#"{"op":"restore","version":"3"}"#);
 }
 
 #[test]
 fn an_object_is_downloaded_by_its_blocks() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let bytes = bytes_of(2, 3 * MIB + 5);
     let cid = peer.add_file(&bytes).cid;
     peer.script("GET /api/v1/objects/b/p/k?meta", &[(200, &meta(cid, bytes.len()))]);
@@ -214,8 +221,8 @@ fn an_object_is_downloaded_by_its_blocks() {
 }
 
 #[test]
-fn stat_counts_blocks_and_those_that_the_version_before_lacks() {
-    let (peer, home) = (Fake::start(), home());
+fn stat_counts_total_and_new_blocks() {
+    let (peer, home) = (FakePeer::start(), home());
     let mut bytes = bytes_of(2, 3 * MIB);
     let before = peer.add_file(&bytes).cid;
     // The second MiB twice, and a new end.
@@ -245,8 +252,8 @@ fn stat_counts_blocks_and_those_that_the_version_before_lacks() {
 }
 
 #[test]
-fn listings_come_page_by_page() {
-    let (peer, home) = (Fake::start(), home());
+fn paginates_listings() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"x").cid;
     let page = |keys: &[&str], prefixes: &[&str], next: Option<&str>| {
         let object = |key| object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
@@ -283,8 +290,8 @@ fn listings_come_page_by_page() {
         text(&run(&["ls", "--owner", "ann"])).contains(" b/k"),
         "over all buckets, with theirs"
     );
-    let turning = page(&["k"], &[], Some("k"));
-    peer.script("GET /api/v1/objects/turn?", &[(200, &turning), (200, &turning)]);
+    let repeating = page(&["k"], &[], Some("k"));
+    peer.script("GET /api/v1/objects/turn?", &[(200, &repeating), (200, &repeating)]);
     assert_exit(&run(&["ls", "turn"]), 1, "the same page");
 
     let bucket = r#"{"name":"b","owner":"ann","created":"2026","objects":3,"versions":4,"bytes":5,"keep_versions":null,"quota_bytes":null,"quota_objects":null}"#;
@@ -297,8 +304,8 @@ fn listings_come_page_by_page() {
 }
 
 #[test]
-fn a_reader_that_leaves_a_listing_is_no_error() {
-    let (peer, home) = (Fake::start(), home());
+fn ls_succeeds_on_a_closed_pipe() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"x").cid;
     let rows = vec![meta(cid, 1); 1000].join(",");
     let page = format!(r#"{{"objects":[{rows}],"prefixes":[],"next":"n"}}"#);
@@ -311,8 +318,8 @@ fn a_reader_that_leaves_a_listing_is_no_error() {
 }
 
 #[test]
-fn removing_tells_what_was_there() {
-    let (peer, home) = (Fake::start(), home());
+fn rm_reports_what_it_removed() {
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let deleted = |key: &str, existed: bool| {
         let version = if existed { json!("9") } else { Value::Null };
@@ -329,11 +336,11 @@ fn removing_tells_what_was_there() {
     assert_exit(&run(&["rm", "b/k", "--version", "3"]), 0, "");
     assert_eq!(peer.requests_with("DELETE /api/v1/objects/b/k?version=3"), 1);
     assert_exit(&run(&["rm", "b/k", "--if-match", "9"]), 0, "");
-    let seen = peer.seen("DELETE /api/v1/objects/b/k").pop().unwrap();
-    assert_eq!(seen.headers["if-match"], "\"9\"");
+    let recorded = peer.recorded("DELETE /api/v1/objects/b/k").pop().unwrap();
+    assert_eq!(recorded.headers["if-match"], "\"9\"");
     assert_exit(&run(&["rm", "b/k", "--version", "3", "--if-match", "3"]), 0, "");
-    let seen = peer.seen("DELETE /api/v1/objects/b/k?version=3").pop().unwrap();
-    assert_eq!(seen.headers["if-match"], "\"3\"");
+    let recorded = peer.recorded("DELETE /api/v1/objects/b/k?version=3").pop().unwrap();
+    assert_eq!(recorded.headers["if-match"], "\"3\"");
 
     let cid = peer.add_file(b"x").cid;
     let row = |key: &str| object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
@@ -355,8 +362,8 @@ fn removing_tells_what_was_there() {
 }
 
 #[test]
-fn keys_with_dots_between_their_slashes_are_named_like_others() {
-    let (peer, home) = (Fake::start(), home());
+fn supports_keys_with_dot_segments() {
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"x").unwrap();
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let cid = peer.add_file(b"x").cid;
@@ -370,7 +377,7 @@ fn keys_with_dots_between_their_slashes_are_named_like_others() {
         let name = format!("b/{key}");
         assert_exit(&run(&["upload", "in", "--to", &name]), 0, "");
         assert_eq!(
-            peer.seen("PUT").pop().unwrap().line,
+            peer.recorded("PUT").pop().unwrap().line,
             format!("PUT /api/v1/objects/{name}").replace(key, path)
         );
         let object = object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
@@ -395,19 +402,19 @@ fn keys_with_dots_between_their_slashes_are_named_like_others() {
     assert_eq!(peer.state.lock().unwrap().requests.len(), before);
     peer.script("POST /api/v1/objects/b/l", &[(200, &meta(cid, 1))]);
     assert_exit(&run(&["mv", "b/..", "b/l"]), 0, "");
-    let body: Value = serde_json::from_str(&peer.seen("POST")[0].body).unwrap();
+    let body: Value = serde_json::from_str(&peer.recorded("POST")[0].body).unwrap();
     assert_eq!(body, json!({ "op": "move", "from": { "bucket": "b", "key": ".." } }));
 }
 
 #[test]
 fn copies_moves_and_tags_send_no_bytes() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let cid = peer.add_file(b"x").cid;
     let body = |line: &str| {
-        let seen = peer.seen(line).pop().unwrap();
-        let body: Value = serde_json::from_str(&seen.body).unwrap();
-        (body, seen.headers)
+        let recorded = peer.recorded(line).pop().unwrap();
+        let body: Value = serde_json::from_str(&recorded.body).unwrap();
+        (body, recorded.headers)
     };
     peer.script("POST /api/v1/objects/c/", &[(200, &meta(cid, 1))]);
     assert_exit(
@@ -431,51 +438,51 @@ fn copies_moves_and_tags_send_no_bytes() {
     let (set, headers) = body(post);
     assert_eq!(set, json!({ "op": "set", "tags": { "c": "3" } }));
     assert_eq!(headers["if-match"], "\"7\"");
-    assert_eq!(peer.seen(post).len(), 2, "read and set again after somebody else wrote");
+    assert_eq!(peer.recorded(post).len(), 2, "read and set again after somebody else wrote");
     assert_eq!(text(&run(&["tag", "b/k"])), "a=1\n");
     peer.script(post, &[(412, &conflict)]);
     assert_exit(&run(&["tag", "b/k", "c=3"]), 4, "somebody was first");
 }
 
 #[test]
-fn an_update_needs_the_object_and_keeps_what_is_said_of_it() {
-    let (peer, home) = (Fake::start(), home());
+fn update_requires_the_object_and_keeps_its_labels() {
+    let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in.png"), b"new").unwrap();
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     assert_exit(&run(&["update", "in.png", "b/k"]), 3, "no peer has it");
     peer.script("GET /api/v1/objects/b/k?meta", &[(200, &meta(peer.add_file(b"old").cid, 3))]);
     assert_exit(&run(&["update", "in.png", "b/k"]), 0, "");
-    let seen = &peer.seen("PUT /api/v1/objects/b/k?tag=a%3D1")[0];
-    let sent = (&*seen.headers["if-match"], &*seen.headers["content-type"]);
+    let recorded = &peer.recorded("PUT /api/v1/objects/b/k?tag=a%3D1")[0];
+    let sent = (&*recorded.headers["if-match"], &*recorded.headers["content-type"]);
     assert_eq!(sent, ("\"7\"", "text/plain"));
     assert_exit(&run(&["update", "in.png", "b/k", "--if-match", "7"]), 0, "");
-    assert_eq!(peer.seen("PUT /api/v1/objects/b/k")[1].headers["if-match"], "\"7\"");
+    assert_eq!(peer.recorded("PUT /api/v1/objects/b/k")[1].headers["if-match"], "\"7\"");
 }
 
 #[test]
-fn bytes_are_written_into_an_object() {
-    let (peer, home) = (Fake::start(), home());
+fn write_and_append_send_patch_requests() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"x").cid;
     peer.script("PATCH /api/v1/objects/b/k?", &[(200, &meta(cid, 1))]);
     fs::write(home.path().join("in"), b"hello").unwrap();
     let stdin = fs::File::open(home.path().join("in")).unwrap();
     let mut write = command(&[&peer.url], &["write", "b/k", "--offset", "9"], home.path());
     assert_exit(&write.stdin(stdin).output().unwrap(), 0, "");
-    let seen = &peer.seen("PATCH /api/v1/objects/b/k?offset=9")[0];
-    assert_eq!(seen.body, "hello");
+    let recorded = &peer.recorded("PATCH /api/v1/objects/b/k?offset=9")[0];
+    assert_eq!(recorded.body, "hello");
     let row = json_of(&shoal(
         &[&peer.url],
         &["append", "b/k", "in", "--json", "--if-match", "7"],
         home.path(),
     ));
     assert_eq!(row["version"], "7");
-    let seen = &peer.seen("PATCH /api/v1/objects/b/k?append")[0];
-    assert_eq!((&*seen.body, &*seen.headers["if-match"]), ("hello", "\"7\""));
+    let recorded = &peer.recorded("PATCH /api/v1/objects/b/k?append")[0];
+    assert_eq!((&*recorded.body, &*recorded.headers["if-match"]), ("hello", "\"7\""));
 }
 
 #[test]
-fn what_a_search_found_is_marked_on_terminals_only() {
-    let (peer, home) = (Fake::start(), home());
+fn piped_search_results_are_not_highlighted() {
+    let (peer, home) = (FakePeer::start(), home());
     let hit = json!({
         "cluster": "home\u{1b}[2J", "cluster_id": "00", "bucket": "b", "key": "os\u{1b}[2Jlo", "cid": "bafy", "size": 1,
         "content_type": "text/plain", "owner": "ann", "tags": {}, "modified": "2024-01-01T00:00:00Z", "score": 1.0,
@@ -490,8 +497,8 @@ fn what_a_search_found_is_marked_on_terminals_only() {
 }
 
 #[test]
-fn content_without_a_name_is_published_by_its_cid() {
-    let (peer, home) = (Fake::start(), home());
+fn publishes_unnamed_content_by_cid() {
+    let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"hello").cid.to_string();
     let pin = json!({
         "bucket": null, "key": null, "cid": cid, "size": 5, "version": null, "content_type": "application/octet-stream",
@@ -501,10 +508,10 @@ fn content_without_a_name_is_published_by_its_cid() {
     let published = shoal(&[&peer.url], &["publish", &cid], home.path());
     assert_exit(&published, 0, "");
     assert_eq!(text(&published), format!("published {cid}\n"));
-    let seen = peer.seen(&format!("PATCH /api/v1/content/{cid}"));
-    assert_eq!(seen[0].body, r#"{"public":true}"#);
+    let recorded = peer.recorded(&format!("PATCH /api/v1/content/{cid}"));
+    assert_eq!(recorded[0].body, r#"{"public":true}"#);
     let withdrawn = shoal(&[&peer.url], &["unpublish", &cid], home.path());
     assert_exit(&withdrawn, 0, "");
-    let seen = peer.seen(&format!("PATCH /api/v1/content/{cid}"));
-    assert_eq!(seen[1].body, r#"{"public":false}"#);
+    let recorded = peer.recorded(&format!("PATCH /api/v1/content/{cid}"));
+    assert_eq!(recorded[1].body, r#"{"public":false}"#);
 }

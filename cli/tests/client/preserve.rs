@@ -54,12 +54,12 @@ fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
     let f = fixture(2, &json!({ "mode": "100640", "mtime": "1000.5" }));
     assert_exit(&f.run("sync --preserve shoal://b/p in"), 0, "");
     assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
-    assert!(f.peer.seen("POST /api/v1/objects/").is_empty());
+    assert!(f.peer.recorded("POST /api/v1/objects/").is_empty());
     list(&f, &json!({ "mode": "100640", "mtime": "7", "uid": "5" }));
     assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
     let body = r#"{"op":"set","metadata":{"mode":"100640","mtime":"1000.5","uid":"5"}}"#;
-    assert_eq!(f.peer.seen("POST /api/v1/objects/")[0].body, body);
-    assert!(f.peer.seen("PUT /api/v1/objects/").is_empty());
+    assert_eq!(f.peer.recorded("POST /api/v1/objects/")[0].body, body);
+    assert!(f.peer.recorded("PUT /api/v1/objects/").is_empty());
 }
 
 #[test]

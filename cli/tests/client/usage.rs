@@ -1,11 +1,11 @@
 //! Usage errors, suggestions and completions.
 
-use crate::fake::Fake;
-use crate::{Dead, assert_exit, command, home, shoal, text};
+use crate::fake::FakePeer;
+use crate::{DeadPeer, assert_exit, command, home, shoal, text};
 
 #[test]
 fn a_usage_error_names_its_subject_or_suggests_a_fix() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     for (line, message) in [
         ("uplaod f", "did you mean `shoal upload`?"),
         ("sl", "`shoal ls`"),
@@ -35,7 +35,7 @@ fn a_usage_error_names_its_subject_or_suggests_a_fix() {
 
 #[test]
 fn endpoints_before_and_after_the_command_are_all_used() {
-    let (peer, dead, home) = (Fake::start(), Dead::bind(), home());
+    let (peer, dead, home) = (FakePeer::start(), DeadPeer::bind(), home());
     for (first, second) in [(&peer.url, &dead.url), (&dead.url, &peer.url)] {
         let args = ["--endpoint", first, "cluster", "status", &format!("--endpoint={second}")];
         assert_exit(&shoal(&[], &args, home.path()), 0, "");
@@ -44,7 +44,7 @@ fn endpoints_before_and_after_the_command_are_all_used() {
 
 #[test]
 fn a_misspelled_variable_is_reported_and_an_empty_one_is_unset() {
-    let (peer, home) = (Fake::start(), home());
+    let (peer, home) = (FakePeer::start(), home());
     let mut status = command(&[&peer.url], &["cluster", "status"], home.path());
     status.envs([("SHOAL_CACERT", "x"), ("SHOAL_TOKEN", ""), ("SHOAL_PROFILE", "")]);
     assert_exit(&status.output().unwrap(), 0, "SHOAL_CACERT; did you mean SHOAL_CA_CERT?");

@@ -62,7 +62,7 @@ fn stat_and_listings_show_every_kind_of_public_access_and_lock() {
 }
 
 #[test]
-fn stat_knows_a_public_cid_and_that_an_older_version_is_private() {
+fn stat_shows_public_cids_and_private_older_versions() {
     let f = Fixture::new();
     let older = version(&f, "k", &json!({ "public": true, "current": false }));
     respond(&f, "GET objects/b/k?meta", &older);
@@ -99,7 +99,7 @@ fn publish_prints_links() {
 }
 
 #[test]
-fn unpublish_says_what_stays_public() {
+fn unpublish_warns_about_remaining_public_access() {
     let f = Fixture::new();
     f.remote(&["k"]);
     respond(&f, "GET buckets/b", &bucket(&json!({ "public_read": true })));

@@ -8,14 +8,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::limits::{BLOCK_BYTES_MAX, WAY_BLOCKS_MAX};
+use protocol::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX};
 use protocol::{Cid, Fault};
 use tokio::time::sleep;
 
-use super::{ANSWER_TIMEOUT, Endpoints, First};
+use super::{Endpoints, REQUEST_TIMEOUT, Routing};
 use crate::client::origin::Origin;
-use crate::client::request::Question;
-use crate::client::response::{body, verified};
+use crate::client::request::ApiRequest;
+use crate::client::response::{body, verify_block};
 
 /// Concurrent block requests, across all transfers of this process.
 pub(crate) const BLOCK_REQUESTS_MAX: usize = 16;
@@ -30,45 +30,45 @@ impl Endpoints {
     /// The most specific error from the endpoints, which is [`Kind::Corrupt`] if one sent corrupt
     /// bytes.
     pub(crate) async fn block(&self, origin: Origin<'_>, cid: Cid) -> Result<Bytes, Fault> {
-        self.block_below(origin, &[], cid).await
+        self.block_with_ancestors(origin, &[], cid).await
     }
 
-    /// Like [`Self::block`], with the path `above` from the root to the block's parent. The path
+    /// Like [`Self::block`], with the path `ancestors` from the root to the block's parent. The path
     /// also gives access to another cluster's public content.
     ///
     /// # Errors
     /// As [`Self::block`].
-    pub(crate) async fn block_below(
+    pub(crate) async fn block_with_ancestors(
         &self,
         origin: Origin<'_>,
-        above: &[Cid],
+        ancestors: &[Cid],
         cid: Cid,
     ) -> Result<Bytes, Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
         // Other clusters reject a longer path, and this cluster can find its own blocks without
         // one.
-        let above = if above.len() > WAY_BLOCKS_MAX { &[] } else { above };
-        let below = above.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
-        let question = Question::get(format!("blocks/{cid}"), format!("get block {cid}"))
+        let ancestors = if ancestors.len() > BLOCK_PATH_LENGTH_MAX { &[] } else { ancestors };
+        let below = ancestors.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
+        let request = ApiRequest::get(format!("blocks/{cid}"), format!("get block {cid}"))
             .parameter_if("below", Some(below).filter(|below| !below.is_empty()));
-        let question = origin.apply(question).within(QUEUED_BLOCK_TIMEOUT);
-        self.ask(First::InTurn, async |peer| {
-            let hangs = async {
-                sleep(ANSWER_TIMEOUT).await;
+        let request = origin.apply(request).timeout(QUEUED_BLOCK_TIMEOUT);
+        self.with_failover(Routing::RoundRobin, async |peer| {
+            let hang_detector = async {
+                sleep(REQUEST_TIMEOUT).await;
                 while self.is_responsive(peer).await {
-                    sleep(ANSWER_TIMEOUT).await;
+                    sleep(REQUEST_TIMEOUT).await;
                 }
-                let why = format!("no response within {} s", ANSWER_TIMEOUT.as_secs());
-                peer.broken(&question.doing, &why)
+                let reason = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
+                peer.connection_error(&request.operation, &reason)
             };
             let response = tokio::select! {
                 biased; // a response counts, even if it came late
-                response = Box::pin(question.ask_peer(self, peer)) => response?,
-                refusal = Box::pin(hangs) => return Err(refusal),
+                response = Box::pin(request.send_to(self, peer)) => response?,
+                failure = Box::pin(hang_detector) => return Err(failure),
             };
             let bytes = body(peer, response, BLOCK_BYTES_MAX as usize).await?;
-            verified(peer, cid, bytes).await
+            verify_block(peer, cid, bytes).await
         })
         .await
     }
@@ -77,9 +77,12 @@ impl Endpoints {
     ///
     /// # Errors
     /// The most specific error from the endpoints.
-    pub(crate) async fn put_block(&self, question: &Question) -> Result<(), Fault> {
+    pub(crate) async fn put_block(&self, request: &ApiRequest) -> Result<(), Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
-        self.ask(First::InTurn, async |peer| question.ask_peer(self, peer).await.map(drop)).await
+        self.with_failover(Routing::RoundRobin, async |peer| {
+            request.send_to(self, peer).await.map(drop)
+        })
+        .await
     }
 }

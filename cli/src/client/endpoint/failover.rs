@@ -1,6 +1,6 @@
 //! Runs a request against the endpoints, with failover and retries.
 //!
-//! [`Endpoints::ask`] tries the next endpoint if one is unreachable, drops the connection, is busy
+//! [`Endpoints::with_failover`] tries the next endpoint if one is unreachable, drops the connection, is busy
 //! or returns corrupt data. An endpoint that failed is tried last until it succeeds again.
 #![expect(
     clippy::disallowed_methods,
@@ -14,8 +14,8 @@ use protocol::{Fault, Kind};
 use tokio::time::{Instant, sleep};
 
 use super::{Endpoint, Endpoints};
-use crate::client::refusal::{BUSY_WAIT_MAX, Refusal};
-use crate::client::response::answer;
+use crate::client::error::{EndpointError, RETRY_DELAY_MAX};
+use crate::client::response::send_request;
 
 /// Rounds over all endpoints while they are busy. The pause doubles every third round, so that the
 /// clients of one peer all get a turn. With `Retry-After: 1`, the rounds take about half a minute.
@@ -24,17 +24,17 @@ const ROUNDS_MAX: u32 = 10;
 /// How long to retry `Unavailable` errors without a `Retry-After`, such as those before a crashed
 /// peer is detected. If the errors come at once, [`ROUNDS_MAX`] ends the retries after seven
 /// seconds.
-pub(crate) const UNAVAILABLE_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Which endpoint a request tries first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum First {
+pub(crate) enum Routing {
     /// The first working one, in the configured order.
-    Named,
+    InOrder,
     /// Round robin, to spread the load.
-    InTurn,
+    RoundRobin,
     /// Only the one that last succeeded, for requests about that peer's own state.
-    Same,
+    LastUsed,
 }
 
 impl Endpoints {
@@ -43,79 +43,80 @@ impl Endpoints {
     ///
     /// # Errors
     /// The most specific error from the endpoints.
-    pub(crate) async fn ask<T>(
+    pub(crate) async fn with_failover<T>(
         &self,
-        first: First,
-        attempt: impl AsyncFnMut(&Endpoint) -> Result<T, Refusal>,
+        routing: Routing,
+        attempt: impl AsyncFnMut(&Endpoint) -> Result<T, EndpointError>,
     ) -> Result<T, Fault> {
-        self.ask_for(first, UNAVAILABLE_PATIENCE, attempt).await
+        self.with_failover_within(routing, UNAVAILABLE_TIMEOUT, attempt).await
     }
 
-    /// Like [`Self::ask`], but retries `Unavailable` errors without a `Retry-After` for `patience`.
+    /// Like [`Self::with_failover`], but retries `Unavailable` errors without a `Retry-After` for `unavailable_timeout`.
     ///
     /// # Errors
-    /// As [`Self::ask`].
-    pub(crate) async fn ask_for<T>(
+    /// As [`Self::with_failover`].
+    pub(crate) async fn with_failover_within<T>(
         &self,
-        first: First,
-        patience: Duration,
-        mut attempt: impl AsyncFnMut(&Endpoint) -> Result<T, Refusal>,
+        routing: Routing,
+        unavailable_timeout: Duration,
+        mut attempt: impl AsyncFnMut(&Endpoint) -> Result<T, EndpointError>,
     ) -> Result<T, Fault> {
-        let (begun, mut round) = (Instant::now(), 1);
+        let (started, mut round) = (Instant::now(), 1);
         loop {
-            let mut worst: Option<Refusal> = None;
-            for index in self.order(first) {
+            let mut worst: Option<EndpointError> = None;
+            for index in self.order(routing) {
                 let peer = &self.peers[index];
                 let outcome = match self.probe(peer).await {
                     Ok(()) => attempt(peer).await,
-                    Err(refusal) => Err(refusal),
+                    Err(failure) => Err(failure),
                 };
-                let refusal = match outcome {
+                let failure = match outcome {
                     Ok(done) => {
                         peer.has_failed.store(false, Ordering::Relaxed);
                         self.last.store(index, Ordering::Relaxed);
                         return Ok(done);
                     }
-                    Err(Refusal::Final(fault)) => return Err(fault),
-                    Err(refusal) => refusal,
+                    Err(EndpointError::Final(fault)) => return Err(fault),
+                    Err(failure) => failure,
                 };
-                if refusal.is_the_peers() {
+                if failure.is_peer_fault() {
                     peer.has_failed.store(true, Ordering::Relaxed);
                 }
-                if worst.as_ref().is_none_or(|worst| refusal.weight() > worst.weight()) {
-                    worst = Some(refusal);
+                if worst.as_ref().is_none_or(|worst| failure.specificity() > worst.specificity()) {
+                    worst = Some(failure);
                 }
             }
             let worst = worst.expect("at least one endpoint was asked");
-            let is_patient = begun.elapsed() < patience;
-            let Some(wait) = worst.busy_wait(is_patient).filter(|_| round < ROUNDS_MAX) else {
-                return Err(self.advised(worst));
+            let retry_unavailable = started.elapsed() < unavailable_timeout;
+            let Some(wait) = worst.retry_delay(retry_unavailable).filter(|_| round < ROUNDS_MAX)
+            else {
+                return Err(self.with_remedy(worst));
             };
-            sleep((wait * 2_u32.pow(round / 3)).min(BUSY_WAIT_MAX)).await;
+            sleep((wait * 2_u32.pow(round / 3)).min(RETRY_DELAY_MAX)).await;
             round += 1;
         }
     }
 
     /// Checks that an endpoint responds before its first use, if there are others to fall back on.
-    async fn probe(&self, peer: &Endpoint) -> Result<(), Refusal> {
-        if self.peers.len() > 1 && !peer.is_known.load(Ordering::Relaxed) {
+    async fn probe(&self, peer: &Endpoint) -> Result<(), EndpointError> {
+        if self.peers.len() > 1 && !peer.is_probed.load(Ordering::Relaxed) {
             let request = self.http.get(peer.url_of("readyz"));
-            match answer(peer, "connect", request, peer.probe_timeout()).await {
+            match send_request(peer, "connect", request, peer.probe_timeout()).await {
                 // Any response shows that it is reachable, even "not ready".
-                Ok(_) | Err(Refusal::Final(_) | Refusal::Answered(_)) => {}
-                Err(refusal @ Refusal::Unreachable(_)) => return Err(refusal),
+                Ok(_) | Err(EndpointError::Final(_) | EndpointError::Response(_)) => {}
+                Err(failure @ EndpointError::Unreachable(_)) => return Err(failure),
             }
-            peer.is_known.store(true, Ordering::Relaxed);
+            peer.is_probed.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    fn order(&self, first: First) -> Vec<usize> {
+    fn order(&self, routing: Routing) -> Vec<usize> {
         let count = self.peers.len();
-        let start = match first {
-            First::Same => return vec![self.last.load(Ordering::Relaxed)],
-            First::Named => 0,
-            First::InTurn => self.turn.fetch_add(1, Ordering::Relaxed),
+        let start = match routing {
+            Routing::LastUsed => return vec![self.last.load(Ordering::Relaxed)],
+            Routing::InOrder => 0,
+            Routing::RoundRobin => self.next_start.fetch_add(1, Ordering::Relaxed),
         };
         let mut order: Vec<usize> = (0..count).map(|i| (start.wrapping_add(i)) % count).collect();
         // The sort is stable, so the working endpoints keep their order, as do the failed ones.
@@ -124,21 +125,23 @@ impl Endpoints {
     }
 
     /// Converts the final refusal to an error with a remedy.
-    fn advised(&self, refusal: Refusal) -> Fault {
-        let advice = match &refusal {
-            Refusal::Unreachable(fault) if fault.kind == Kind::Unavailable => {
+    fn with_remedy(&self, failure: EndpointError) -> Fault {
+        let advice = match &failure {
+            EndpointError::Unreachable(fault) if fault.kind == Kind::Unavailable => {
                 "; check that shoald is running there, or name another peer with --endpoint"
             }
             // The server puts its own advice after a semicolon.
-            Refusal::Answered(fault)
+            EndpointError::Response(fault)
                 if matches!(fault.kind, Kind::Busy | Kind::Unavailable)
                     && !fault.detail.contains("; ") =>
             {
                 "; try again later"
             }
-            Refusal::Unreachable(_) | Refusal::Answered(_) | Refusal::Final(_) => "",
+            EndpointError::Unreachable(_)
+            | EndpointError::Response(_)
+            | EndpointError::Final(_) => "",
         };
-        let mut fault = refusal.into_fault();
+        let mut fault = failure.into_fault();
         if self.peers.len() > 1 {
             fault.detail.push_str(&format!(" ({} endpoints tried)", self.peers.len()));
         }
@@ -155,15 +158,15 @@ mod tests {
 
     use protocol::{Fault, Kind};
 
-    use super::{Endpoint, Endpoints, First};
-    use crate::client::refusal::Refusal;
+    use super::{Endpoint, Endpoints, Routing};
+    use crate::client::error::EndpointError;
     use crate::client::token::Token;
 
     fn endpoints(urls: &[&str]) -> Endpoints {
         let urls: Vec<_> = urls.iter().map(|url| (*url).to_owned()).collect();
         let endpoints = Endpoints::new(&urls, &Token::default()).unwrap();
         // Skip the probes, because these endpoints do not exist.
-        endpoints.peers.iter().for_each(|peer| peer.is_known.store(true, Ordering::Relaxed));
+        endpoints.peers.iter().for_each(|peer| peer.is_probed.store(true, Ordering::Relaxed));
         endpoints
     }
 
@@ -173,114 +176,130 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_read_and_nonsense_is_refused() {
+    fn parses_and_validates_endpoints() {
         let peers = endpoints(&["127.0.0.1:4780", "http://[::1]:1/", "http://host/below"]).peers;
-        let shown: Vec<_> = peers.iter().map(ToString::to_string).collect();
-        assert_eq!(shown, ["http://127.0.0.1:4780", "http://[::1]:1", "http://host/below"]);
-        for wrong in ["ftp://host", "http://", ""] {
-            let refused = Endpoints::new(&[wrong.to_owned()], &Token::default()).unwrap_err();
-            assert_eq!(refused.kind, Kind::Invalid, "{wrong}");
+        let urls: Vec<_> = peers.iter().map(ToString::to_string).collect();
+        assert_eq!(urls, ["http://127.0.0.1:4780", "http://[::1]:1", "http://host/below"]);
+        for invalid in ["ftp://host", "http://", ""] {
+            let refused = Endpoints::new(&[invalid.to_owned()], &Token::default()).unwrap_err();
+            assert_eq!(refused.kind, Kind::Invalid, "{invalid}");
         }
     }
 
     #[test]
-    fn a_peer_that_failed_is_asked_last_from_then_on() {
+    fn tries_a_failed_endpoint_last() {
         let endpoints = endpoints(&["http://dead", "http://live"]);
-        let mut asked = Vec::new();
+        let mut attempts = Vec::new();
         for _ in 0..2 {
-            let answer = run(endpoints.ask(First::Named, async |peer| {
-                asked.push(peer.to_string());
+            let result = run(endpoints.with_failover(Routing::InOrder, async |peer| {
+                attempts.push(peer.to_string());
                 match peer.to_string().as_str() {
-                    "http://dead" => Err(peer.broken("ask", &"refused")),
+                    "http://dead" => Err(peer.connection_error("ask", &"refused")),
                     _ => Ok(()),
                 }
             }));
-            assert_eq!(answer, Ok(()));
+            assert_eq!(result, Ok(()));
         }
-        assert_eq!(asked, ["http://dead", "http://live", "http://live"]);
+        assert_eq!(attempts, ["http://dead", "http://live", "http://live"]);
     }
 
     #[test]
-    fn what_is_one_peers_own_is_asked_of_no_other() {
+    fn last_used_routing_does_not_fail_over() {
         let endpoints = endpoints(&["http://dead", "http://live", "http://other"]);
-        let answers = |peer: &Endpoint| match peer.to_string().as_str() {
-            "http://dead" => Err(peer.broken("ask", &"refused")),
+        let responses = |peer: &Endpoint| match peer.to_string().as_str() {
+            "http://dead" => Err(peer.connection_error("ask", &"refused")),
             _ => Ok(()),
         };
-        assert_eq!(run(endpoints.ask(First::Named, async |peer| answers(peer))), Ok(()));
-        let mut asked = Vec::new();
+        assert_eq!(
+            run(endpoints.with_failover(Routing::InOrder, async |peer| responses(peer))),
+            Ok(())
+        );
+        let mut attempts = Vec::new();
         for _ in 0..2 {
             // The peer is stopping and sends a `Retry-After`.
-            let answer = run(endpoints.ask(First::Same, async |peer| {
-                asked.push(peer.to_string());
-                Err::<(), _>(Refusal::of_answer(Fault::busy("stopping", Duration::from_secs(5))))
+            let result = run(endpoints.with_failover(Routing::LastUsed, async |peer| {
+                attempts.push(peer.to_string());
+                Err::<(), _>(EndpointError::from_response(Fault::busy(
+                    "stopping",
+                    Duration::from_secs(5),
+                )))
             }));
-            assert_eq!(answer.unwrap_err().kind, Kind::Busy);
+            assert_eq!(result.unwrap_err().kind, Kind::Busy);
         }
-        assert!(asked.len() > 2 && asked.iter().all(|peer| peer == "http://live"), "{asked:?}");
+        assert!(
+            attempts.len() > 2 && attempts.iter().all(|peer| peer == "http://live"),
+            "{attempts:?}"
+        );
     }
 
     #[test]
-    fn the_most_telling_refusal_is_reported() {
+    fn reports_the_most_specific_error() {
         let endpoints = endpoints(&["http://a", "http://b", "http://c"]);
-        let mut answers = [Kind::NotFound, Kind::Corrupt, Kind::Unavailable].into_iter();
-        let answer = run(endpoints.ask(First::Named, async |_| {
-            Err::<(), _>(Refusal::of_answer(Fault::new(answers.next().unwrap(), "no")))
+        let mut responses = [Kind::NotFound, Kind::Corrupt, Kind::Unavailable].into_iter();
+        let result = run(endpoints.with_failover(Routing::InOrder, async |_| {
+            Err::<(), _>(EndpointError::from_response(Fault::new(responses.next().unwrap(), "no")))
         }));
-        assert_eq!(answer.unwrap_err().kind, Kind::Corrupt);
+        assert_eq!(result.unwrap_err().kind, Kind::Corrupt);
     }
 
     #[test]
-    fn a_busy_peer_is_asked_again_after_the_time_it_names_but_not_for_ever() {
+    fn retries_a_busy_peer_a_bounded_number_of_times() {
         let endpoints = endpoints(&["http://a"]);
-        let mut asked = 0;
-        let answer = run(endpoints.ask(First::Named, async |_| {
-            asked += 1;
-            if asked < 3 {
-                return Err(Refusal::of_answer(Fault::busy("full", Duration::from_secs(1))));
+        let mut attempts = 0;
+        let result = run(endpoints.with_failover(Routing::InOrder, async |_| {
+            attempts += 1;
+            if attempts < 3 {
+                return Err(EndpointError::from_response(Fault::busy(
+                    "full",
+                    Duration::from_secs(1),
+                )));
             }
-            Ok(asked)
+            Ok(attempts)
         }));
-        assert_eq!(answer, Ok(3));
-        let for_ever = run(endpoints.ask(First::Named, async |_| {
-            Err::<(), _>(Refusal::of_answer(Fault::busy("full", Duration::from_secs(3600))))
+        assert_eq!(result, Ok(3));
+        let always_busy = run(endpoints.with_failover(Routing::InOrder, async |_| {
+            Err::<(), _>(EndpointError::from_response(Fault::busy(
+                "full",
+                Duration::from_secs(3600),
+            )))
         }));
-        assert_eq!(for_ever.unwrap_err().kind, Kind::Busy);
+        assert_eq!(always_busy.unwrap_err().kind, Kind::Busy);
     }
 
     #[test]
-    fn what_cannot_be_done_for_now_is_asked_for_again_but_not_for_long() {
+    fn retries_unavailable_errors_until_the_timeout() {
         let endpoints = endpoints(&["http://a", "http://b"]);
-        let unavailable = || Refusal::of_answer(Fault::new(Kind::Unavailable, "nobody has it"));
-        let mut asked = 0;
-        let answer = run(endpoints.ask(First::Named, async |_| {
-            asked += 1;
-            if asked < 9 { Err(unavailable()) } else { Ok(()) }
+        let unavailable =
+            || EndpointError::from_response(Fault::new(Kind::Unavailable, "nobody has it"));
+        let mut attempts = 0;
+        let result = run(endpoints.with_failover(Routing::InOrder, async |_| {
+            attempts += 1;
+            if attempts < 9 { Err(unavailable()) } else { Ok(()) }
         }));
-        assert_eq!(answer, Ok(()));
+        assert_eq!(result, Ok(()));
         // If each attempt takes ten seconds, one round uses up the retry time.
-        for (takes, most) in [(0, 10), (10, 20)] {
-            let (answer, elapsed) = run(async {
-                let begun = tokio::time::Instant::now();
-                let answer = endpoints.ask(First::Named, async |_| {
-                    tokio::time::sleep(Duration::from_secs(takes)).await;
+        for (delay_s, limit_s) in [(0, 10), (10, 20)] {
+            let (result, elapsed) = run(async {
+                let started = tokio::time::Instant::now();
+                let result = endpoints.with_failover(Routing::InOrder, async |_| {
+                    tokio::time::sleep(Duration::from_secs(delay_s)).await;
                     Err::<(), _>(unavailable())
                 });
-                (answer.await, begun.elapsed())
+                (result.await, started.elapsed())
             });
-            assert_eq!(answer.unwrap_err().kind, Kind::Unavailable);
-            assert!(elapsed <= Duration::from_secs(most), "{elapsed:?}");
+            assert_eq!(result.unwrap_err().kind, Kind::Unavailable);
+            assert!(elapsed <= Duration::from_secs(limit_s), "{elapsed:?}");
         }
     }
 
     #[test]
-    fn what_no_peer_can_mend_is_not_asked_of_the_next() {
+    fn does_not_fail_over_on_a_final_error() {
         let endpoints = endpoints(&["http://a", "http://b"]);
-        let mut asked = 0;
-        let answer = run(endpoints.ask(First::Named, async |_| {
-            asked += 1;
-            Err::<(), _>(Refusal::of_answer(Fault::new(Kind::Full, "no room")))
+        let mut attempts = 0;
+        let result = run(endpoints.with_failover(Routing::InOrder, async |_| {
+            attempts += 1;
+            Err::<(), _>(EndpointError::from_response(Fault::new(Kind::Full, "no room")))
         }));
-        assert_eq!((answer.unwrap_err().kind, asked), (Kind::Full, 1));
+        assert_eq!((result.unwrap_err().kind, attempts), (Kind::Full, 1));
     }
 }

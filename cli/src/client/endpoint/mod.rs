@@ -15,14 +15,14 @@ use reqwest::header::HeaderValue;
 use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::Semaphore;
 
-use crate::client::refusal::Refusal;
-use crate::client::response::{answer, innermost};
+use crate::client::error::EndpointError;
+use crate::client::response::{root_cause, send_request};
 use crate::client::token::Token;
 use crate::client::{address, tls};
 use crate::output;
 
 pub(crate) use blocks::BLOCK_REQUESTS_MAX;
-pub(crate) use failover::{First, UNAVAILABLE_PATIENCE};
+pub(crate) use failover::{Routing, UNAVAILABLE_TIMEOUT};
 
 /// Idle time before TCP keepalive probes start.
 const KEEPALIVE: Duration = Duration::from_secs(30);
@@ -33,7 +33,7 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a request without a large body. It exceeds the time that a peer waits for a
 /// leader.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for probing an endpoint when there are others. It detects a hung or stopped process,
 /// which accepts connections but never responds.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,7 +57,7 @@ pub(crate) struct Endpoint {
     /// The message for a 401 response.
     pub(super) rejection: &'static str,
     /// Whether it has responded to a probe, and so needs no further one.
-    is_known: AtomicBool,
+    is_probed: AtomicBool,
     has_failed: AtomicBool,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Endpoint {
 pub(crate) struct Endpoints {
     http: reqwest::Client,
     peers: Vec<Endpoint>,
-    turn: AtomicUsize,
+    next_start: AtomicUsize,
     /// The index of the endpoint that last succeeded.
     last: AtomicUsize,
     block_requests: Semaphore,
@@ -116,8 +116,8 @@ impl Endpoints {
                 Fault::new(Kind::Internal, format!("cannot set up the HTTP client: {error}"))
             })?;
         let block_requests = Semaphore::new(BLOCK_REQUESTS_MAX);
-        let (turn, last) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Ok(Self { http, peers, turn, last, block_requests })
+        let (next_start, last) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        Ok(Self { http, peers, next_start, last, block_requests })
     }
 
     pub(crate) fn all(&self) -> &[Endpoint] {
@@ -139,26 +139,26 @@ impl Endpoints {
     }
 
     /// Fails unless `peer` reports that it is ready.
-    pub(crate) async fn is_ready(&self, peer: &Endpoint) -> Result<(), Refusal> {
+    pub(crate) async fn is_ready(&self, peer: &Endpoint) -> Result<(), EndpointError> {
         let request = self.http.get(peer.url_of("readyz"));
-        answer(peer, "connect", request, ANSWER_TIMEOUT).await.map(drop)
+        send_request(peer, "connect", request, REQUEST_TIMEOUT).await.map(drop)
     }
 
     /// Returns whether `peer` promptly reports that it is ready. This tells a peer that is waiting
     /// for a slow link to its replicas from one that hangs.
     pub(crate) async fn is_responsive(&self, peer: &Endpoint) -> bool {
         let request = self.http.get(peer.url_of("readyz"));
-        answer(peer, "connect", request, peer.probe_timeout()).await.is_ok()
+        send_request(peer, "connect", request, peer.probe_timeout()).await.is_ok()
     }
 }
 
 impl Endpoint {
     fn new(url: Url, token: &Token) -> Self {
         Self {
-            token: token.of(&url),
+            token: token.header_for(&url),
             rejection: token.rejection(&url),
             url,
-            is_known: AtomicBool::new(false),
+            is_probed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         }
     }
@@ -179,26 +179,26 @@ impl Endpoint {
     }
 
     /// Classifies a request that got no response. TLS errors are `Denied`: a retry cannot fix them.
-    pub(crate) fn request_failed(&self, doing: &str, error: &reqwest::Error) -> Refusal {
-        if let Some(why) = tls::handshake_failure(error) {
-            let detail = format!("cannot {doing}: {self}: {why}");
-            return Refusal::Unreachable(Fault::new(Kind::Denied, detail));
+    pub(crate) fn request_failed(&self, operation: &str, error: &reqwest::Error) -> EndpointError {
+        if let Some(reason) = tls::handshake_failure(error) {
+            let detail = format!("cannot {operation}: {self}: {reason}");
+            return EndpointError::Unreachable(Fault::new(Kind::Denied, detail));
         }
-        let why = innermost(error);
+        let reason = root_cause(error);
         let hint = if error.is_connect() && self.url.port().is_none() {
             " (the URL has no port; shoald listens on 4780 by default)"
-        } else if !self.is_https() && why.contains("invalid HTTP") {
+        } else if !self.is_https() && reason.contains("invalid HTTP") {
             " (if the peer uses TLS, use https://)"
         } else {
             ""
         };
-        self.broken(doing, &format!("{why}{hint}"))
+        self.connection_error(operation, &format!("{reason}{hint}"))
     }
 
-    /// Returns the refusal for a failed connection. `doing` describes the operation.
-    pub(crate) fn broken(&self, doing: &str, why: &dyn Display) -> Refusal {
-        let detail = format!("cannot {doing}: {self}: {why}");
-        Refusal::Unreachable(Fault::new(Kind::Unavailable, detail))
+    /// Returns the refusal for a failed connection. `operation` describes the operation.
+    pub(crate) fn connection_error(&self, operation: &str, reason: &dyn Display) -> EndpointError {
+        let detail = format!("cannot {operation}: {self}: {reason}");
+        EndpointError::Unreachable(Fault::new(Kind::Unavailable, detail))
     }
 }
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::client::endpoint::Endpoints;
-use crate::client::refusal::Refusal;
+use crate::client::error::EndpointError;
 use crate::client::status::{self, Snapshot};
 use crate::failure::Failure;
 use crate::output;
@@ -75,7 +75,7 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     let requests = endpoints.all().iter().map(|peer| status::fetch_from(endpoints, peer));
     let (mut snapshots, mut errors) = (Vec::new(), Vec::new());
     for outcome in join_all(requests).await {
-        match outcome.map_err(Refusal::into_fault) {
+        match outcome.map_err(EndpointError::into_fault) {
             Ok(snapshot) => snapshots.push(snapshot),
             Err(fault) => errors.push(fault),
         }

@@ -43,7 +43,7 @@ fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
 }
 
 #[track_caller]
-fn finds(defect: fn(&mut Status), severity: Severity, message: &str) {
+fn assert_finding(defect: fn(&mut Status), severity: Severity, message: &str) {
     let found = problems(defect);
     assert!(
         found.iter().any(|one| one.severity == severity && one.message.contains(message)),
@@ -57,7 +57,7 @@ fn stats(status: &mut Status) -> &mut PeerStats {
 
 #[test]
 fn data_loss_fails() {
-    finds(|s| s.health.lost_objects = 2, Failure, "lost blocks: at least 2");
+    assert_finding(|s| s.health.lost_objects = 2, Failure, "lost blocks: at least 2");
 }
 
 #[test]
@@ -68,27 +68,27 @@ fn a_healthy_cluster_passes() {
 
 #[test]
 fn quorum_and_reachability() {
-    finds(|s| s.health.quorum = false, Failure, "no quorum");
-    finds(|s| s.health.voters_online = 2, Warning, "2 of 3 voters");
-    finds(|s| s.peers[1].reachable = false, Failure, "no response from b");
-    finds(|s| stats(s).unreachable_peers.push("id-c".into()), Failure, "b cannot reach c");
+    assert_finding(|s| s.health.quorum = false, Failure, "no quorum");
+    assert_finding(|s| s.health.voters_online = 2, Warning, "2 of 3 voters");
+    assert_finding(|s| s.peers[1].reachable = false, Failure, "no response from b");
+    assert_finding(|s| stats(s).unreachable_peers.push("id-c".into()), Failure, "b cannot reach c");
 }
 
 #[test]
 fn replication_and_zones() {
-    finds(|s| s.health.state = HealthState::Unavailable, Failure, "accept writes");
-    finds(|s| s.peers[1].peer.capacity = 0, Warning, "fewer storage peers (2)");
-    finds(|s| s.repair.blocks_missing_copies = 4, Warning, "under-replicated blocks: 4");
-    finds(|s| s.repair.copies_given_up = 1, Failure, "could not be repaired");
-    finds(|s| s.peers[1].peer.zone.clear(), Warning, "no zone is set for b");
-    finds(|s| s.peers[1].peer.zone = "a".into(), Warning, "fewer zones (2)");
-    finds(|s| s.peers[1].peer.zone = "a".into(), Warning, "zone a has 2 of 3 voters");
+    assert_finding(|s| s.health.state = HealthState::Unavailable, Failure, "accept writes");
+    assert_finding(|s| s.peers[1].peer.capacity = 0, Warning, "fewer storage peers (2)");
+    assert_finding(|s| s.repair.blocks_missing_copies = 4, Warning, "under-replicated blocks: 4");
+    assert_finding(|s| s.repair.copies_given_up = 1, Failure, "could not be repaired");
+    assert_finding(|s| s.peers[1].peer.zone.clear(), Warning, "no zone is set for b");
+    assert_finding(|s| s.peers[1].peer.zone = "a".into(), Warning, "fewer zones (2)");
+    assert_finding(|s| s.peers[1].peer.zone = "a".into(), Warning, "zone a has 2 of 3 voters");
 }
 
 #[test]
 fn clock_skew_excludes_network_delay() {
-    finds(|s| s.peers[1].clock_offset_ms = Some(2_000), Warning, "b is 2 s ahead");
-    finds(|s| s.peers[1].clock_offset_ms = Some(-60_000), Failure, "60 s ahead of b");
+    assert_finding(|s| s.peers[1].clock_offset_ms = Some(2_000), Warning, "b is 2 s ahead");
+    assert_finding(|s| s.peers[1].clock_offset_ms = Some(-60_000), Failure, "60 s ahead of b");
     let slow_link =
         problems(|s| (s.peers[1].clock_offset_ms, s.peers[1].rtt_ms) = (Some(2_000), Some(900)));
     assert!(slow_link.is_empty());
@@ -104,7 +104,7 @@ fn distant_peers_need_the_wan_preset() {
             status.peers[from].stats.as_mut().unwrap().links = vec![link];
         }
     }
-    finds(|s| measure(s, 130.0, 120.0), Warning, "the slowest round trip is 120 ms");
+    assert_finding(|s| measure(s, 130.0, 120.0), Warning, "the slowest round trip is 120 ms");
     assert!(problems(|s| measure(s, 900.0, 2.0)).is_empty());
     let on_wan = problems(|s| {
         measure(s, 300.0, 300.0);
@@ -115,11 +115,11 @@ fn distant_peers_need_the_wan_preset() {
 
 #[test]
 fn disk_space_and_file_limits() {
-    finds(|s| stats(s).disk_free_bytes = Some(15), Warning, "b is 85% full");
-    finds(|s| s.peers[1].peer.used = 95, Failure, "b uses 95%");
-    finds(|s| stats(s).max_open_files = Some(1024), Warning, "limited to 1024");
-    finds(|s| stats(s).open_files = Some(4000), Failure, "uses 4000");
-    finds(|s| s.peers[1].stats = None, Unknown, "no data for b");
+    assert_finding(|s| stats(s).disk_free_bytes = Some(15), Warning, "b is 85% full");
+    assert_finding(|s| s.peers[1].peer.used = 95, Failure, "b uses 95%");
+    assert_finding(|s| stats(s).max_open_files = Some(1024), Warning, "limited to 1024");
+    assert_finding(|s| stats(s).open_files = Some(4000), Failure, "uses 4000");
+    assert_finding(|s| s.peers[1].stats = None, Unknown, "no data for b");
 }
 
 #[test]
@@ -132,23 +132,27 @@ fn usable_space() {
         status.capacity = Capacity::assess(&status.peers, ReplicaCount::new(3).unwrap());
     }
     assert!(problems(|s| resize(s, [(200, 10), (100, 10), (100, 10)])).is_empty());
-    finds(|s| resize(s, [(4000, 0), (100, 0), (30, 0)]), Warning, "limited by c");
-    finds(|s| resize(s, [(100, 90); 3]), Warning, "Usable space");
-    finds(|s| resize(s, [(4000, 50), (100, 50), (30, 30)]), Warning, "fewer replicas");
-    finds(|s| resize(s, [(4000, 99), (100, 99), (30, 30)]), Failure, "on b and c, so uploads fail");
+    assert_finding(|s| resize(s, [(4000, 0), (100, 0), (30, 0)]), Warning, "limited by c");
+    assert_finding(|s| resize(s, [(100, 90); 3]), Warning, "Usable space");
+    assert_finding(|s| resize(s, [(4000, 50), (100, 50), (30, 30)]), Warning, "fewer replicas");
+    assert_finding(
+        |s| resize(s, [(4000, 99), (100, 99), (30, 30)]),
+        Failure,
+        "on b and c, so uploads fail",
+    );
 }
 
 #[test]
-fn an_unset_clock_is_blamed_instead_of_the_voters() {
+fn reports_an_unset_clock_instead_of_lost_voters() {
     let defect = |s: &mut Status| (s.time_ms, s.health.quorum) = (60_000, false);
-    finds(defect, Failure, "clock is unset");
+    assert_finding(defect, Failure, "clock is unset");
     assert!(!format!("{:?}", problems(defect)).contains("recover"));
 }
 
 #[test]
 fn mixed_versions() {
-    finds(|s| stats(s).version = "99".into(), Warning, "99 on b");
-    finds(|s| s.peers[1].stats = None, Warning, "an older version on b");
+    assert_finding(|s| stats(s).version = "99".into(), Warning, "99 on b");
+    assert_finding(|s| s.peers[1].stats = None, Warning, "an older version on b");
 }
 
 #[test]

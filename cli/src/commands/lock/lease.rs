@@ -13,16 +13,16 @@ use tokio::time::Instant;
 
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::{Question, millis, random_hex};
+use crate::client::request::{ApiRequest, millis, random_hex};
 
 /// Bounds on the timeout for a renewal or release, which needs a durable Raft commit.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
-const ANSWER_MIN: Duration = Duration::from_millis(500);
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
+const TIMEOUT_MIN: Duration = Duration::from_millis(500);
 /// Added to the requested wait to give the timeout of an acquisition.
 const WAIT_SLACK: Duration = Duration::from_secs(10);
 /// A renewal times out after this fraction of the lease, so that a hung peer leaves time for
 /// others.
-const ANSWER_PART: u32 = 6;
+const TIMEOUT_DIVISOR: u32 = 6;
 
 /// A lock, and this process's identity as its owner.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(super) struct Grant {
     /// The earliest time at which the lease can expire.
     pub(super) until: Instant,
     /// The lease time: the requested one, or less if the cluster shortened it.
-    pub(super) lasts: Duration,
+    pub(super) duration: Duration,
 }
 
 impl<'a> Lease<'a> {
@@ -58,12 +58,12 @@ impl<'a> Lease<'a> {
     /// # Errors
     /// The most specific error from the endpoints.
     pub(super) async fn acquire(&self, wait: Duration) -> Result<LockAnswer, Fault> {
-        let request = LockRequest {
+        let body = LockRequest {
             ttl_ms: Some(millis(self.ttl)),
             wait_ms: Some(millis(wait)),
-            ..self.request(LockOp::Acquire, None)
+            ..self.body(LockOp::Acquire, None)
         };
-        self.question(&request, "acquire").within(wait + WAIT_SLACK).ask(self.endpoints).await
+        self.request(&body, "acquire").timeout(wait + WAIT_SLACK).send(self.endpoints).await
     }
 
     /// Renews the lease.
@@ -71,36 +71,35 @@ impl<'a> Lease<'a> {
     /// # Errors
     /// [`Kind::Conflict`] if the lease was lost, or the most specific error from the endpoints.
     pub(super) async fn renew(&self, fence: u64) -> Result<Grant, Fault> {
-        let asked_at = Instant::now();
-        let request = LockRequest {
-            ttl_ms: Some(millis(self.ttl)),
-            ..self.request(LockOp::Renew, Some(fence))
-        };
-        let within = (self.ttl / ANSWER_PART).clamp(ANSWER_MIN, ANSWER_MAX);
-        let question = self.question(&request, "renew").within(within);
-        let answer: LockAnswer = question.ask(self.endpoints).await?;
-        if answer.state != LockState::Granted || answer.fence.is_some_and(|held| held != fence) {
+        let sent_at = Instant::now();
+        let body =
+            LockRequest { ttl_ms: Some(millis(self.ttl)), ..self.body(LockOp::Renew, Some(fence)) };
+        let timeout = (self.ttl / TIMEOUT_DIVISOR).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
+        let request = self.request(&body, "renew").timeout(timeout);
+        let response: LockAnswer = request.send(self.endpoints).await?;
+        if response.state != LockState::Granted || response.fence.is_some_and(|held| held != fence)
+        {
             let detail = format!("lock {} is no longer held with fencing token {fence}", self.name);
             return Err(Fault::new(Kind::Conflict, detail));
         }
-        Ok(self.grant(fence, asked_at, &answer))
+        Ok(self.grant(fence, sent_at, &response))
     }
 
     /// Returns the grant if the response came quickly enough that most of the lease must remain.
     pub(super) fn fresh_grant(
         &self,
         fence: u64,
-        asked_at: Instant,
-        answer: &LockAnswer,
+        sent_at: Instant,
+        response: &LockAnswer,
     ) -> Option<Grant> {
-        let grant = self.grant(fence, asked_at, answer);
-        (asked_at.elapsed() < grant.lasts / ANSWER_PART).then_some(grant)
+        let grant = self.grant(fence, sent_at, response);
+        (sent_at.elapsed() < grant.duration / TIMEOUT_DIVISOR).then_some(grant)
     }
 
-    fn grant(&self, fence: u64, asked_at: Instant, answer: &LockAnswer) -> Grant {
+    fn grant(&self, fence: u64, sent_at: Instant, response: &LockAnswer) -> Grant {
         // Never rely on a longer lease than was requested.
-        let lasts = answer.expires_in_ms.map_or(self.ttl, Duration::from_millis).min(self.ttl);
-        Grant { fence, until: asked_at + lasts, lasts }
+        let duration = response.expires_in_ms.map_or(self.ttl, Duration::from_millis).min(self.ttl);
+        Grant { fence, until: sent_at + duration, duration }
     }
 
     /// Releases the lock.
@@ -108,35 +107,40 @@ impl<'a> Lease<'a> {
     /// # Errors
     /// [`Kind::Conflict`] if the lease was lost, or the most specific error from the endpoints.
     pub(super) async fn release(&self, fence: u64) -> Result<(), Fault> {
-        let request = self.request(LockOp::Release, Some(fence));
-        self.question(&request, "release").within(ANSWER_MAX).tell(self.endpoints).await
+        let body = self.body(LockOp::Release, Some(fence));
+        self.request(&body, "release").timeout(TIMEOUT_MAX).execute(self.endpoints).await
     }
 
     /// Leaves the queue, or releases the lock if it was granted meanwhile. On failure, the lease
     /// expires.
     pub(super) async fn withdraw(&self) {
-        let request = self.request(LockOp::Release, None);
-        let told = self.question(&request, "release").within(ANSWER_MAX).tell(self.endpoints).await;
-        if told.is_err_and(|fault| matches!(fault.kind, Kind::Unavailable | Kind::Busy)) {
+        let body = self.body(LockOp::Release, None);
+        let result =
+            self.request(&body, "release").timeout(TIMEOUT_MAX).execute(self.endpoints).await;
+        if result.is_err_and(|fault| matches!(fault.kind, Kind::Unavailable | Kind::Busy)) {
             return;
         }
         // The lock may be ours: it was granted before the withdrawal, or our last acquisition
         // arrived after it. Releasing it needs the fencing token, so read that.
-        let asked = Question::get(self.path(), format!("read lock {}", self.name));
-        let seen = asked.within(ANSWER_MAX).impatient().ask::<LockView>(self.endpoints).await;
-        let held = seen.ok().filter(|lock| lock.owner.as_ref() == Some(&self.owner));
+        let request = ApiRequest::get(self.path(), format!("read lock {}", self.name));
+        let view = request
+            .timeout(TIMEOUT_MAX)
+            .no_unavailable_retries()
+            .send::<LockView>(self.endpoints)
+            .await;
+        let held = view.ok().filter(|lock| lock.owner.as_ref() == Some(&self.owner));
         if let Some(fence) = held.and_then(|lock| lock.fence) {
             drop(self.release(fence).await);
         }
     }
 
-    fn request(&self, op: LockOp, fence: Option<u64>) -> LockRequest {
+    fn body(&self, op: LockOp, fence: Option<u64>) -> LockRequest {
         LockRequest { op, owner: self.owner.clone(), ttl_ms: None, wait_ms: None, fence }
     }
 
-    fn question(&self, request: &LockRequest, verb: &str) -> Question {
-        let doing = format!("{verb} lock {}", self.name);
-        Question::change(Method::POST, self.path(), doing).json(request).impatient()
+    fn request(&self, body: &LockRequest, verb: &str) -> ApiRequest {
+        let operation = format!("{verb} lock {}", self.name);
+        ApiRequest::write(Method::POST, self.path(), operation).json(body).no_unavailable_retries()
     }
 
     fn path(&self) -> String {

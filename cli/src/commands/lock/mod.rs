@@ -1,7 +1,7 @@
 //! `shoal lock`: runs a command while holding a cluster lock, and stops it before the lease can
 //! expire.
 //!
-//! [`lease`] sends the requests, [`running`] controls the child process and [`signals`] receives
+//! [`lease`] sends the requests, [`child`] controls the child process and [`signals`] receives
 //! signals. A lease is timed from when its request was sent, so it always ends here before it ends
 //! in the cluster.
 #![expect(
@@ -9,8 +9,8 @@
     reason = "the client is not simulated: leases, waits and signals are of real time"
 )]
 
+mod child;
 mod lease;
-mod running;
 mod signals;
 
 use std::process::ExitStatus;
@@ -24,22 +24,22 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::args::Lock;
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
-use crate::client::request::Question;
+use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
+use child::ChildProcess;
 use lease::{Grant, Lease};
-use running::Running;
 use signals::Signals;
 
 /// The longest wait in one request. It is well below the time after which a peer counts as failed.
 const POLL_MAX: Duration = Duration::from_secs(20);
 /// The delay before retrying a failed acquisition or renewal.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// If renewals fail, the command gets SIGTERM this long before the lease ends, so that it has time
-/// to exit. A short lease gets a shorter margin (see [`PARTS`]).
-const LAST_CALL: Duration = running::GRACE;
-/// A lease is renewed after this fraction of its time. The same fraction caps [`LAST_CALL`].
-const PARTS: u32 = 3;
+/// to exit. A short lease gets a shorter margin (see [`LEASE_DIVISOR`]).
+const TERMINATION_MARGIN: Duration = child::GRACE;
+/// A lease is renewed after this fraction of its time. The same fraction caps [`TERMINATION_MARGIN`].
+const LEASE_DIVISOR: u32 = 3;
 /// Added to a signal's number to form the exit status, as in shells.
 const SIGNAL_STATUS: i32 = 128;
 
@@ -63,12 +63,12 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
     let mut signals = Signals::listen()?;
     let lease = Lease::new(endpoints, &args.name, args.ttl);
     let grant = acquire(&lease, args.wait, &mut signals).await?;
-    let ended = match Running::start(&args.command, grant.fence) {
+    let result = match ChildProcess::start(&args.command, grant.fence) {
         Ok(command) => hold(&lease, grant, command, &mut signals).await,
         Err(fault) => Err(fault),
     };
     let released = lease.release(grant.fence).await;
-    let status = ended?;
+    let status = result?;
     match released {
         // The lease was lost before the command finished.
         Err(fault) if fault.kind == Kind::Conflict => return Err(fault.into()),
@@ -87,7 +87,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
 
 async fn show(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failure> {
     let path = format!("locks/{}", segment(name));
-    let lock: LockView = Question::get(path, format!("read lock {name}")).ask(endpoints).await?;
+    let lock: LockView = ApiRequest::get(path, format!("read lock {name}")).send(endpoints).await?;
     if json {
         return output::json(&lock);
     }
@@ -107,23 +107,23 @@ async fn acquire(
 ) -> Result<Grant, Failure> {
     let until = wait.map(|wait| Instant::now() + wait);
     // When the queue entry was last confirmed. It lasts for one lease time from then.
-    let mut heard_at: Option<Instant> = None;
+    let mut queued_at: Option<Instant> = None;
     loop {
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
-        let poll = POLL_MAX.min(lease.ttl / PARTS).min(left.unwrap_or(Duration::MAX));
-        let asked_at = Instant::now();
-        let answer = tokio::select! {
+        let poll = POLL_MAX.min(lease.ttl / LEASE_DIVISOR).min(left.unwrap_or(Duration::MAX));
+        let sent_at = Instant::now();
+        let response = tokio::select! {
             biased; // a signal comes before a grant
             signal = signals.next() => {
                 lease.withdraw().await;
                 return Err(Failure::Status(signal_status(signal.number())));
             }
-            answer = lease.acquire(poll) => answer,
+            response = lease.acquire(poll) => response,
         };
-        match answer {
-            Ok(answer) => match (answer.state, answer.fence) {
+        match response {
+            Ok(response) => match (response.state, response.fence) {
                 (LockState::Granted, Some(fence)) => {
-                    if let Some(grant) = lease.fresh_grant(fence, asked_at, &answer) {
+                    if let Some(grant) = lease.fresh_grant(fence, sent_at, &response) {
                         return Ok(grant);
                     }
                     // The grant came at an unknown point of the wait, so renew it to know when it
@@ -139,14 +139,14 @@ async fn acquire(
                     }
                 }
                 (LockState::Queued, _) => {
-                    heard_at = Some(asked_at);
+                    queued_at = Some(sent_at);
                     // Avoid a busy loop if the peer responds early.
-                    if asked_at.elapsed() < poll / 2 {
-                        sleep(RETRY_PAUSE).await;
+                    if sent_at.elapsed() < poll / 2 {
+                        sleep(RETRY_DELAY).await;
                     }
                     if left.is_some_and(|left| left.is_zero()) {
                         lease.withdraw().await;
-                        let ahead = answer.position.map_or(String::new(), |position| {
+                        let ahead = response.position.map_or(String::new(), |position| {
                             format!(", {} ahead in the queue", position.saturating_sub(1))
                         });
                         let detail = format!(
@@ -166,15 +166,15 @@ async fn acquire(
                 }
             },
             Err(fault) => {
-                let keeps_place = heard_at.is_some_and(|heard| heard.elapsed() < lease.ttl);
-                let may_mend = matches!(fault.kind, Kind::Unavailable | Kind::Busy);
-                if !(keeps_place && may_mend) {
-                    if heard_at.is_some() {
+                let is_still_queued = queued_at.is_some_and(|at| at.elapsed() < lease.ttl);
+                let is_transient = matches!(fault.kind, Kind::Unavailable | Kind::Busy);
+                if !(is_still_queued && is_transient) {
+                    if queued_at.is_some() {
                         lease.withdraw().await;
                     }
                     return Err(fault.into());
                 }
-                sleep(RETRY_PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -187,32 +187,32 @@ async fn acquire(
 async fn hold(
     lease: &Lease<'_>,
     grant: Grant,
-    mut command: Running,
+    mut command: ChildProcess,
     signals: &mut Signals,
 ) -> Result<ExitStatus, Fault> {
     let mut grant = grant;
-    let mut renew_at = Instant::now() + grant.lasts / PARTS;
+    let mut renew_at = Instant::now() + grant.duration / LEASE_DIVISOR;
     // At most one renewal is in flight.
     let mut renewals = FuturesUnordered::new();
-    let why = loop {
+    let reason = loop {
         tokio::select! {
             biased; // exit, signals, renewal results, expiry, then the next renewal
             status = command.wait() => return status,
-            signal = signals.next() => command.pass_on(signal),
+            signal = signals.next() => command.forward(signal),
             Some(renewed) = renewals.next() => match renewed {
                 Ok(renewed) => {
                     grant = renewed;
-                    renew_at = Instant::now() + grant.lasts / PARTS;
+                    renew_at = Instant::now() + grant.duration / LEASE_DIVISOR;
                 }
                 Err(fault) => {
                     let fault: Fault = fault;
                     if matches!(fault.kind, Kind::Conflict | Kind::NotFound) {
                         break fault.detail;
                     }
-                    renew_at = Instant::now() + RETRY_PAUSE;
+                    renew_at = Instant::now() + RETRY_DELAY;
                 }
             },
-            () = sleep_until(grant.until - LAST_CALL.min(grant.lasts / PARTS)) => {
+            () = sleep_until(grant.until - TERMINATION_MARGIN.min(grant.duration / LEASE_DIVISOR)) => {
                 break "no peer could renew it in time".to_owned();
             }
             () = sleep_until(renew_at), if renewals.is_empty() => {
@@ -220,8 +220,8 @@ async fn hold(
             }
         }
     };
-    command.end().await?;
-    let detail = format!("lost lock {}: {why}; the command was terminated", lease.name);
+    command.terminate().await?;
+    let detail = format!("lost lock {}: {reason}; the command was terminated", lease.name);
     Err(Fault::new(Kind::Conflict, detail))
 }
 

@@ -17,7 +17,7 @@ pub(super) enum Signal {
 }
 
 impl Signal {
-    pub(super) fn of_system(self) -> SystemSignal {
+    pub(super) fn to_system(self) -> SystemSignal {
         match self {
             Self::Hangup => SystemSignal::HUP,
             Self::Interrupt => SystemSignal::INT,
@@ -29,11 +29,11 @@ impl Signal {
     }
 
     pub(super) fn number(self) -> i32 {
-        self.of_system().as_raw()
+        self.to_system().as_raw()
     }
 
     /// Returns whether a key press makes the terminal send it to the whole foreground group.
-    pub(super) fn is_of_terminal(self) -> bool {
+    pub(super) fn is_sent_by_terminal(self) -> bool {
         matches!(self, Self::Interrupt | Self::Quit)
     }
 }

@@ -57,14 +57,14 @@ pub(super) fn remove_abandoned(path: &Path) -> io::Result<()> {
 
 /// A locked partial file.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct PartialFile {
     file: File,
     path: PathBuf,
     target: PathBuf,
     attributes: FileAttributes,
 }
 
-impl Part {
+impl PartialFile {
     /// Opens or creates the partial file of `target`. `content` identifies what it will hold.
     /// The commit applies `attributes`.
     pub(super) fn open(
@@ -79,9 +79,9 @@ impl Part {
         }
         let path = parent_of(target).join(name);
         let failed = |error: io::Error| io_fault("cannot write", target, &error);
-        let conflict = |why: &str| {
+        let conflict = |reason: &str| {
             let (target, path) = (target.display(), path.display());
-            Fault::new(Kind::Conflict, format!("cannot write {target}: {path} {why}"))
+            Fault::new(Kind::Conflict, format!("cannot write {target}: {path} {reason}"))
         };
         // A file that may end up private must be private from its first byte.
         let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
@@ -213,14 +213,14 @@ mod tests {
 
     use protocol::Kind;
 
-    use super::{Part, rename_new, rename_new_portably};
+    use super::{PartialFile, rename_new, rename_new_portably};
 
-    fn open(target: &std::path::Path) -> Result<Part, protocol::Fault> {
-        Part::open(target, "cid", protocol::api::FileAttributes::default())
+    fn open(target: &std::path::Path) -> Result<PartialFile, protocol::Fault> {
+        PartialFile::open(target, "cid", protocol::api::FileAttributes::default())
     }
 
     #[test]
-    fn what_came_to_be_at_the_target_meanwhile_is_kept() {
+    fn commit_keeps_a_concurrently_created_target() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
         let part = open(&target).unwrap();
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn two_downloads_of_the_same_do_not_write_one_file() {
+    fn concurrent_downloads_of_one_target_conflict() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
         let first = open(&target).unwrap();
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_in_place_of_the_unfinished_file_is_not_followed() {
+    fn does_not_follow_a_symlink_at_the_partial_path() {
         let home = tempfile::tempdir().unwrap();
         let victim = home.path().join("victim");
         fs::write(&victim, b"precious").unwrap();

@@ -6,27 +6,27 @@ use std::time::Duration;
 use protocol::{Fault, Kind};
 
 /// The retry delay if the peer sends no `Retry-After`.
-const BUSY_WAIT: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The longest retry delay, whatever `Retry-After` says.
-pub(crate) const BUSY_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Why a request to one endpoint failed.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum EndpointError {
     /// The connection failed, so nothing is known about the request itself.
     Unreachable(Fault),
     /// The peer returned an error that another peer might not.
-    Answered(Fault),
+    Response(Fault),
     /// Another peer would fail in the same way.
     Final(Fault),
 }
 
-impl Refusal {
+impl EndpointError {
     /// Classifies an error response.
-    pub(crate) fn of_answer(fault: Fault) -> Self {
+    pub(crate) fn from_response(fault: Fault) -> Self {
         match fault.kind {
             Kind::Busy | Kind::Unavailable | Kind::Corrupt | Kind::NotFound | Kind::Internal => {
-                Self::Answered(fault)
+                Self::Response(fault)
             }
             Kind::Invalid | Kind::Denied | Kind::Conflict | Kind::Precondition | Kind::Full => {
                 Self::Final(fault)
@@ -35,11 +35,11 @@ impl Refusal {
     }
 
     /// Ranks refusals by how specific they are. The highest is reported.
-    pub(crate) fn weight(&self) -> u8 {
+    pub(crate) fn specificity(&self) -> u8 {
         match self {
             // A TLS error says more than a refused connection.
             Self::Unreachable(fault) => u8::from(fault.kind == Kind::Denied),
-            Self::Answered(fault) => match fault.kind {
+            Self::Response(fault) => match fault.kind {
                 Kind::NotFound => 2,
                 Kind::Internal => 3,
                 // This outranks "not found", because an unreachable peer may have the data.
@@ -54,10 +54,10 @@ impl Refusal {
     }
 
     /// Returns whether the peer is at fault rather than the request. It is then tried last.
-    pub(crate) fn is_the_peers(&self) -> bool {
+    pub(crate) fn is_peer_fault(&self) -> bool {
         match self {
             Self::Unreachable(_) => true,
-            Self::Answered(fault) => {
+            Self::Response(fault) => {
                 matches!(fault.kind, Kind::Unavailable | Kind::Busy | Kind::Internal)
             }
             Self::Final(_) => false,
@@ -66,30 +66,31 @@ impl Refusal {
 
     /// Returns whether failover could help. "Not found" does not count, as all peers share the
     /// metadata.
-    pub(crate) fn others_may_help(&self) -> bool {
-        let has_bad_copy = matches!(self, Self::Answered(fault) if fault.kind == Kind::Corrupt);
-        has_bad_copy || self.is_the_peers()
+    pub(crate) fn can_fail_over(&self) -> bool {
+        let has_corrupt_replica =
+            matches!(self, Self::Response(fault) if fault.kind == Kind::Corrupt);
+        has_corrupt_replica || self.is_peer_fault()
     }
 
     /// Returns the delay before a retry, or `None` if a retry would not help. An `Unavailable`
-    /// error without a `Retry-After` is retried only if `is_patient`.
-    pub(crate) fn busy_wait(&self, is_patient: bool) -> Option<Duration> {
+    /// error without a `Retry-After` is retried only if `retry_unavailable`.
+    pub(crate) fn retry_delay(&self, retry_unavailable: bool) -> Option<Duration> {
         match self {
-            Self::Answered(fault) if fault.kind == Kind::Busy => {
-                Some(fault.retry_after.unwrap_or(BUSY_WAIT).min(BUSY_WAIT_MAX))
+            Self::Response(fault) if fault.kind == Kind::Busy => {
+                Some(fault.retry_after.unwrap_or(RETRY_DELAY).min(RETRY_DELAY_MAX))
             }
             // For example, during a leader election.
-            Self::Answered(fault) if fault.kind == Kind::Unavailable => {
-                let unsaid = is_patient.then_some(BUSY_WAIT);
-                fault.retry_after.map(|wait| wait.min(BUSY_WAIT_MAX)).or(unsaid)
+            Self::Response(fault) if fault.kind == Kind::Unavailable => {
+                let default_delay = retry_unavailable.then_some(RETRY_DELAY);
+                fault.retry_after.map(|wait| wait.min(RETRY_DELAY_MAX)).or(default_delay)
             }
-            Self::Unreachable(_) | Self::Answered(_) | Self::Final(_) => None,
+            Self::Unreachable(_) | Self::Response(_) | Self::Final(_) => None,
         }
     }
 
     pub(crate) fn into_fault(self) -> Fault {
         match self {
-            Self::Unreachable(fault) | Self::Answered(fault) | Self::Final(fault) => fault,
+            Self::Unreachable(fault) | Self::Response(fault) | Self::Final(fault) => fault,
         }
     }
 }

@@ -27,15 +27,15 @@ const FENCE_VARIABLE: &str = "SHOAL_FENCE";
 
 /// The child process.
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct ChildProcess {
     child: Child,
     /// The process id, which is also the group id if `leads_group`.
     pid: Option<Pid>,
     leads_group: bool,
-    shown: String,
+    program_name: String,
 }
 
-impl Running {
+impl ChildProcess {
     /// Starts the program `words[0]` with the remaining words as arguments.
     ///
     /// # Errors
@@ -49,12 +49,12 @@ impl Running {
         if leads_group {
             command.process_group(0);
         }
-        let shown = program.to_string_lossy().into_owned();
+        let program_name = program.to_string_lossy().into_owned();
         let child = command.spawn().map_err(|error| {
             crate::failure::io_fault("cannot run", std::path::Path::new(program), &error)
         })?;
         let pid = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-        Ok(Self { child, pid, leads_group, shown })
+        Ok(Self { child, pid, leads_group, program_name })
     }
 
     /// Waits for the process to exit. Cancel-safe.
@@ -63,29 +63,29 @@ impl Running {
     /// [`Kind::Internal`] if the wait fails.
     pub(super) async fn wait(&mut self) -> Result<ExitStatus, Fault> {
         self.child.wait().await.map_err(|error| {
-            Fault::new(Kind::Internal, format!("cannot wait for {}: {error}", self.shown))
+            Fault::new(Kind::Internal, format!("cannot wait for {}: {error}", self.program_name))
         })
     }
 
     /// Forwards a signal that this process received.
-    pub(super) fn pass_on(&self, signal: Signal) {
+    pub(super) fn forward(&self, signal: Signal) {
         // The terminal has already sent its own signals to the whole foreground group.
-        if self.leads_group || !signal.is_of_terminal() {
-            self.signal(signal.of_system());
+        if self.leads_group || !signal.is_sent_by_terminal() {
+            self.signal(signal.to_system());
         }
     }
 
     /// Sends SIGTERM, and SIGKILL once the process has exited or [`GRACE`] has passed.
     ///
     /// # Errors
-    /// As [`Running::wait`].
-    pub(super) async fn end(&mut self) -> Result<(), Fault> {
+    /// As [`ChildProcess::wait`].
+    pub(super) async fn terminate(&mut self) -> Result<(), Fault> {
         self.signal(SystemSignal::TERM);
-        let ended = timeout(GRACE, self.wait()).await;
+        let result = timeout(GRACE, self.wait()).await;
         // Descendants may have outlived it or ignored SIGTERM.
         self.signal(SystemSignal::KILL);
-        match ended {
-            Ok(ended) => ended.map(drop),
+        match result {
+            Ok(result) => result.map(drop),
             Err(_) => self.wait().await.map(drop),
         }
     }
