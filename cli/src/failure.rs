@@ -1,4 +1,4 @@
-//! The ways in which a command can end early, and their exit statuses.
+//! Reasons for a command to end early, and their exit statuses.
 
 use std::io;
 use std::path::Path;
@@ -45,10 +45,7 @@ pub(crate) fn io_fault(operation: &str, path: &Path, error: &io::Error) -> Fault
     Fault::new(io_kind(error), format!("{operation} {}: {error}", path.display()))
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the system may tell of anything, and later versions of more"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "`io::ErrorKind` is non-exhaustive")]
 fn io_kind(error: &io::Error) -> Kind {
     match error.kind() {
         io::ErrorKind::NotFound => Kind::NotFound,

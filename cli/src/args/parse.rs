@@ -1,4 +1,4 @@
-//! Parses the command line, resolves flags against environment variables, and words usage errors.
+//! Parses the command line, resolves flags against environment variables, and formats usage errors.
 
 use std::ffi::OsString;
 
@@ -25,7 +25,7 @@ const SYNONYMS: [(&str, &[&str]); 13] = [
     ("bucket create", &["mb", "mkdir"]),
 ];
 
-/// Parses `words`, the program name first.
+/// Parses `argv`, the program name first.
 pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
     let matches = match Cli::command().try_get_matches_from(argv) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => {

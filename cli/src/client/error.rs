@@ -34,7 +34,7 @@ impl EndpointError {
         }
     }
 
-    /// Ranks refusals by how specific they are. The highest is reported.
+    /// Ranks errors by how specific they are. The highest is reported.
     pub(crate) fn specificity(&self) -> u8 {
         match self {
             // A TLS error says more than a refused connection.

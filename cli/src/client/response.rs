@@ -2,7 +2,7 @@
 //! verifies blocks.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the client is not simulated: it has real deadlines, and hashes beside the network"
+    reason = "the client is not simulated: it uses real timeouts and hashes on blocking threads"
 )]
 
 use std::time::Duration;
@@ -136,7 +136,7 @@ pub(crate) async fn body(
 /// Parses a response body as JSON. An empty body counts as `null`.
 ///
 /// # Errors
-/// A refusal if the body has another format, as when the endpoint is not a Shoal peer.
+/// Fails if the body has another format, as when the endpoint is not a Shoal peer.
 pub(crate) async fn json_body<T: serde::de::DeserializeOwned>(
     peer: &Endpoint,
     operation: &str,

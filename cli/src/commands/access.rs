@@ -106,7 +106,7 @@ pub(crate) async fn keys(
             if json {
                 return output::json(&secret);
             }
-            // The token alone, so that a script can take it.
+            // Print only the token, so that a script can capture it.
             output::line(&output::plain(&secret.secret.token))
         }
         KeyCommand::Ls => {

@@ -125,7 +125,7 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
     if json {
         return output::json(&invited);
     }
-    // The ticket alone, so that a script can take it.
+    // Print only the ticket, so that a script can capture it.
     output::line(&output::plain(&invited.ticket))
 }
 
@@ -336,11 +336,11 @@ mod tests {
     fn peers_are_matched_by_id_then_name_then_id_prefix() {
         let chosen = |name_or_id: &str| choose(peers(), name_or_id).map(|peer| peer.name);
         assert_eq!(chosen("12D3Kab").as_deref(), Ok("attic"), "an id before a name");
-        assert_eq!(chosen("12D3Kac").as_deref(), Ok("house"), "an id before what begins like it");
+        assert_eq!(chosen("12D3Kac").as_deref(), Ok("house"), "an id before an id prefix");
         assert_eq!(chosen("attic").as_deref(), Ok("attic"));
         assert_eq!(chosen("12D3Kac9").as_deref(), Ok("12D3Kab"));
         assert_eq!(chosen("12D3Ka").unwrap_err().kind, Kind::Conflict);
-        assert_eq!(chosen("house").unwrap_err().kind, Kind::Conflict, "one name for two");
+        assert_eq!(chosen("house").unwrap_err().kind, Kind::Conflict, "two peers share the name");
         assert_eq!(chosen("cellar").unwrap_err().kind, Kind::NotFound);
         assert_eq!(chosen("").unwrap_err().kind, Kind::Invalid);
     }

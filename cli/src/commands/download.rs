@@ -272,7 +272,7 @@ pub(super) fn is_stdout(path: &Path) -> bool {
     matches!(path.to_str(), Some("-" | "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1"))
 }
 
-/// Whether the spelling alone means a directory, as in `out/` or `.`.
+/// Whether the syntax alone denotes a directory, as in `out/` or `.`.
 fn has_directory_syntax(path: &Path) -> bool {
     let text = path.as_os_str().as_encoded_bytes();
     path.file_name().is_none() || text.ends_with(b"/") || text.ends_with(b"/.")

@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn joins_words_and_tags_into_one_query() {
-        let joined = query(&args(&["oslo", "2024*"], &["place=New York"])).expect("it is whole");
+        let joined = query(&args(&["oslo", "2024*"], &["place=New York"])).expect("a valid query");
         assert_eq!(joined, "oslo 2024* tag:\"place=New York\"");
         assert!(query(&args(&[], &["a=\"b"])).is_err());
     }

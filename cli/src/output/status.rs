@@ -48,7 +48,7 @@ pub(crate) fn name(peer: &Peer) -> &str {
 fn version(member: &PeerStatus) -> &str {
     match &member.stats {
         Some(stats) => &stats.version,
-        // Only that version responds without statistics.
+        // Only 0.1.0 responds without statistics.
         None if member.rtt_ms.is_some() => "0.1.0",
         None => "-",
     }

@@ -1,4 +1,4 @@
-//! Says in words who can read a version or a bucket, and what protects it from removal.
+//! Labels for the public access and object lock of versions and buckets.
 
 use protocol::api::{BucketInfo, ObjectInfo};
 

@@ -21,7 +21,8 @@ const READ_BYTES: usize = 256 << 10;
 /// How long the input may stall. The blocks of an interrupted import are freed after this time.
 const LEASE_TTL: Duration = Duration::from_secs(3600);
 
-/// Imports the CAR at `path`, or standard input for `-`. Appends each root to `pinned` once it is.
+/// Imports the CAR at `path`, or standard input for `-`. Appends each root to `pinned` after
+/// pinning it.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     path: &Path,
@@ -83,7 +84,7 @@ async fn store(
         if summary.roots.len() == 1 && summary.unreachable_blocks == 0 {
             pin(lease, root).await?;
         } else {
-            // A pin keeps every block of its upload, so this one claims only the root's own.
+            // A pin keeps every block of its upload. A new upload claims only this root's blocks.
             let own = Lease::begin(endpoints, operation, None).await?;
             let result = pin(&own, root).await;
             own.end(endpoints).await;

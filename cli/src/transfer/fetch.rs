@@ -5,7 +5,7 @@
 //! first leaf that does not match its CID.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the client is not simulated: writing blocks a thread of its own"
+    reason = "the client is not simulated: it writes on a blocking thread"
 )]
 
 use std::collections::BTreeSet;

@@ -98,7 +98,7 @@ impl SourceCheck {
             report_missing(sync, directory, *suspicion, *objects);
         }
 
-        // A missing directory keeps its old record, or the next run would accept the stand-in.
+        // A missing directory keeps its old record, or the next run would trust its replacement.
         let old = &self.baseline.layout;
         let is_missing =
             |path: &str| enclosing(path).chain([path]).any(|at| missing.contains_key(at));

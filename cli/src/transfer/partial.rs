@@ -180,7 +180,7 @@ pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// The same without `RENAME_NOREPLACE`, which NFS and many FUSE file systems lack.
+/// Like [`rename_new`], but without `RENAME_NOREPLACE`, which NFS and many FUSE file systems lack.
 fn rename_new_portably(from: &Path, to: &Path) -> io::Result<()> {
     if fs::hard_link(from, to).is_ok() {
         return fs::remove_file(from);
@@ -225,9 +225,9 @@ mod tests {
         let target = home.path().join("target");
         let part = open(&target).unwrap();
         part.handle().unwrap().write_all(b"new").unwrap();
-        fs::write(&target, b"somebody else's").unwrap();
+        fs::write(&target, b"another writer's").unwrap();
         assert_eq!(part.commit(false).unwrap_err().kind, Kind::Conflict);
-        assert_eq!(fs::read(&target).unwrap(), b"somebody else's");
+        assert_eq!(fs::read(&target).unwrap(), b"another writer's");
         assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
     }
 

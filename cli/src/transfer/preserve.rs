@@ -23,7 +23,7 @@ pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> 
     let request = ApiRequest::get("cluster/settings", "read the feature level");
     let level = match request.send::<ClusterSettings>(endpoints).await {
         Ok(settings) => FeatureLevel(settings.feature_level),
-        // The released build has no such route.
+        // Version 0.1.0 has no such route.
         Err(fault) if fault.kind == Kind::NotFound => FeatureLevel::RELEASED,
         Err(fault) => return Err(fault),
     };

@@ -12,7 +12,7 @@ use super::report::Report;
 use super::{blocking, partial};
 use crate::failure::io_fault;
 
-/// Entries in a local or remote listing, which is held in memory.
+/// The most entries in a local or remote listing, which is held in memory.
 pub(super) const LISTING_ENTRIES_MAX: usize = 10_000_000;
 /// Why an entry that disappeared after it was listed is skipped.
 pub(crate) const VANISHED: &str = "it was deleted during the transfer";

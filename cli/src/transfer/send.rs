@@ -3,7 +3,7 @@
 //! If a peer fails, a regular file is sent again to the next one.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the client is not simulated: it watches real time for a transfer that stands still"
+    reason = "the client is not simulated: it detects stalled transfers in real time"
 )]
 
 use std::sync::Arc;
@@ -235,7 +235,7 @@ impl StreamUpload<'_> {
     }
 }
 
-/// Makes a refusal final, because a stream cannot be sent to another endpoint.
+/// Makes an error final, because a stream cannot be sent to another endpoint.
 fn without_failover(failure: EndpointError) -> EndpointError {
     let can_fail_over = failure.can_fail_over();
     let mut fault = failure.into_fault();

@@ -25,9 +25,9 @@ use crate::client::endpoint::BLOCK_REQUESTS_MAX;
 use crate::client::request::ApiRequest;
 use crate::failure::io_fault;
 
-/// Levels of directories in an unnamed tree.
+/// The most levels of directories in a tree that is stored as one DAG.
 pub(crate) const TREE_DEPTH_MAX: usize = 256;
-/// Entries in an unnamed tree.
+/// The most entries in a tree that is stored as one DAG.
 pub(crate) const TREE_ENTRIES_MAX: usize = 200_000;
 /// Well below the five minutes that a lease lasts by default.
 const RENEW_INTERVAL: Duration = Duration::from_secs(90);

@@ -37,7 +37,7 @@ fn paginates_users_and_tokens() {
             .map(|row| row[field].as_str().unwrap())
             .collect();
         assert_eq!(rows, expected);
-        assert_eq!(found["next"], Value::Null, "all of them are told");
+        assert_eq!(found["next"], Value::Null, "every page was fetched");
         let table = text(&run(&args));
         assert!(expected.iter().all(|name| table.contains(name)), "{table}");
     }
@@ -63,8 +63,8 @@ fn uses_the_local_admin_token_by_default() {
     fs::remove_file(data.join("admin-token")).unwrap();
     assert_eq!(sent(&["cluster", "status"]), None);
     let mut with_variable = command(&[&peer.url], &["cluster", "status"], home.path());
-    assert_exit(&with_variable.env("SHOAL_TOKEN", "told").output().unwrap(), 0, "");
-    assert_eq!(peer.recorded("GET /api/v1/cluster")[3].headers["authorization"], "Bearer told");
+    assert_exit(&with_variable.env("SHOAL_TOKEN", "from-env").output().unwrap(), 0, "");
+    assert_eq!(peer.recorded("GET /api/v1/cluster")[3].headers["authorization"], "Bearer from-env");
     let wrong = shoal(&[&peer.url], &["cluster", "status", "--token", "a b"], home.path());
     assert_exit(&wrong, 2, "invalid characters");
     let mut help = command(&[&peer.url], &["--help"], home.path());
@@ -92,7 +92,7 @@ fn peers_are_drained_removed_and_changed_by_name() {
     let drain = "POST /api/v1/cluster/peers/12D3KooX/drain?wait_ms=5000";
     peer.script(drain, &[(202, view), (202, view), (200, view)]);
     assert_eq!(json_of(&run(&["cluster", "drain", "a0", "--json"]))["peer_id"], "12D3KooX");
-    assert_eq!(peer.recorded(drain).len(), 3, "asked until it is done");
+    assert_eq!(peer.recorded(drain).len(), 3, "polled until it is done");
     peer.script("POST /api/v1/cluster/peers/12D3KooX/drain?wait_ms=0", &[(202, view)]);
     assert_exit(&run(&["cluster", "drain", "12D3", "--wait", "0"]), 6, "do not switch it off");
     peer.script("PATCH /api/v1/cluster/peers/12D3KooX", &[(200, view)]);

@@ -86,7 +86,7 @@ fn update_keeps_concurrently_changed_labels() {
         .iter()
         .map(|recorded| recorded.headers["x-shoal-request"].clone())
         .collect();
-    assert_ne!(ids[0], ids[1], "other labels are another request");
+    assert_ne!(ids[0], ids[1], "a retry with new labels has a new request id");
 }
 
 #[test]

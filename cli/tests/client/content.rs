@@ -216,12 +216,12 @@ fn resumes_an_interrupted_download() {
     let bytes = bytes_of(4, 6 * MIB + 9);
     let cid = peer.add_file(&bytes).cid.to_string();
     let leaf = |i: usize| Cid::of(Codec::Raw, &bytes[i * MIB..bytes.len().min((i + 1) * MIB)]);
-    let gone = String::from_utf8(problem(503, "unavailable", "no holder answers")).unwrap();
+    let gone = String::from_utf8(problem(503, "unavailable", "no replica responds")).unwrap();
     peer.state.lock().unwrap().refused.insert(leaf(4), (503, gone));
     let failed = shoal(&[&peer.url], &["download", &cid, "-o", "out"], home.path());
-    assert_exit(&failed, 6, "no holder answers");
+    assert_exit(&failed, 6, "no replica responds");
     assert!(!home.path().join("out").exists());
-    // Plant a partial file with three leaves, the third of them corrupt.
+    // Create a partial file with three leaves, the third of them corrupt.
     let part = home.path().join(format!(".out.{cid}.part"));
     let mut left = bytes[..3 * MIB].to_vec();
     left[2 * MIB + 5] ^= 1;
@@ -233,7 +233,7 @@ fn resumes_an_interrupted_download() {
     assert_eq!(row["bytes_resumed"], 2 * MIB);
     assert_eq!(row["bytes_written"], bytes.len());
     assert!(fs::read(home.path().join("out")).unwrap() == bytes);
-    assert_eq!(peer.requests_with(&leaf(1).to_string()), 0, "what is there is not fetched again");
+    assert_eq!(peer.requests_with(&leaf(1).to_string()), 0, "intact leaves are not fetched again");
     assert_eq!(names_in(home.path()), ["out"]);
 }
 

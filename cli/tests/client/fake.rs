@@ -240,7 +240,7 @@ impl FakePeer {
                 let mut bytes = Vec::new();
                 body.read_to_end(&mut bytes).ok()?;
                 let cid: Cid = cid.parse().ok()?;
-                assert!(cid.matches(&bytes), "the client sent a block under a wrong name");
+                assert!(cid.matches(&bytes), "the client sent a block with the wrong CID");
                 self.state.lock().unwrap().blocks.insert(cid, bytes.into());
                 (201, Vec::new())
             }

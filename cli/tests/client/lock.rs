@@ -52,7 +52,11 @@ fn passes_the_fencing_token_and_forwards_the_exit_status() {
     peer.script(LOCK, &[(200, GRANTED_LONG), (200, RELEASED)]);
     let absent = shoal(&[&peer.url], &["lock", "n", "--", "./nowhere"], home.path());
     assert_exit(&absent, 3, "cannot run ./nowhere");
-    assert_eq!(ops(&peer).last().unwrap(), "release", "what cannot run holds nothing");
+    assert_eq!(
+        ops(&peer).last().unwrap(),
+        "release",
+        "the lock is released if the command cannot start"
+    );
 }
 
 #[test]
@@ -73,7 +77,7 @@ fn retries_a_queued_acquisition_as_the_same_owner() {
     let requests = operations(&peer);
     assert_eq!(ops(&peer), ["acquire", "acquire", "acquire", "acquire", "acquire", "release"]);
     assert!(requests.iter().all(|(_, body)| body["owner"] == requests[0].1["owner"]));
-    assert_eq!(requests[0].1["wait_ms"], 3000, "shorter than the lease of its place");
+    assert_eq!(requests[0].1["wait_ms"], 3000, "shorter than the queue entry's lease");
     peer.state.lock().unwrap().recorded.clear();
     peer.script(LOCK, &[(LOST, "")]);
     assert_exit(&locked(&peer, &[], "true", home.path()), 6, "check that shoald is running");
@@ -95,13 +99,13 @@ fn leaves_the_queue_when_the_wait_times_out() {
 fn lost_lease_terminates_the_process_group() {
     let (peer, home) = (FakePeer::start(), home());
     peer.script(LOCK, &[(200, GRANTED), (200, GRANTED), (409, &lost())]);
-    let script = "trap 'echo told >> log; exit 0' TERM; sleep 1000 > /dev/null 2>&1 & echo $! > pid; echo started >> log; wait";
+    let script = "trap 'echo terminated >> log; exit 0' TERM; sleep 1000 > /dev/null 2>&1 & echo $! > pid; echo started >> log; wait";
     let output = locked(&peer, &["--ttl", "3"], script, home.path());
     assert_exit(&output, 4, "lost lock n");
     assert_exit(&output, 4, "the lease is over");
-    assert_eq!(fs::read_to_string(home.path().join("log")).unwrap(), "started\ntold\n");
+    assert_eq!(fs::read_to_string(home.path().join("log")).unwrap(), "started\nterminated\n");
     let pid = fs::read_to_string(home.path().join("pid")).unwrap();
-    assert!(wait_for_exit(pid.trim()), "what it started has ended, too");
+    assert!(wait_for_exit(pid.trim()), "its descendants were terminated too");
     let renewed = &operations(&peer)[1];
     assert_eq!((renewed.0.as_str(), &renewed.1["fence"]), ("renew", &json!(7)));
 }
@@ -172,7 +176,7 @@ fn interrupted_wait_releases_a_concurrent_grant() {
     // The withdrawal either is rejected because the lock is held, or succeeds just before the
     // acquisition arrives.
     for withdrawn in [(400, &*holds), (200, RELEASED)] {
-        for holder in [None, Some("somebody else")] {
+        for holder in [None, Some("another owner")] {
             let (peer, home) = (FakePeer::start(), home());
             peer.script(LOCK, &[(SILENT, ""), withdrawn, (200, RELEASED)]);
             let mut waiting = command(&[&peer.url], &["lock", "n", "--", "true"], home.path());

@@ -1,5 +1,5 @@
 //! Runs the `shoal` binary against fake peers that inject faults.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod car;
 mod cluster;

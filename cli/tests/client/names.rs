@@ -118,7 +118,7 @@ fn final_errors_do_not_suggest_a_retry() {
     let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
     let append = |status, kind| {
-        let (_, document) = refused(status, kind, "the answer is no");
+        let (_, document) = refused(status, kind, "request rejected");
         peer.script("PATCH /api/v1/objects/b/k?", &[(status, &document)]);
         let stdin = fs::File::open(home.path().join("in")).unwrap();
         command(&[&peer.url], &["append", "b/k"], home.path()).stdin(stdin).output().unwrap()
@@ -134,7 +134,7 @@ fn final_errors_do_not_suggest_a_retry() {
     ];
     for (status, kind, exit) in finals {
         let failed = append(status, kind);
-        assert_exit(&failed, exit, "the answer is no");
+        assert_exit(&failed, exit, "request rejected");
         let stderr = String::from_utf8_lossy(&failed.stderr).into_owned();
         assert!(!stderr.contains("other peer") && !stderr.contains("again"), "{stderr}");
     }
@@ -174,7 +174,7 @@ fn retries_a_lost_response_with_the_same_request_id() {
         .iter()
         .map(|recorded| recorded.headers["x-shoal-request"].clone())
         .collect();
-    assert_ne!(ids[0], ids[1], "another append is another request");
+    assert_ne!(ids[0], ids[1], "each append has a new request id");
 }
 
 #[test]
@@ -286,10 +286,7 @@ fn paginates_listings() {
     assert_exit(&listed, 0, "continue with --after \"b\"");
 
     peer.script("GET /api/v1/objects?owner=ann&limit=1000", &[(200, &page(&["k"], &[], None))]);
-    assert!(
-        text(&run(&["ls", "--owner", "ann"])).contains(" b/k"),
-        "over all buckets, with theirs"
-    );
+    assert!(text(&run(&["ls", "--owner", "ann"])).contains(" b/k"), "names include the bucket");
     let repeating = page(&["k"], &[], Some("k"));
     peer.script("GET /api/v1/objects/turn?", &[(200, &repeating), (200, &repeating)]);
     assert_exit(&run(&["ls", "turn"]), 1, "the same page");
@@ -351,14 +348,14 @@ fn rm_reports_what_it_removed() {
     peer.script(below, &[(200, &listing(&[row("p/a"), row("p/b")]))]);
     let rows = json_of(&run(&["rm", "-r", "b/p", "--json"]));
     let keys: Vec<_> = rows.as_array().unwrap().iter().map(|row| &row["key"]).collect();
-    assert_eq!(keys, ["p/a", "p/b"], "not what only begins alike");
+    assert_eq!(keys, ["p/a", "p/b"], "only keys below the folder");
     assert_exit(&run(&["rm", "--recursive", "b/p/"]), 0, "");
     let before = peer.requests_with("DELETE");
     peer.script(below, &[(200, &listing(&[]))]);
     assert_exit(&run(&["rm", "-r", "b/p/"]), 3, "no object has this prefix");
     assert_eq!(peer.requests_with("DELETE"), before);
     assert_exit(&run(&["rm", "b/k", "word"]), 2, "BUCKET/KEY");
-    assert_eq!(peer.requests_with("DELETE"), before, "all are read before one is removed");
+    assert_eq!(peer.requests_with("DELETE"), before, "all targets are parsed before any removal");
 }
 
 #[test]
@@ -431,17 +428,17 @@ fn copies_moves_and_tags_send_no_bytes() {
     assert_eq!(body("POST /api/v1/objects/c/l").0, json!({ "op": "move", "from": from }));
 
     peer.script("GET /api/v1/objects/b/k?meta", &[(200, &meta(cid, 1))]);
-    let (_, conflict) = refused(412, "precondition_failed", "somebody was first");
+    let (_, conflict) = refused(412, "precondition_failed", "modified concurrently");
     let post = "POST /api/v1/objects/b/k";
     peer.script(post, &[(412, &conflict), (200, &meta(cid, 1))]);
     assert_exit(&run(&["tag", "b/k", "c=3", "--remove", "a"]), 0, "");
     let (set, headers) = body(post);
     assert_eq!(set, json!({ "op": "set", "tags": { "c": "3" } }));
     assert_eq!(headers["if-match"], "\"7\"");
-    assert_eq!(peer.recorded(post).len(), 2, "read and set again after somebody else wrote");
+    assert_eq!(peer.recorded(post).len(), 2, "retried after a concurrent write");
     assert_eq!(text(&run(&["tag", "b/k"])), "a=1\n");
     peer.script(post, &[(412, &conflict)]);
-    assert_exit(&run(&["tag", "b/k", "c=3"]), 4, "somebody was first");
+    assert_exit(&run(&["tag", "b/k", "c=3"]), 4, "modified concurrently");
 }
 
 #[test]

@@ -33,8 +33,8 @@ impl Endpoints {
         self.block_with_ancestors(origin, &[], cid).await
     }
 
-    /// Like [`Self::block`], with the path `ancestors` from the root to the block's parent. The path
-    /// also gives access to another cluster's public content.
+    /// Like [`Self::block`], with the path `ancestors` from the root to the block's parent. The
+    /// path also gives access to another cluster's public content.
     ///
     /// # Errors
     /// As [`Self::block`].

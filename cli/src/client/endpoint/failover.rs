@@ -1,7 +1,8 @@
 //! Runs a request against the endpoints, with failover and retries.
 //!
-//! [`Endpoints::with_failover`] tries the next endpoint if one is unreachable, drops the connection, is busy
-//! or returns corrupt data. An endpoint that failed is tried last until it succeeds again.
+//! [`Endpoints::with_failover`] tries the next endpoint if one is unreachable, drops the
+//! connection, is busy or returns corrupt data. An endpoint that failed is tried last until it
+//! succeeds again.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it waits in real time"
@@ -26,10 +27,10 @@ const ROUNDS_MAX: u32 = 10;
 /// seconds.
 pub(crate) const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Which endpoint a request tries first.
+/// The order in which a request tries the endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Routing {
-    /// The first working one, in the configured order.
+    /// The configured order, with failed endpoints last.
     InOrder,
     /// Round robin, to spread the load.
     RoundRobin,
@@ -51,7 +52,8 @@ impl Endpoints {
         self.with_failover_within(routing, UNAVAILABLE_TIMEOUT, attempt).await
     }
 
-    /// Like [`Self::with_failover`], but retries `Unavailable` errors without a `Retry-After` for `unavailable_timeout`.
+    /// Like [`Self::with_failover`], but retries `Unavailable` errors without a `Retry-After` for
+    /// `unavailable_timeout`.
     ///
     /// # Errors
     /// As [`Self::with_failover`].
@@ -86,7 +88,7 @@ impl Endpoints {
                     worst = Some(failure);
                 }
             }
-            let worst = worst.expect("at least one endpoint was asked");
+            let worst = worst.expect("at least one endpoint was tried");
             let retry_unavailable = started.elapsed() < unavailable_timeout;
             let Some(wait) = worst.retry_delay(retry_unavailable).filter(|_| round < ROUNDS_MAX)
             else {
@@ -124,7 +126,7 @@ impl Endpoints {
         order
     }
 
-    /// Converts the final refusal to an error with a remedy.
+    /// Converts the error that ended the retries to a fault with a remedy.
     fn with_remedy(&self, failure: EndpointError) -> Fault {
         let advice = match &failure {
             EndpointError::Unreachable(fault) if fault.kind == Kind::Unavailable => {
@@ -194,7 +196,7 @@ mod tests {
             let result = run(endpoints.with_failover(Routing::InOrder, async |peer| {
                 attempts.push(peer.to_string());
                 match peer.to_string().as_str() {
-                    "http://dead" => Err(peer.connection_error("ask", &"refused")),
+                    "http://dead" => Err(peer.connection_error("connect", &"refused")),
                     _ => Ok(()),
                 }
             }));
@@ -207,7 +209,7 @@ mod tests {
     fn last_used_routing_does_not_fail_over() {
         let endpoints = endpoints(&["http://dead", "http://live", "http://other"]);
         let responses = |peer: &Endpoint| match peer.to_string().as_str() {
-            "http://dead" => Err(peer.connection_error("ask", &"refused")),
+            "http://dead" => Err(peer.connection_error("connect", &"refused")),
             _ => Ok(()),
         };
         assert_eq!(
@@ -270,7 +272,7 @@ mod tests {
     fn retries_unavailable_errors_until_the_timeout() {
         let endpoints = endpoints(&["http://a", "http://b"]);
         let unavailable =
-            || EndpointError::from_response(Fault::new(Kind::Unavailable, "nobody has it"));
+            || EndpointError::from_response(Fault::new(Kind::Unavailable, "no replica is online"));
         let mut attempts = 0;
         let result = run(endpoints.with_failover(Routing::InOrder, async |_| {
             attempts += 1;

@@ -195,7 +195,7 @@ impl Endpoint {
         self.connection_error(operation, &format!("{reason}{hint}"))
     }
 
-    /// Returns the refusal for a failed connection. `operation` describes the operation.
+    /// Returns the error for a failed connection. `operation` describes the operation.
     pub(crate) fn connection_error(&self, operation: &str, reason: &dyn Display) -> EndpointError {
         let detail = format!("cannot {operation}: {self}: {reason}");
         EndpointError::Unreachable(Fault::new(Kind::Unavailable, detail))

@@ -7,7 +7,7 @@ use protocol::api::{Link, Status};
 use super::{Check, Finding};
 use crate::output::status::name;
 
-/// Links listed. The status API has the rest.
+/// The most links to list. The status API has the rest.
 const LISTED_MAX: usize = 15;
 
 /// Lists relayed links first, then the slowest. A relayed link works, so it is not a warning.

@@ -1,7 +1,7 @@
 //! The requests that acquire, renew and release one lock. [`super`] decides when to repeat them.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the client is not simulated: a lease counts from the real time of its question"
+    reason = "the client is not simulated: a lease is timed from when its request was sent"
 )]
 
 use std::time::Duration;
@@ -20,8 +20,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 const TIMEOUT_MIN: Duration = Duration::from_millis(500);
 /// Added to the requested wait to give the timeout of an acquisition.
 const WAIT_SLACK: Duration = Duration::from_secs(10);
-/// A renewal times out after this fraction of the lease, so that a hung peer leaves time for
-/// others.
+/// A renewal times out after `1 / TIMEOUT_DIVISOR` of the lease, so that a hung peer leaves time
+/// to try others.
 const TIMEOUT_DIVISOR: u32 = 6;
 
 /// A lock, and this process's identity as its owner.

@@ -6,7 +6,7 @@
 //! in the cluster.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the client is not simulated: leases, waits and signals are of real time"
+    reason = "the client is not simulated: leases, waits and signals use real time"
 )]
 
 mod child;
@@ -38,7 +38,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// If renewals fail, the command gets SIGTERM this long before the lease ends, so that it has time
 /// to exit. A short lease gets a shorter margin (see [`LEASE_DIVISOR`]).
 const TERMINATION_MARGIN: Duration = child::GRACE;
-/// A lease is renewed after this fraction of its time. The same fraction caps [`TERMINATION_MARGIN`].
+/// A lease is renewed after `1 / LEASE_DIVISOR` of its time. The same fraction caps
+/// [`TERMINATION_MARGIN`].
 const LEASE_DIVISOR: u32 = 3;
 /// Added to a signal's number to form the exit status, as in shells.
 const SIGNAL_STATUS: i32 = 128;
