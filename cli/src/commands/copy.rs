@@ -9,7 +9,6 @@ use crate::args::{Copy, Move, Preconditions};
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::read_object;
 use crate::client::request::ApiRequest;
-use crate::commands::object;
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 use crate::transfer::filter::Filter;

@@ -16,7 +16,7 @@ use crate::client::listing::Pages;
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
 use crate::client::request::ApiRequest;
-use crate::commands::{bucket, object};
+use crate::commands::object;
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 use crate::transfer::dag::{dag_fault, links_of};

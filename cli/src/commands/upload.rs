@@ -11,7 +11,7 @@ use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{JOBS_DEFAULT, Labels, Preconditions, Update, Upload};
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::{cid_of, read_for_update};
-use crate::commands::object::{self, UPDATE_ATTEMPTS_MAX};
+use crate::commands::object::UPDATE_ATTEMPTS_MAX;
 use crate::failure::{Failure, io_fault};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::filter::Filter;

@@ -27,7 +27,7 @@ impl Endpoints {
     /// Fetches and verifies a block. After a corrupt response, tries the next endpoint.
     ///
     /// # Errors
-    /// The most specific error from the endpoints, which is [`Kind::Corrupt`] if one sent corrupt
+    /// The most specific error from the endpoints, which is `Kind::Corrupt` if one sent corrupt
     /// bytes.
     pub(crate) async fn block(&self, origin: Origin<'_>, cid: Cid) -> Result<Bytes, Fault> {
         self.block_with_ancestors(origin, &[], cid).await
