@@ -22,6 +22,7 @@ mod root;
 // Public for the simulator.
 #[doc(hidden)]
 pub mod s3;
+mod staged;
 mod upload;
 mod write;
 

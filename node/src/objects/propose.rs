@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::metadata::{Actor, Asked, Command, Op, Outcome, RequestId};
+use protocol::metadata::{Actor, Asked, Command, Op, Outcome, Refusal, RequestId};
 use protocol::{Fault, Kind, WallTime};
 
 use super::idempotency::request_of;
@@ -37,8 +37,18 @@ pub(super) async fn submit<E: Env>(
     op: Op,
     actor: Actor,
 ) -> Result<Outcome, Fault> {
+    Ok(decide(meta, request, op, actor).await??)
+}
+
+/// Like [`submit`], but returns the state machine's rejection as a value.
+pub(super) async fn decide<E: Env>(
+    meta: &Meta<E>,
+    request: RequestId,
+    op: Op,
+    actor: Actor,
+) -> Result<Result<Outcome, Refusal>, Fault> {
     // The leader sets the timestamp.
-    meta.submit(Command { request, at: WallTime::default(), actor, op }, COMMIT_TIMEOUT).await
+    meta.decide(Command { request, at: WallTime::default(), actor, op }, COMMIT_TIMEOUT).await
 }
 
 /// Returns whether a failed change was definitely rejected. After any other failure it may still be

@@ -1,53 +1,27 @@
-//! The data path of S3 writes, which store content first and decide on its metadata afterwards.
+//! S3's entry points to the [write path](super::staged), and the assembly of multipart objects.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use protocol::dag::{DagError, LeafStep, Leaves};
 use protocol::metadata::s3::{Manifest, Part, PartSummary};
-use protocol::metadata::{Actor, Command, Op, Outcome, Refusal};
-use protocol::{Cid, Codec, Fault, Kind, OwnerId, WallTime};
+use protocol::metadata::{Actor, Op, Outcome, Refusal};
+use protocol::{Cid, Codec, Fault, Kind};
 
-use super::propose::{COMMIT_TIMEOUT, new_request};
-use super::upload::{OnFailure, Piece, UploadOptions, upload_block, upload_pieces};
-use super::write::roll_back;
+use super::propose::{decide, new_request};
+pub use super::staged::Staged;
+use super::upload::{Piece, UploadOptions, upload_block};
 use super::{ObjectContext, Root, block};
 use crate::env::Env;
-use crate::sessions;
 
 /// Parts whose DAG nodes are read concurrently during assembly.
 const PART_READS_MAX: usize = 4;
-
-/// Content that is durable but not yet committed. Its session protects it while this value lives.
-#[derive(Debug)]
-pub struct Staged {
-    upload: sessions::Upload,
-    pub root: Cid,
-    pub size: u64,
-}
-
-impl Staged {
-    pub fn owner(&self) -> OwnerId {
-        self.upload.owner()
-    }
-}
 
 /// Stores a byte stream. If the stream fails, its blocks are released.
 pub async fn stage<E: Env>(
     context: &ObjectContext<E>,
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
 ) -> Result<Staged, Fault> {
-    stage_pieces(context, source.map_ok(Piece::Bytes)).await
-}
-
-async fn stage_pieces<E: Env>(
-    context: &ObjectContext<E>,
-    pieces: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
-) -> Result<Staged, Fault> {
-    let upload = context.sessions.begin().await?;
-    let options = UploadOptions::default();
-    let stored =
-        upload_pieces(context, upload.owner(), pieces, options, OnFailure::Release).await?;
-    Ok(Staged { upload, root: stored.root.cid, size: stored.root.size })
+    Staged::store(context, source.map_ok(Piece::Bytes), UploadOptions::default()).await
 }
 
 /// Builds one file from the leaves of `parts`, without reading or copying them. Also stores the
@@ -67,7 +41,7 @@ pub async fn assemble<E: Env>(
         .map_ok(stream::iter)
         .try_flatten()
         .boxed();
-    let staged = stage_pieces(context, pieces).await?;
+    let staged = Staged::store(context, pieces, UploadOptions::default()).await?;
     let cid = Cid::of(Codec::Raw, &manifest);
     upload_block(context, cid, manifest, staged.owner(), UploadOptions::default()).await?;
     Ok((staged, cid))
@@ -102,19 +76,17 @@ pub async fn manifest<E: Env>(context: &ObjectContext<E>, cid: Cid) -> Result<Ma
     Manifest::decode(&bytes).map_err(|error| Fault::new(Kind::Corrupt, error.to_string()))
 }
 
-/// Proposes a command. If it is rejected, the blocks of `staged` are released. After an outer
-/// error the outcome is unknown, so they are left to garbage collection.
+/// Proposes a command under a new request ID. If it is rejected, the blocks of `staged` are
+/// released. After an outer error the outcome may be unknown.
 pub async fn commit<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
     op: Op,
     staged: Option<Staged>,
 ) -> Result<Result<Outcome, Refusal>, Fault> {
-    let command =
-        Command { request: new_request(&context.env), at: WallTime::default(), actor, op };
-    let result = context.meta.decide(command, COMMIT_TIMEOUT).await?;
-    if let (Err(_), Some(staged)) = (&result, &staged) {
-        roll_back(context, staged.owner()).await;
+    let request = new_request(&context.env);
+    match staged {
+        Some(staged) => staged.commit(context, request, op, actor).await,
+        None => decide(&context.meta, request, op, actor).await,
     }
-    Ok(result)
 }

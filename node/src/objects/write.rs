@@ -1,22 +1,18 @@
-//! Writes objects and pins: stores the content, then commits the metadata.
-//!
-//! Every block is durable on a write quorum before the commit is proposed. If the commit is
-//! rejected, the blocks are released. The metadata decides between concurrent writes.
+//! Native writes of objects and pins, which a client can retry under the same request ID.
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
+use futures::{Stream, TryStreamExt as _};
 use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::{
     Access, Actor, Asked, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition,
-    Principal, RequestId, Source, SourceError, Tags, UploadState, Written, check, query,
+    Principal, RequestId, Source, SourceError, Tags, Written, check, query,
 };
-use protocol::{Fault, Kind, OwnerId};
-use tracing::debug;
+use protocol::{Fault, Kind};
 
+use super::ObjectContext;
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
-use super::propose::{submit, was_refused};
-use super::upload::{OnFailure, Piece, UploadOptions, Uploaded, upload_pieces};
-use super::{ObjectContext, release};
+use super::staged::Staged;
+use super::upload::{Piece, UploadOptions, Uploaded};
 use crate::env::Env;
 use crate::meta::Freshness;
 
@@ -94,23 +90,16 @@ pub async fn put_object_with_metadata<E: Env>(
             None => {}
         }
     }
-    let upload = context.sessions.begin().await?;
-    let source = source.map(|piece| piece.map(Piece::Bytes));
-    let uploaded =
-        upload_pieces(context, upload.owner(), source, options, OnFailure::Release).await?;
-    let committed = commit(context, change, description, metadata, uploaded, upload.owner()).await;
-    // A duplicate of this request may have committed first.
-    let committed = committed.and_then(|written| match written.root == uploaded.root.cid {
-        true => Ok(written),
-        false => Err(body_mismatch()),
-    });
-    let is_refused = committed.as_ref().is_err_and(was_refused);
-    // If the earlier result has expired in the meantime, this upload is the one that was committed.
-    let is_duplicate = recorded.is_some() && committed.as_ref().ok() == recorded.as_ref();
-    if is_refused || is_duplicate {
-        roll_back(context, upload.owner()).await;
+    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options).await?;
+    let op = put_op(change.name, change.precondition, description, &staged).with_metadata(metadata);
+    let written = written(staged.commit(context, request, op, change.actor).await??)?;
+    // A duplicate of this request may have committed first. If its result has expired in the
+    // meantime, this upload is the one that was committed.
+    let has_other_body = written.root != staged.root();
+    if has_other_body || recorded == Some(written) {
+        staged.roll_back(context).await;
     }
-    committed
+    if has_other_body { Err(body_mismatch()) } else { Ok(written) }
 }
 
 /// Rejects a doomed write before its body is read. The commit checks again. Returns the earlier
@@ -150,42 +139,22 @@ async fn precheck<E: Env>(
     Ok(None)
 }
 
-/// Commits an upload under the cluster-wide request ID. On failure, the caller rolls it back.
-///
-/// # Errors
-/// See [`put_object`].
-pub(super) async fn commit<E: Env>(
-    context: &ObjectContext<E>,
-    change: Change,
-    description: Description,
-    metadata: UserMetadata,
-    uploaded: Uploaded,
-    upload: OwnerId,
-) -> Result<Written, Fault> {
-    let Change { actor, request, name: ObjectName { bucket, key }, precondition } = change;
-    let Description { content_type, tags, public } = description;
-    let (root, size) = (uploaded.root.cid, uploaded.root.size);
+/// Returns the command that makes `staged` the current version of an object.
+pub(super) fn put_op(
+    ObjectName { bucket, key }: ObjectName,
+    precondition: Precondition,
+    Description { content_type, tags, public }: Description,
+    staged: &Staged,
+) -> Op {
+    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let content = Content { root, size, content_type, upload };
-    let op = Op::Put { bucket, key, content, tags, public, precondition, create_bucket: true };
-    let op = op.with_metadata(metadata);
-    let Outcome::Written(written) = submit(&context.meta, request, op, actor).await? else {
-        return Err(unexpected_outcome());
-    };
-    Ok(written)
+    Op::Put { bucket, key, content, tags, public, precondition, create_bucket: true }
 }
 
-/// Frees an uncommitted upload's blocks on reachable peers. Garbage collection frees the rest when
-/// the session ends. A referenced upload is kept, because a write can be applied even though its
-/// retry is rejected.
-pub(super) async fn roll_back<E: Env>(context: &ObjectContext<E>, upload: OwnerId) {
-    let read = move |state: &dyn Source| query::upload_state(state, upload);
-    match context.meta.read(Freshness::Latest, read).await {
-        Ok(UploadState::InProgress | UploadState::Dead) => {}
-        Ok(UploadState::Referenced) | Err(_) => return,
-    }
-    let peers = context.peers.view().peers().keys().copied().collect();
-    let freed = release::release(context, upload, &peers).await;
-    debug!(%upload, blocks = freed.blocks, "uncommitted upload rolled back");
+/// Returns the version that a put created.
+pub(super) fn written(outcome: Outcome) -> Result<Written, Fault> {
+    let Outcome::Written(written) = outcome else { return Err(unexpected_outcome()) };
+    Ok(written)
 }
 
 /// Stores content without a key. It stays readable by CID until it is unpinned.
@@ -199,22 +168,12 @@ pub async fn pin_content<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
-    let upload = context.sessions.begin().await?;
-    let source = source.map(|piece| piece.map(Piece::Bytes));
-    let uploaded =
-        upload_pieces(context, upload.owner(), source, options, OnFailure::Release).await?;
-    let root = uploaded.root.cid;
+    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options).await?;
+    let root = staged.root();
     let request = request_of(request, &actor, &Asked::Pin { root })?;
-    let op = Op::Pin { root, size: uploaded.root.size, upload: upload.owner() };
-    match submit(&context.meta, request, op, actor).await {
-        Ok(_) => Ok(uploaded),
-        Err(fault) => {
-            if was_refused(&fault) {
-                roll_back(context, upload.owner()).await;
-            }
-            Err(fault)
-        }
-    }
+    let op = Op::Pin { root, size: staged.size(), upload: staged.owner() };
+    staged.commit(context, request, op, actor).await??;
+    Ok(staged.uploaded)
 }
 
 /// Returns the error for a command result of the wrong type.

@@ -14,22 +14,21 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use protocol::dag::ByteRange;
-use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::{
     Access, Asked, Content, ObjectName, ObjectVersion, Precondition, RequestId, Source,
     SourceError, Tag, Written, check, query,
 };
-use protocol::{Cid, Fault, Kind};
+use protocol::{Fault, Kind};
 
 use self::pieces::{Edit, pieces};
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
-use super::propose::was_refused;
-use super::upload::{OnFailure, UploadOptions, upload_pieces};
-use super::write::{Change, Description, access, commit, denied, roll_back};
+use super::propose::{submit, was_refused};
+use super::staged::Staged;
+use super::upload::UploadOptions;
+use super::write::{Change, Description, access, denied, put_op, written};
 use super::{ObjectContext, Root, download};
 use crate::env::Env;
 use crate::meta::Freshness;
-use crate::sessions::Upload;
 
 pub(super) use queue::EditQueues;
 
@@ -87,7 +86,7 @@ pub async fn edit_object<E: Env>(
         }
         let stored = lost.bytes(context).await;
         if let Some(before) = previous.replace(lost) {
-            roll_back(context, before.upload.owner()).await;
+            before.staged.roll_back(context).await;
         }
         body = match stored {
             Ok(stored) => stored,
@@ -96,7 +95,7 @@ pub async fn edit_object<E: Env>(
     };
     drop(guard);
     if let Some(previous) = previous {
-        roll_back(context, previous.upload.owner()).await;
+        previous.staged.roll_back(context).await;
     }
     result
 }
@@ -122,8 +121,7 @@ enum Attempt {
 
 /// An attempt that lost a race. Its bytes remain in an uncommitted file.
 struct LostRace {
-    upload: Upload,
-    root: Cid,
+    staged: Staged,
     start: u64,
     end: u64,
 }
@@ -135,7 +133,7 @@ impl LostRace {
             return Ok(Box::pin(stream::empty()));
         }
         let range = ByteRange { start: self.start, end: Some(self.end) };
-        let stored = download(context, Root::Named(self.root), range).await?;
+        let stored = download(context, Root::Named(self.staged.root()), range).await?;
         Ok(Box::pin(stream::unfold(stored, |mut stored| async {
             stored.next().await.map(|bytes| (bytes, stored))
         })))
@@ -184,7 +182,6 @@ async fn attempt<E: Env>(
         EditAt::Offset(offset) => offset,
         EditAt::End => size,
     };
-    let upload = context.sessions.begin().await?;
     let count = Arc::new(AtomicU64::new(0));
     let counted = {
         let count = Arc::clone(&count);
@@ -194,22 +191,18 @@ async fn attempt<E: Env>(
         })
     };
     let pieces = pieces(context, Edit { root, size, offset }, counted)?;
-    let uploaded =
-        upload_pieces(context, upload.owner(), pieces, options, OnFailure::Release).await?;
+    let staged = Staged::store(context, pieces, options).await?;
     let description = Description { content_type, tags: old.tags, public: old.public };
-    let change = Change {
-        request,
-        precondition: Precondition::is(Tag::Version(old.version)),
-        ..change.clone()
-    };
     let name = change.name.clone();
+    let op =
+        put_op(name.clone(), Precondition::is(Tag::Version(old.version)), description, &staged);
+    // `Staged::commit` would release the bytes that the next attempt is built from.
     let committed =
-        commit(context, change, description, UserMetadata::default(), uploaded, upload.owner())
-            .await;
+        submit(&context.meta, request, op, change.actor.clone()).await.and_then(written);
     let end = offset + count.load(Ordering::Relaxed);
-    let ours = LostRace { upload, root: uploaded.root.cid, start: offset, end };
+    let ours = LostRace { staged, start: offset, end };
     match committed {
-        Ok(written) if written.root == ours.root => Ok(Attempt::Done(written)),
+        Ok(written) if written.root == ours.staged.root() => Ok(Attempt::Done(written)),
         // A duplicate of this request committed first, on another base version or with another
         // body.
         Ok(written) => {
@@ -217,7 +210,7 @@ async fn attempt<E: Env>(
                 Ok(body) => body_matches(context, &name, written, at.position(), body).await,
                 Err(fault) => Err(fault),
             };
-            roll_back(context, ours.upload.owner()).await;
+            ours.staged.roll_back(context).await;
             match same? {
                 Some(false) => Err(body_mismatch()),
                 Some(true) | None => Ok(Attempt::Done(written)),
@@ -226,7 +219,7 @@ async fn attempt<E: Env>(
         Err(fault) if fault.kind == Kind::Precondition => Ok(Attempt::LostRace(ours)),
         Err(fault) => {
             if was_refused(&fault) {
-                roll_back(context, ours.upload.owner()).await;
+                ours.staged.roll_back(context).await;
             }
             Err(fault)
         }

@@ -103,7 +103,7 @@ async fn commit(
         ..object.attributes
     };
     let (tags, attributes) = (object.tags.clone(), object.attributes.clone());
-    let (root, size, upload) = (staged.root, staged.size, staged.owner());
+    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let origin = Origin::Multipart(id);
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;

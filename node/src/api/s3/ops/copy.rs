@@ -149,7 +149,7 @@ async fn attempt(
         write::precheck(call, name, &object, &condition).await?;
         let payload = Payload::of_content(call, root, 0..size, algorithm).await?;
         let (stored, digests) = payload.stage(call).await?;
-        (root, upload) = (stored.root, stored.owner());
+        (root, upload) = (stored.root(), stored.owner());
         staged = Some(stored);
         object.attributes = Attributes {
             md5: Some(digests.md5),

@@ -113,8 +113,8 @@ impl Slot {
         let (staged, digests) = payload.stage(call).await?;
         let part = s3::Part {
             number,
-            root: staged.root,
-            size: staged.size,
+            root: staged.root(),
+            size: staged.size(),
             upload: staged.owner(),
             md5: digests.md5,
             checksum: digests.checksum.clone(),

@@ -73,7 +73,7 @@ async fn store(
     (object.attributes.md5, object.attributes.checksum) = (Some(digests.md5), digests.checksum);
     let (key, tags, attributes) =
         (name.key.clone(), object.tags.clone(), object.attributes.clone());
-    let (root, size, upload) = (staged.root, staged.size, staged.owner());
+    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let put = PutObject { name, root, size, upload, object, condition, origin: Origin::Body };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
     let mut output = PutObjectOutput {

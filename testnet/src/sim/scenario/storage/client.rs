@@ -182,7 +182,7 @@ impl Client {
     /// Stores content as the S3 API does before it commits.
     pub(super) async fn stage(&self, bytes: Bytes) -> Result<Staged, Fault> {
         let staged = s3::stage(self.node.objects(), body(bytes.clone())).await?;
-        self.ledger.record_content(staged.root, bytes);
+        self.ledger.record_content(staged.root(), bytes);
         Ok(staged)
     }
 

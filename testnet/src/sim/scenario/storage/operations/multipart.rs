@@ -40,7 +40,7 @@ async fn put_part(
 ) -> Result<(), Fault> {
     let (actor, bytes) = (client.actor(&name.bucket, Access::Write)?, client.content());
     let staged = client.stage(bytes).await?;
-    let (root, size, upload) = (staged.root, staged.size, staged.owner());
+    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let modified = WallTime::default();
     let part = Part { number, root, size, upload, md5: [0; 16], checksum: None, modified };
     client
@@ -59,12 +59,12 @@ pub(super) async fn complete_multipart(mut client: Client) -> Result<(), Fault> 
     let (staged, manifest) = Box::pin(s3::assemble(client.node.objects(), &upload.parts)).await?;
     let contents = upload.parts.iter().map(|part| client.ledger.content(&part.root));
     if let Some(contents) = contents.collect::<Option<Vec<_>>>() {
-        client.ledger.record_content(staged.root, contents.concat().into());
+        client.ledger.record_content(staged.root(), contents.concat().into());
     }
     let parts = u32::try_from(upload.parts.len()).unwrap_or(PARTS_MAX);
     let mut object = upload.object;
     object.attributes.assembly = Some(Assembly { upload_id: id, parts, manifest });
-    let content = (staged.root, staged.size, staged.owner());
+    let content = (staged.root(), staged.size(), staged.owner());
     let put = put_of(upload.name, content, object, Origin::Multipart(id));
     commit_put(&mut client, put, Some(staged)).await
 }

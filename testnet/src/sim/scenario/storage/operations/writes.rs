@@ -83,7 +83,7 @@ pub(super) async fn commit_put(
 
 async fn put_bytes(client: &mut Client, name: ObjectName, bytes: Bytes) -> Result<(), Fault> {
     let (object, staged) = (new_object(client, &name)?, client.stage(bytes).await?);
-    let put = put_of(name, (staged.root, staged.size, staged.owner()), object, Origin::Body);
+    let put = put_of(name, (staged.root(), staged.size(), staged.owner()), object, Origin::Body);
     commit_put(client, put, Some(staged)).await
 }
 
