@@ -13,6 +13,7 @@ pub mod catalog;
 pub mod cid;
 mod compat;
 pub mod dag;
+pub mod duration;
 pub mod error;
 pub mod fault_injection;
 pub mod format;

@@ -5,10 +5,6 @@ use std::time::Duration;
 
 use protocol::{Cid, byte_count};
 
-/// Duration suffixes and their lengths in milliseconds.
-const TIME_UNITS: [(&str, u64); 5] =
-    [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-
 /// The inclusive byte range of `--range`. Without `last`, it extends to the end of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Range {
@@ -135,20 +131,10 @@ fn limit(text: &str, parsed: Option<u64>, expected: &str) -> Result<Limit, Strin
 
 /// Parses a duration such as `500ms`, `90s`, `10m`, `24h` or `7d`. A bare number is seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    with_unit(text, &TIME_UNITS, 1_000).map(Duration::from_millis).ok_or_else(|| {
+    let parse = protocol::duration::parse;
+    parse(text).or_else(|| parse(&format!("{}s", number(text.trim())?))).ok_or_else(|| {
         "expected a duration, such as 30 (seconds), 500ms, 10m, 24h or 7d".to_owned()
     })
-}
-
-fn with_unit(text: &str, units: &[(&str, u64)], unit_without: u64) -> Option<u64> {
-    let text = text.trim();
-    let digits_len = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (digits, unit) = text.split_at(digits_len);
-    let unit = match unit.trim() {
-        "" => unit_without,
-        named => units.iter().find(|(name, _)| *name == named)?.1,
-    };
-    number(digits)?.checked_mul(unit)
 }
 
 fn number(digits: &str) -> Option<u64> {

@@ -15,9 +15,6 @@ use crate::output;
 /// Longer than a peer waits for the other members' versions.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Units for the grace period, largest first, in milliseconds.
-const UNITS: [(&str, u64); 4] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-
 /// Applies a change, if there is one, and prints the settings.
 pub(crate) async fn config(
     endpoints: &Endpoints,
@@ -103,14 +100,12 @@ fn print(settings: &ClusterSettings, json: bool) -> Result<(), Failure> {
     if json {
         return output::json(settings);
     }
-    let unit = UNITS.into_iter().find(|(_, unit)| settings.grace_ms.is_multiple_of(*unit));
-    let (suffix, unit) = unit.unwrap_or(("ms", 1));
     let versions = settings.members.iter().map(|member| {
         format!("{} {}", member.name, member.version.as_deref().unwrap_or("offline"))
     });
     output::fields(&[
         ("Replicas", settings.replicas.to_string()),
-        ("Grace period", format!("{}{suffix}", settings.grace_ms / unit)),
+        ("Grace period", protocol::duration::format(Duration::from_millis(settings.grace_ms))),
         ("Timeouts", settings.timeouts.to_string()),
         ("Garbage collection", gc_state(settings).to_owned()),
         ("Feature level", settings.feature_level.to_string()),

@@ -1,10 +1,10 @@
 //! Renders settings as a configuration file, and the settings table as the reference page.
 
+use protocol::duration;
 use toml::Value;
 
 use super::settings::{Config, Settings};
 use super::table::{KEYS, SETTINGS};
-use super::value;
 
 /// Width at which comments wrap.
 const COMMENT_COLUMNS: usize = 100;
@@ -30,9 +30,7 @@ impl Config {
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
                 "timeouts" => Some(quoted(&self.timeouts.to_string())),
                 "stale-reads" => Some(self.stale_reads.to_string()),
-                "snapshot-interval" => {
-                    Some(quoted(&value::format_duration(self.snapshot_interval)))
-                }
+                "snapshot-interval" => Some(quoted(&duration::format(self.snapshot_interval))),
                 "memory" => Some(number(self.memory.total_bytes)),
                 // Printing the derived size would detach the cache from `memory`.
                 "cache" if is_set("memory") && !is_set("cache") => None,
@@ -82,9 +80,9 @@ fn value_of(settings: &Settings, name: &str) -> Option<String> {
         "capacity" => settings.capacity_bytes.map(number),
         "cache" => Some(number(settings.cache_bytes)),
         "replicas" => Some(settings.replicas.get().to_string()),
-        "grace" => Some(quoted(&value::format_duration(settings.grace))),
-        "away" => Some(quoted(&value::format_duration(settings.away))),
-        "scrub-within" => Some(quoted(&value::format_duration(settings.scrub_within))),
+        "grace" => Some(quoted(&duration::format(settings.grace))),
+        "away" => Some(quoted(&duration::format(settings.away))),
+        "scrub-within" => Some(quoted(&duration::format(settings.scrub_within))),
         "repair-rate" => Some(number(settings.repair_rate)),
         "steal" => Some(settings.steal.to_string()),
         "federate" => Some(settings.federate.to_string()),

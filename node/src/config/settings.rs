@@ -294,7 +294,7 @@ fn memory(value: &Value) -> Result<MemoryBudget, String> {
 
 fn seconds(value: &Value) -> Result<Duration, String> {
     let time = value::duration(value)?;
-    let shown = value::format_duration(time);
+    let shown = protocol::duration::format(time);
     if time < SECONDS_MIN { Err(format!("{shown} is below the minimum of 1s")) } else { Ok(time) }
 }
 

@@ -6,21 +6,12 @@ use std::time::Duration;
 use protocol::byte_count;
 use toml::Value;
 
-/// Duration units in milliseconds, each with its canonical name first.
-const TIME_UNITS: [(&[&str], u64); 5] = [
-    (&["ms"], 1),
-    (&["s", "sec", "secs", "second", "seconds"], 1000),
-    (&["m", "min", "mins", "minute", "minutes"], 60_000),
-    (&["h", "hr", "hrs", "hour", "hours"], 3_600_000),
-    (&["d", "day", "days"], 86_400_000),
-];
-
 /// Returns a value as it would be typed in a flag.
 fn literal(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned())
 }
 
-/// Splits `10 min` into `10` and `min`.
+/// Splits `10 GB` into `10` and `GB`.
 fn split_unit(text: &str) -> (&str, &str) {
     let (amount, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     (amount.trim(), unit)
@@ -48,22 +39,10 @@ pub(super) fn bytes(value: &Value) -> Result<u64, String> {
 
 /// Parses a duration such as `90s` or `10 minutes`.
 pub(super) fn duration(value: &Value) -> Result<Duration, String> {
-    let text = literal(value);
-    let (amount, unit) = split_unit(&text);
-    let unit = TIME_UNITS.iter().find(|(names, _)| names.contains(&unit));
-    let millis = unit.and_then(|(_, millis)| amount.parse::<u64>().ok()?.checked_mul(*millis));
-    millis.map(Duration::from_millis).ok_or_else(|| {
+    protocol::duration::parse(&literal(value)).ok_or_else(|| {
         let expected = "use a whole number and one unit, such as 30s, 90m, 1h or 7d";
         format!("{} is not a duration; {expected}", shown(value))
     })
-}
-
-/// Formats a duration for [`duration`], in the largest exact unit.
-pub(super) fn format_duration(duration: Duration) -> String {
-    let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let exact = TIME_UNITS.iter().rev().find(|(_, unit)| millis.is_multiple_of(*unit));
-    let (names, unit) = exact.unwrap_or(&TIME_UNITS[0]);
-    format!("{}{}", millis / unit, names[0])
 }
 
 /// Parses a string.

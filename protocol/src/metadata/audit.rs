@@ -182,10 +182,6 @@ fn limit(change: Change<impl ToString>) -> Option<String> {
     change.map(|limit| limit.map_or("unlimited".to_owned(), |limit| limit.to_string()))
 }
 
-/// Formats milliseconds in the largest unit that divides them.
 fn duration(ms: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s")];
-    let exact = units.into_iter().find(|(unit, _)| ms >= *unit && ms.is_multiple_of(*unit));
-    let (unit, suffix) = exact.unwrap_or((1, "ms"));
-    format!("{}{suffix}", ms / unit)
+    crate::duration::format(std::time::Duration::from_millis(ms))
 }
