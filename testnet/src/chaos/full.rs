@@ -110,6 +110,8 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
     let (http, url) = (&ctx.http, cluster.url("a0")?);
     let before = Content { seed: 1, size: HALF_BYTES };
     let kept = http.upload(&url, before).await?.cid;
+    // These are deleted last. Their collection would free space on a device that must stay full.
+    let mut added = Vec::new();
     for (turn, bytes_left) in (0..).zip([20 << 20, 1 << 20, 0]) {
         let attempt = async {
             device.fill(bytes_left)?;
@@ -121,10 +123,12 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
             device.free()?;
             let stored = upload_with_retry(http, &url, next).await.context("into freed space")?;
             http.check(&url, &stored, next).await?;
-            http.delete(&url, &stored).await?;
-            anyhow::Ok(())
+            anyhow::Ok(stored)
         };
-        attempt.await.with_context(|| format!("{bytes_left} bytes left"))?;
+        added.push(attempt.await.with_context(|| format!("{bytes_left} bytes left"))?);
+    }
+    for cid in &added {
+        http.delete(&url, cid).await?;
     }
     Ok(())
 }

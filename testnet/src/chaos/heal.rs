@@ -110,7 +110,9 @@ async fn brief_outage(ctx: &Ctx) -> anyhow::Result<()> {
     healed(ctx, &mut cluster, wanted).await.context("after it came back")?;
     let after = total(ctx, &mut cluster).await?;
     let copied = repaired(ctx, &mut cluster).await? - copied_before;
-    ensure!(copied == 0 && after == before, "{copied} copied, {after} copies after {before}");
+    // `before` can include a surplus replica from those early writes, which is dropped at any time.
+    let is_unmoved = copied == 0 && (wanted..=before).contains(&after);
+    ensure!(is_unmoved, "{copied} copied, {after} copies after {before}, {wanted} required");
     ctx.note("a brief outage caused no copying");
     Ok(())
 }
