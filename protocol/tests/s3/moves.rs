@@ -88,6 +88,25 @@ fn a_move_that_would_discard_versions_is_refused() {
 }
 
 #[test]
+fn a_move_is_refused_if_newer_versions_in_another_bucket_would_displace_its_own() {
+    let mut cluster = Cluster::at_level_3(false);
+    let targets = ["few/older", "docs/a", "docs/a", "few/newer"];
+    let [_, first, second, _] = targets.map(|target| cluster.put_numbered(target));
+    cluster.admin(Op::SetBucket {
+        name: name("few"),
+        owner: None,
+        keep_versions: Some(Some(2)),
+        quota_bytes: None,
+        quota_objects: None,
+    });
+    let refusal = cluster.rename("docs/a", "few/newer").unwrap_err();
+    assert!(matches!(&refusal, Refusal::Invalid { detail } if detail.contains("keeps 2")));
+    assert_eq!(cluster.numbers("docs/a"), [second, first]);
+    cluster.rename("docs/a", "few/older").unwrap();
+    assert_eq!(cluster.numbers("few/older"), [cluster.index, first]);
+}
+
+#[test]
 fn moved_versions_keep_their_ids_and_become_private() {
     let mut cluster = Cluster::at_level_3(false);
     cluster.write("a");

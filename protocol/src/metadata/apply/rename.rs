@@ -32,7 +32,7 @@ impl Step<'_> {
         let attributes = self.inherited(&from.bucket, &from.key, &current)?;
         let new = NewVersion::of(current).ok_or_else(|| no_object(&from.bucket, &from.key))?;
         // The source goes first, so that a rename fits in a bucket that is at its quota.
-        match self.movable_history(from, &target)? {
+        match self.movable_history(from, to, &target)? {
             Some(history) => {
                 let older = self.take_history(from, history)?;
                 self.merge_history(to, older)?;
@@ -47,6 +47,7 @@ impl Step<'_> {
     fn movable_history(
         &self,
         from: &ObjectName,
+        to: &ObjectName,
         target: &Bucket,
     ) -> Result<Option<Vec<ObjectVersion>>, Stop> {
         if self.level()? < FeatureLevel::DATA_SAFETY {
@@ -63,10 +64,17 @@ impl Step<'_> {
         };
         let obstacle = if history.len() > MOVE_VERSIONS_MAX {
             Some(format!("it has more than {MOVE_VERSIONS_MAX} versions"))
-        } else {
-            kept.filter(|kept| contents > *kept as usize).map(|kept| {
-                format!("it has {contents} versions and bucket {} keeps {kept}", target.name)
+        } else if let Some(kept) = kept {
+            let needed = contents + self.displacing(to, &history, kept)?;
+            let name = &target.name;
+            (needed > kept as usize).then(|| {
+                format!(
+                    "{name}/{} would need {needed} versions and bucket {name} keeps {kept}",
+                    to.key
+                )
             })
+        } else {
+            None
         };
         let config = query::config(&self.draft, bucket)?;
         if let Some(obstacle) = obstacle {
@@ -86,6 +94,25 @@ impl Step<'_> {
             }
         }
         Ok(Some(history))
+    }
+
+    /// Counts the versions of `to`, up to `limit`, that trimming would keep in preference to one of
+    /// `history`. The moved current version gets a new number, so none displaces it.
+    fn displacing(
+        &self,
+        to: &ObjectName,
+        history: &[ObjectVersion],
+        limit: u32,
+    ) -> Result<usize, Stop> {
+        let has_content = |version: &&ObjectVersion| !version.is_delete_marker();
+        let Some(oldest) = history.iter().skip(1).rfind(has_content) else { return Ok(0) };
+        // As in trimming, allow for a delete marker after each version.
+        let existing = self.newest(&to.bucket, &to.key, 2 * limit as usize)?;
+        Ok(existing
+            .iter()
+            .filter(has_content)
+            .filter(|version| version.version > oldest.version)
+            .count())
     }
 
     /// Removes every version of an object, and returns all but the current one.
