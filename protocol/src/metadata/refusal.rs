@@ -169,7 +169,7 @@ pub enum Refusal {
     },
     /// The bucket is not empty.
     #[error(
-        "bucket {bucket} holds {objects} objects and {versions} versions; remove them first (versions of deleted objects expire after the grace period)"
+        "bucket {bucket} holds {objects} objects and {versions} versions; remove them first (versions of deleted objects expire after the grace period, unless the bucket has S3 versioning)"
     )]
     BucketNotEmpty {
         /// The bucket.
