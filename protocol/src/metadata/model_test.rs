@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::command::{Actor, Match, ObjectName, Op, Precondition, Tag};
 use super::name::{BucketName, Tags, UserName};
-use super::random_test::Chance;
+use super::random_test::Generator;
 use super::testing::{GRACE_MS, World, bucket, object, upload, user};
 use super::value::{Content, Due, DueEntry};
 use super::{Outcome, UploadState, query};
@@ -555,17 +555,17 @@ proptest! {
     fn state_matches_the_model(seed: u64) {
         let (mut world, session) = World::founded();
         let second = world.session();
-        let mut chance = Chance::new(seed, session);
-        chance.sessions.push(second);
+        let mut generator = Generator::new(seed, session);
+        generator.sessions.push(second);
         let mut model = Model::default();
         model.open.extend([session, second]);
         model.opened.extend([session, second]);
         model.create_bucket(&Actor::User(user("ann")), &bucket("docs"));
         for _ in 0..300 {
-            if chance.prng.chance(1, 3) {
-                world.pass(chance.prng.below(600));
+            if generator.prng.chance(1, 3) {
+                world.pass(generator.prng.below(600));
             }
-            let (actor, op) = (chance.actor(), chance.name_op(&world));
+            let (actor, op) = (generator.actor(), generator.name_op(&world));
             let mut next = model.clone();
             let expected = next.apply(world.index + 1, world.at, &actor, &op);
             let answer = world.run(actor.clone(), op.clone());
@@ -573,7 +573,7 @@ proptest! {
             if expected.is_some() {
                 model = next;
             }
-            model.compare(&world, &chance.sessions);
+            model.compare(&world, &generator.sessions);
         }
         world.check();
     }

@@ -3,7 +3,7 @@
 //! command.
 
 use super::command::Op;
-use crate::dag::{Audited, Content};
+use crate::dag::{AuditResult, Content};
 use crate::error::Kind;
 use crate::{Cid, OwnerId};
 
@@ -15,7 +15,7 @@ pub const DIRECTORY_TYPE: &str = "inode/directory";
 pub struct Reference {
     /// Its root.
     pub root: Cid,
-    /// The size of a file, or the total size of a directory's blocks ([`Audited::dag_bytes`]).
+    /// The size of a file, or the total size of a directory's blocks ([`AuditResult::dag_bytes`]).
     pub size: u64,
     /// The upload that owns the blocks.
     pub upload: OwnerId,
@@ -95,7 +95,7 @@ impl Reference {
     ///
     /// # Errors
     /// Any [`Misfit`].
-    pub const fn check(&self, audited: &Audited) -> Result<(), Misfit> {
+    pub const fn check(&self, audited: &AuditResult) -> Result<(), Misfit> {
         let Self { root, size, is_named, .. } = *self;
         let found = match audited.content {
             Content::File { size } => size,
@@ -109,7 +109,7 @@ impl Reference {
 #[cfg(test)]
 mod tests {
     use super::{Misfit, Reference};
-    use crate::dag::{Audited, Content};
+    use crate::dag::{AuditResult, Content};
     use crate::metadata::Op;
     use crate::metadata::testing::{object, put, root, upload};
 
@@ -119,8 +119,8 @@ mod tests {
         let name = name.unwrap();
         let pin = |size| Op::Pin { root: root(1), size, upload: upload(3, 1) };
         let pin = |size| Reference::of(&pin(size)).unwrap();
-        let file = |size| Audited { content: Content::File { size }, dag_bytes: 900 };
-        let folder = Audited { content: Content::Directory, dag_bytes: 900 };
+        let file = |size| AuditResult { content: Content::File { size }, dag_bytes: 900 };
+        let folder = AuditResult { content: Content::Directory, dag_bytes: 900 };
         assert_eq!(name.check(&file(name.size)), Ok(()));
         let (root, found, size) = (name.root, name.size + 1, name.size);
         assert_eq!(name.check(&file(found)), Err(Misfit::Size { root, found, size }));

@@ -24,10 +24,10 @@ use protocol::metadata::{
     BucketName, Command, DisplayName, ObjectKey, Pin, Tag, Totals, User, decode_answer,
     encode_answer, s3,
 };
-use protocol::raft::{self, Letter, Record};
+use protocol::raft::{self, RaftEnvelope, Record};
 use protocol::record::RecordHeader;
 use protocol::repair;
-use protocol::search::{Query, Statistics, Summary, Wish};
+use protocol::search::{Query, Statistics, Summary, SummaryQuery};
 use protocol::topology::Zone;
 use protocol::wire::{Frame, FrameHeader, Message};
 use protocol::work;
@@ -68,14 +68,14 @@ const DECODERS: &[Decoder] = &[
     Decoder { name: "answer", valid: || samples::golden("answer"), check: check_answer },
     Decoder { name: "range_text", valid: samples::range_texts, check: check_range_text },
     Decoder { name: "tag_text", valid: samples::tag_texts, check: check_tag_text },
-    Decoder { name: "raft_letter", valid: samples::letters, check: check_raft::<Letter> },
+    Decoder { name: "raft_letter", valid: samples::letters, check: check_raft::<RaftEnvelope> },
     Decoder {
         name: "raft_answer",
         valid: samples::raft_answers,
-        check: check_raft::<raft::Answer>,
+        check: check_raft::<raft::RaftResponse>,
     },
     Decoder { name: "raft_record", valid: samples::raft_records, check: check_raft::<Record> },
-    Decoder { name: "repair_question", valid: samples::questions, check: check_repair_question },
+    Decoder { name: "repair_question", valid: samples::requests, check: check_repair_request },
     Decoder { name: "repair_answer", valid: samples::repair_answers, check: check_repair_answer },
     Decoder { name: "repair_status", valid: samples::repair_statuses, check: check_repair_status },
     Decoder {
@@ -97,8 +97,8 @@ const DECODERS: &[Decoder] = &[
     Decoder { name: "catalog_head", valid: samples::catalog_heads, check: check_catalog_head },
     Decoder {
         name: "catalog_question",
-        valid: samples::catalog_questions,
-        check: check_catalog_question,
+        valid: samples::catalog_requests,
+        check: check_catalog_request,
     },
     Decoder {
         name: "catalog_answer",
@@ -123,10 +123,11 @@ fn check_summary(input: &[u8]) -> bool {
     let Ok(summary) = Summary::decode(Bytes::copy_from_slice(input)) else { return false };
     for query in ["oslo holyday", "o* -holiday", "type:image"] {
         let query = Query::parse(query).expect("it is a query");
-        let wish = Wish::of(&query, |text| text.split(' ').map(str::to_owned).collect());
+        let summary_query =
+            SummaryQuery::of(&query, |text| text.split(' ').map(str::to_owned).collect());
         let mut statistics = Statistics::default();
-        statistics.add(&summary, &wish);
-        assert!(summary.estimate(&wish, &statistics).found <= summary.names());
+        statistics.add(&summary, &summary_query);
+        assert!(summary.estimate(&summary_query, &statistics).found <= summary.names());
     }
     true
 }
@@ -136,17 +137,17 @@ fn check_catalog_head(input: &[u8]) -> bool {
     catalog::Head::checked(input).is_ok()
 }
 
-fn check_catalog_question(input: &[u8]) -> bool {
-    let Ok(question) = catalog::Question::decode(input) else { return false };
-    let again = question.encode().expect("it was within the bound");
-    assert_eq!(catalog::Question::decode(&again), Ok(question));
+fn check_catalog_request(input: &[u8]) -> bool {
+    let Ok(request) = catalog::OverlayRequest::decode(input) else { return false };
+    let again = request.encode().expect("it was within the bound");
+    assert_eq!(catalog::OverlayRequest::decode(&again), Ok(request));
     true
 }
 
 fn check_catalog_answer(input: &[u8]) -> bool {
-    let Ok(answer) = catalog::Answer::decode(input) else { return false };
+    let Ok(answer) = catalog::OverlayResponse::decode(input) else { return false };
     let again = answer.encode().expect("it was within the bound");
-    assert_eq!(catalog::Answer::decode(&again), Ok(answer));
+    assert_eq!(catalog::OverlayResponse::decode(&again), Ok(answer));
     true
 }
 
@@ -275,7 +276,7 @@ fn check_index_key(input: &[u8]) -> bool {
 
 fn check_index_value(input: &[u8]) -> bool {
     let again = [
-        index::Place::decode(input).map(index::Place::encode),
+        index::BlockLocation::decode(input).map(index::BlockLocation::encode),
         index::Totals::decode(input).map(index::Totals::encode),
         index::Segment::decode(input).map(index::Segment::encode),
     ];
@@ -298,15 +299,15 @@ fn check_answer(input: &[u8]) -> bool {
     true
 }
 
-fn check_repair_question(input: &[u8]) -> bool {
-    let Ok(question) = repair::Question::decode(input) else { return false };
+fn check_repair_request(input: &[u8]) -> bool {
+    let Ok(request) = repair::InventoryRequest::decode(input) else { return false };
     // The encoding is canonical.
-    assert_eq!(question.encode(), input);
+    assert_eq!(request.encode(), input);
     true
 }
 
 fn check_repair_answer(input: &[u8]) -> bool {
-    let Ok(answer) = repair::Answer::decode(input) else { return false };
+    let Ok(answer) = repair::InventoryResponse::decode(input) else { return false };
     assert_eq!(answer.encode(), input);
     true
 }

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use core::time::Duration;
 use protocol::catalog::{
-    Answer, ClusterKey, Entry, EntryId, Head, Left, Question, SignedEntry, Standing,
+    CatalogVersion, ClusterKey, Entry, EntryId, Head, OverlayRequest, OverlayResponse,
+    RemainingEntries, SignedEntry,
 };
 use protocol::dag::{FileBuilder, directory};
 use protocol::format::{self, Blob};
@@ -13,17 +14,17 @@ use protocol::metadata::{
     BucketName, ContentType, DisplayName, ObjectKey, Role, Tags, Totals, User, UserName,
 };
 use protocol::placement::Partition;
-use protocol::raft::{self, Appended, Ask, Content, Letter, Place, Record};
+use protocol::raft::{self, Appended, Content, LogId, RaftEnvelope, RaftRequest, Record};
 use protocol::record::RecordHeader;
 use protocol::repair;
-use protocol::search::Outline;
+use protocol::search::SummaryBuilder;
 use protocol::topology::{Epoch, Zone};
 use protocol::wire::{FrameHeader, GossipEntry, GossipState, Message, Notice, Reply, Request};
 use protocol::{Cid, ClusterId, Codec, Fault, OwnerId, PeerId, WallTime};
 use serde::Serialize;
 
 pub(super) fn summaries() -> Vec<Vec<u8>> {
-    let mut outline = Outline::default();
+    let mut outline = SummaryBuilder::default();
     for name in ["oslo holiday 2024", "oslo oslo", "homework"] {
         outline.add(name.split(' ').map(str::to_owned), ["image".to_owned()]);
     }
@@ -44,7 +45,7 @@ pub(super) fn golden(kind: &str) -> Vec<Vec<u8>> {
     digits.map(|digits| digits.as_bytes().chunks_exact(2).map(byte).collect()).collect()
 }
 
-pub(super) fn questions() -> Vec<Vec<u8>> {
+pub(super) fn requests() -> Vec<Vec<u8>> {
     let peer = PeerId::from_public_key([1; 32]);
     let absent = [(peer, repair::Absence::Brief)].into();
     let scope = repair::Scope { epoch: Epoch(3), absent };
@@ -52,13 +53,13 @@ pub(super) fn questions() -> Vec<Vec<u8>> {
     let sums = partitions.iter().map(|partition| (*partition, 7)).collect();
     let cid = Cid::of(Codec::Raw, b"x");
     let after = Some(repair::RowKey { cid, owner: OwnerId::from_bytes([3; 16]) });
-    let questions = [
-        repair::Question::All { scope: scope.clone(), sum: 5 },
-        repair::Question::Groups { scope, groups: vec![1, 511] },
-        repair::Question::Check { epoch: Epoch(3), sums },
-        repair::Question::Rows { epoch: Epoch(3), partitions, after },
+    let requests = [
+        repair::InventoryRequest::All { scope: scope.clone(), sum: 5 },
+        repair::InventoryRequest::Groups { scope, groups: vec![1, 511] },
+        repair::InventoryRequest::Check { epoch: Epoch(3), sums },
+        repair::InventoryRequest::Rows { epoch: Epoch(3), partitions, after },
     ];
-    questions.iter().map(|question| question.encode().to_vec()).collect()
+    requests.iter().map(|request| request.encode().to_vec()).collect()
 }
 
 pub(super) fn repair_statuses() -> Vec<Vec<u8>> {
@@ -84,12 +85,14 @@ pub(super) fn repair_answers() -> Vec<Vec<u8>> {
     };
     let page = repair::Page { rows: vec![row(1, true), row(2, false)], is_last: true };
     let answers = [
-        repair::Answer::Equal,
-        repair::Answer::Epoch(Epoch(3)),
-        repair::Answer::Groups(vec![(0, 1), (511, 2)]),
-        repair::Answer::Partitions(partitions.iter().map(|partition| (*partition, 7)).collect()),
-        repair::Answer::Differing(partitions),
-        repair::Answer::Rows(page),
+        repair::InventoryResponse::Equal,
+        repair::InventoryResponse::Epoch(Epoch(3)),
+        repair::InventoryResponse::Groups(vec![(0, 1), (511, 2)]),
+        repair::InventoryResponse::Partitions(
+            partitions.iter().map(|partition| (*partition, 7)).collect(),
+        ),
+        repair::InventoryResponse::Differing(partitions),
+        repair::InventoryResponse::Rows(page),
     ];
     answers.iter().map(|answer| answer.encode().to_vec()).collect()
 }
@@ -118,7 +121,7 @@ fn encoded<T: Serialize>(values: impl IntoIterator<Item = T>) -> Vec<Vec<u8>> {
     values.into_iter().map(encode).collect()
 }
 
-const PLACE: Place = Place { term: 3, leader: 300, index: 7 };
+const PLACE: LogId = LogId { term: 3, leader: 300, index: 7 };
 
 pub(super) fn letters() -> Vec<Vec<u8>> {
     let ballot = raft::Ballot { term: 3, node: 300, committed: true };
@@ -126,23 +129,23 @@ pub(super) fn letters() -> Vec<Vec<u8>> {
     let (previous, committed, entries) = (Some(PLACE), None, vec![record; 2]);
     let blob = || Blob(Bytes::from_static(b"key"));
     let asks = [
-        Ask::Append { ballot, previous, entries, committed },
-        Ask::PreVote(raft::Candidacy { ballot, last: committed, transfer: false }),
-        Ask::Page { transfer: 300, number: 1, entries: vec![(blob(), blob())] },
-        Ask::Propose(Bytes::from_static(b"put")),
-        Ask::Seats,
-        Ask::CheckIn(raft::Marks::first(300).next(5)),
+        RaftRequest::Append { ballot, previous, entries, committed },
+        RaftRequest::PreVote(raft::VoteRequest { ballot, last: committed, transfer: false }),
+        RaftRequest::Page { transfer: 300, number: 1, entries: vec![(blob(), blob())] },
+        RaftRequest::Propose(Bytes::from_static(b"put")),
+        RaftRequest::Seats,
+        RaftRequest::CheckIn(raft::Marks::first(300).next(5)),
     ];
-    encoded(asks.map(|ask| Letter { cluster: [1; 16], from: 2, to: 300, ask }))
+    encoded(asks.map(|ask| RaftEnvelope { cluster: [1; 16], from: 2, to: 300, ask }))
 }
 
 pub(super) fn raft_answers() -> Vec<Vec<u8>> {
     encoded([
-        raft::Answer::Appended(Appended::Part(Some(PLACE))),
-        raft::Answer::Proposed(Bytes::from_static(b"done")),
-        raft::Answer::NotLeader(Some((300, [7; 32]))),
-        raft::Answer::Seats(vec![(2, [3; 32]), (300, [4; 32])]),
-        raft::Answer::Outdated(raft::Mark { number: 300, nonce: 5 }),
+        raft::RaftResponse::Appended(Appended::Part(Some(PLACE))),
+        raft::RaftResponse::Proposed(Bytes::from_static(b"done")),
+        raft::RaftResponse::NotLeader(Some((300, [7; 32]))),
+        raft::RaftResponse::Seats(vec![(2, [3; 32]), (300, [4; 32])]),
+        raft::RaftResponse::Outdated(raft::Mark { number: 300, nonce: 5 }),
     ])
 }
 
@@ -198,9 +201,9 @@ pub(super) fn index_keys() -> Vec<Vec<u8>> {
 
 pub(super) fn index_values() -> Vec<Vec<u8>> {
     let values = [
-        index::Place::Small { bytes: 5, checksum: 6 }.encode(),
-        index::Place::Segment { number: 1, offset: 2, bytes: 3 }.encode(),
-        index::Place::Corrupt.encode(),
+        index::BlockLocation::Small { bytes: 5, checksum: 6 }.encode(),
+        index::BlockLocation::Segment { number: 1, offset: 2, bytes: 3 }.encode(),
+        index::BlockLocation::Corrupt.encode(),
         index::Totals { blocks: 3, small_bytes: 4 }.encode(),
         index::Segment { indexed: 9, live: 8, doomed: true }.encode(),
     ];
@@ -347,7 +350,7 @@ pub(super) fn catalog_heads() -> Vec<Vec<u8>> {
     let head = Head {
         key: key.public(),
         name: DisplayName::new("reef").expect("it keeps the rules"),
-        standing: Standing { epoch: 1, sequence: 9 },
+        standing: CatalogVersion { epoch: 1, sequence: 9 },
         entries: 3,
         peers: 1,
         contacts: vec![format!("/ip4/192.0.2.1/tcp/4779/p2p/{peer}")],
@@ -356,20 +359,20 @@ pub(super) fn catalog_heads() -> Vec<Vec<u8>> {
     vec![head.sign(&key).expect("it is short").to_vec()]
 }
 
-pub(super) fn catalog_questions() -> Vec<Vec<u8>> {
+pub(super) fn catalog_requests() -> Vec<Vec<u8>> {
     let cluster = ClusterKey::from_seed([7; 32]).public().cluster();
     let cid = Cid::of(Codec::Raw, b"x");
-    let questions = [
-        Question::Heads,
-        Question::Reconcile { cluster, message: Bytes::from_static(b"message") },
-        Question::Entries { cluster, ids: catalog_ids() },
-        Question::Block { root: cid, path: vec![cid; 2] },
-        Question::HeadsOf { clusters: vec![cluster] },
-        Question::Changes { cluster, after: 3, has: None },
-        Question::Summary { cluster, from: 9 },
-        Question::Search { cluster, query: "oslo holiday".to_owned(), limit: 10 },
+    let requests = [
+        OverlayRequest::Heads,
+        OverlayRequest::Reconcile { cluster, message: Bytes::from_static(b"message") },
+        OverlayRequest::Entries { cluster, ids: catalog_ids() },
+        OverlayRequest::Block { root: cid, path: vec![cid; 2] },
+        OverlayRequest::HeadsOf { clusters: vec![cluster] },
+        OverlayRequest::Changes { cluster, after: 3, has: None },
+        OverlayRequest::Summary { cluster, from: 9 },
+        OverlayRequest::Search { cluster, query: "oslo holiday".to_owned(), limit: 10 },
     ];
-    questions.iter().map(|question| question.encode().expect("it is short").to_vec()).collect()
+    requests.iter().map(|request| request.encode().expect("it is short").to_vec()).collect()
 }
 
 fn catalog_ids() -> Vec<EntryId> {
@@ -378,19 +381,24 @@ fn catalog_ids() -> Vec<EntryId> {
 
 pub(super) fn catalog_answers() -> Vec<Vec<u8>> {
     let text = || Bytes::from_static(b"message");
-    let standing = Standing { epoch: 1, sequence: 9 };
+    let standing = CatalogVersion { epoch: 1, sequence: 9 };
     let answers = [
-        Answer::Heads(vec![Blob(text())]),
-        Answer::Reconcile { head: text(), message: text() },
-        Answer::Entries(catalog_entries()),
-        Answer::Block(text()),
-        Answer::NotFound,
-        Answer::Busy { retry_after_ms: 500 },
-        Answer::Summary { standing, length: 70, part: text() },
-        Answer::Found(catalog_entries()),
-        Answer::Found(Vec::new()),
-        Answer::Compared(text()),
-        Answer::Changes { head: text(), left: Left::All, entries: Vec::new(), next: Some(9) },
+        OverlayResponse::Heads(vec![Blob(text())]),
+        OverlayResponse::Reconcile { head: text(), message: text() },
+        OverlayResponse::Entries(catalog_entries()),
+        OverlayResponse::Block(text()),
+        OverlayResponse::NotFound,
+        OverlayResponse::Busy { retry_after_ms: 500 },
+        OverlayResponse::Summary { standing, length: 70, part: text() },
+        OverlayResponse::Found(catalog_entries()),
+        OverlayResponse::Found(Vec::new()),
+        OverlayResponse::Compared(text()),
+        OverlayResponse::Changes {
+            head: text(),
+            left: RemainingEntries::All,
+            entries: Vec::new(),
+            next: Some(9),
+        },
     ];
     answers.iter().map(|answer| answer.encode().expect("it is short").to_vec()).collect()
 }

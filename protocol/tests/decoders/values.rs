@@ -1,18 +1,18 @@
 //! Checks of search queries, settings and small stored values, shared with the fuzz targets. Each
 //! returns whether its input was accepted.
 
-use protocol::catalog::Kept;
+use protocol::catalog::ClusterRecord;
 use protocol::cid::VersionedCid;
 use protocol::metadata::{Outcome, Refusal};
 use protocol::repair::{Scrub, ScrubSettings};
-use protocol::search::{Query, Wish};
+use protocol::search::{Query, SummaryQuery};
 use protocol::timeouts::TimeoutPreset;
 use protocol::{Instant, PeerId, address, byte_count};
 
 /// The part of a query that is sent to other clusters has no condition that the query lacks.
 pub(crate) fn check_query(input: &[u8]) -> bool {
     let Ok(query) = Query::parse(&String::from_utf8_lossy(input)) else { return false };
-    drop(Wish::of(&query, |text| text.split(' ').map(str::to_owned).collect()));
+    drop(SummaryQuery::of(&query, |text| text.split(' ').map(str::to_owned).collect()));
     if let Some(Ok(remote)) = query.for_others().map(|text| Query::parse(&text)) {
         assert!(remote.clauses.iter().all(|clause| query.clauses.contains(clause)));
     }
@@ -40,10 +40,10 @@ pub(crate) fn check_stored(input: &[u8]) -> bool {
     let resume = |bytes: &[u8]| Scrub::resume(Instant::ZERO, ScrubSettings::default(), bytes);
     let position = resume(input).encode();
     assert_eq!(resume(&position).encode(), position);
-    if let Ok(row) = Kept::decode(input)
+    if let Ok(row) = ClusterRecord::decode(input)
         && let Ok(bytes) = row.encode()
     {
-        assert_eq!(Kept::decode(&bytes), Ok(row));
+        assert_eq!(ClusterRecord::decode(&bytes), Ok(row));
     }
     if let Ok(outcome) = Outcome::decode(input) {
         assert_eq!(Outcome::decode(&outcome.encode().expect("within the bound")), Ok(outcome));

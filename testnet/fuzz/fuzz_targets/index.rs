@@ -4,7 +4,8 @@
 
 use protocol::Instant;
 use protocol::index::{
-    Place, Segment, Totals, block_in, block_key, reference_in, reference_keys, segment_in, segment_key,
+    BlockLocation, Segment, Totals, block_in, block_key, reference_in, reference_keys, segment_in,
+    segment_key,
 };
 use protocol::repair::{Scrub, ScrubSettings};
 
@@ -19,7 +20,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         assert_eq!(segment_key(number), input);
     }
     let values = [
-        Place::decode(input).map(Place::encode),
+        BlockLocation::decode(input).map(BlockLocation::encode),
         Totals::decode(input).map(Totals::encode),
         Segment::decode(input).map(Segment::encode),
     ];

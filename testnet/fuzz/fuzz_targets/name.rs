@@ -1,7 +1,9 @@
 //! User-chosen names in URLs and settings: an accepted name is unchanged and contains no NUL.
 #![no_main]
 
-use protocol::metadata::{BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName};
+use protocol::metadata::{
+    BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName,
+};
 use protocol::topology::Zone;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

@@ -4,7 +4,8 @@
 use std::fmt::Debug;
 
 use protocol::raft::{
-    Answer, Ballot, Identity, Letter, Marks, Place, Progress, Record, decode, encode, open,
+    Ballot, Identity, LogId, Marks, Progress, RaftEnvelope, RaftResponse, Record, decode, encode,
+    open,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,11 +20,11 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(input: &[u8]) {
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     // Random input rarely passes the checksum of the network form, so also decode without it.
-    drop(open::<Letter>("letter", input));
-    check::<Letter>(input);
-    check::<Answer>(input);
+    drop(open::<RaftEnvelope>("letter", input));
+    check::<RaftEnvelope>(input);
+    check::<RaftResponse>(input);
     check::<Record>(input);
     check::<Progress>(input);
-    check::<(Ballot, Place, Identity)>(input);
+    check::<(Ballot, LogId, Identity)>(input);
     check::<Marks>(input);
 });

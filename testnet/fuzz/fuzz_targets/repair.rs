@@ -1,13 +1,13 @@
 //! `repair::{Question, Answer, RepairStatus}::decode`: accepted input survives a round trip.
 #![no_main]
 
-use protocol::repair::{Answer, Question, RepairStatus};
+use protocol::repair::{InventoryRequest, InventoryResponse, RepairStatus};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    if let Ok(question) = Question::decode(input) {
-        assert_eq!(question.encode(), input);
+    if let Ok(request) = InventoryRequest::decode(input) {
+        assert_eq!(request.encode(), input);
     }
-    if let Ok(answer) = Answer::decode(input) {
+    if let Ok(answer) = InventoryResponse::decode(input) {
         assert_eq!(answer.encode(), input);
     }
     if let Ok(status) = RepairStatus::decode(input) {

@@ -6,8 +6,8 @@ use std::fmt::Debug;
 
 use protocol::format::{decode, encode};
 use protocol::metadata::{
-    Bucket, Due, DueEntry, Lease, Lock, LockWaiter, Member, ObjectVersion, Pin, Session, Settings, Ticket, Token,
-    Totals, Upload, User,
+    Bucket, Due, DueEntry, Lease, Lock, LockWaiter, Member, ObjectVersion, Pin, Session, Settings,
+    Ticket, Token, Totals, Upload, User,
 };
 use protocol::topology::Topology;
 use serde::Serialize;

@@ -54,9 +54,12 @@ pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
     let pid = child.id().context("shoal exited immediately")?;
     let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
     let output = async {
-        let (mut told, mut why) = (Vec::new(), Vec::new());
-        tokio::try_join!(read(stdout.as_mut(), &mut told), read(stderr.as_mut(), &mut why))?;
-        anyhow::Ok((told, why))
+        let (mut output_bytes, mut why) = (Vec::new(), Vec::new());
+        tokio::try_join!(
+            read(stdout.as_mut(), &mut output_bytes),
+            read(stderr.as_mut(), &mut why)
+        )?;
+        anyhow::Ok((output_bytes, why))
     };
     let watch = async {
         let mut peak_bytes = 0;
@@ -67,12 +70,12 @@ pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
         // The process has not been reaped yet, so its CPU time is still readable.
         Ok((begin.elapsed().as_secs_f64(), process::cpu_s(pid).unwrap_or(0.0), peak_bytes))
     };
-    let ((told, why), (elapsed_s, cpu_s, peak_bytes)) = tokio::try_join!(output, watch)?;
+    let ((output_bytes, why), (elapsed_s, cpu_s, peak_bytes)) = tokio::try_join!(output, watch)?;
     let status = child.wait().await?;
     if !status.success() {
         bail!("shoal {}: {status}: {}", arguments.join(" "), String::from_utf8_lossy(&why).trim());
     }
-    Ok(Run { elapsed_s, cpu_s, peak_bytes, stdout: told.into() })
+    Ok(Run { elapsed_s, cpu_s, peak_bytes, stdout: output_bytes.into() })
 }
 
 async fn read(

@@ -76,8 +76,8 @@ pub(crate) async fn copies(http: &Http, urls: &[String]) -> anyhow::Result<u64> 
 pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<RepairStatus> {
     let mut together = RepairStatus::default();
     for url in urls {
-        let told = http.get(&format!("{url}/api/v1/repair?own=true")).await?;
-        together = together.and(&serde_json::from_str(&told)?);
+        let body = http.get(&format!("{url}/api/v1/repair?own=true")).await?;
+        together = together.and(&serde_json::from_str(&body)?);
     }
     Ok(together)
 }

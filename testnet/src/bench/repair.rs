@@ -157,7 +157,7 @@ struct Progress {
     /// When replication was complete, and the peers' CPU seconds at that time.
     complete: Option<(Instant, f64)>,
     /// When all peers reported it as complete.
-    said: Option<Instant>,
+    reported: Option<Instant>,
     single_blocks: u64,
     copies_until_none_single: u64,
 }
@@ -207,7 +207,7 @@ async fn lose(net: &Testnet, lost: LossCase, blocks: u32, loopback: f64) -> anyh
         copies_lacking,
         first_copy_s: since(first),
         complete_s: since(complete),
-        said_s: progress.said.map(since),
+        said_s: progress.reported.map(since),
         wanted_s: (lost != LossCase::SecondMidway)
             .then(|| since(first) + COPYING_TARGET * bytes / loopback),
         copied_mb_per_s: bytes / 1e6 / copied_s,
@@ -284,11 +284,11 @@ async fn watch(
         is_single = single > 0;
         progress.single_blocks = progress.single_blocks.max(single);
         if now >= wanted && status.blocks_missing_copies == 0 && !status.is_more {
-            progress.said = Some(at.0);
+            progress.reported = Some(at.0);
         }
-        let is_told =
+        let is_reported =
             progress.complete.is_some_and(|(complete, _)| at.0 > complete + REPORT_TIMEOUT);
-        if progress.said.is_some() || is_told {
+        if progress.reported.is_some() || is_reported {
             return Ok(progress);
         }
         ensure!(begin.elapsed() < TIMEOUT, "{now} copies instead of {wanted}: {status:?}");

@@ -40,8 +40,12 @@ pub(super) async fn run(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()>
         let named = naming(&cid.to_string(), &upload, usize::try_from(whole)?);
         let response = send(ann.request(Method::POST, &url).json(&named)).await?;
         response.expect_problem(400, "invalid").with_context(|| format!("{sizes:?}"))?;
-        let told: Problem = response.document()?;
-        ensure!(told.detail.contains(&cid.to_string()), "{} does not name the block", told.detail);
+        let problem: Problem = response.document()?;
+        ensure!(
+            problem.detail.contains(&cid.to_string()),
+            "{} does not name the block",
+            problem.detail
+        );
     }
     let (file, whole, file_node) = make([40_000, 300_000]).await?;
     // A directory's size counts each block once per reference, and ignores the sizes in its links.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use protocol::api::{BucketDetails, Cluster};
-use protocol::limits::{BUCKET_SCAN_STEP, WAY_BLOCKS_MAX};
+use protocol::limits::{BLOCK_PATH_LENGTH_MAX, BUCKET_SCAN_STEP};
 use protocol::{Cid, Codec};
 use reqwest::Method;
 
@@ -122,7 +122,7 @@ fn create_tree(root: &Path) -> anyhow::Result<()> {
 async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let (files, b0) = (cluster.files()?, cluster.url("b0")?);
     create_tree(&files.join("survey"))?;
-    let deep = files.join("abyss").join("d/".repeat(WAY_BLOCKS_MAX + 1));
+    let deep = files.join("abyss").join("d/".repeat(BLOCK_PATH_LENGTH_MAX + 1));
     fs::create_dir_all(deep)?;
     fs::write(files.join("secret"), "secret")?;
     let secret = command(cluster, "a0", "upload secret --to trees/secret").await?;

@@ -48,11 +48,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let watch = Stopwatch::start();
         let ended = within(TIMEOUT, "shutdown of the rolled-back peer", shoald(&files, &flags));
         let ended = ended.await??.expect(1)?;
-        let told = ended.err.lines().filter(|line| line.starts_with("shoald: "));
-        let told: Vec<&str> = told.collect();
-        let says = |words: &str| told.len() == 1 && told.iter().all(|line| line.contains(words));
+        let errors = ended.err.lines().filter(|line| line.starts_with("shoald: "));
+        let errors: Vec<&str> = errors.collect();
+        let mentions =
+            |words: &str| errors.len() == 1 && errors.iter().all(|line| line.contains(words));
         ensure!(
-            says("is an older copy of this peer's state") && says("shoal cluster remove"),
+            mentions("is an older copy of this peer's state") && mentions("shoal cluster remove"),
             "start {start}: the peer did not log why it exited: {}",
             ended.err
         );

@@ -79,9 +79,9 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     let took = wait_until_repaired(ctx, &cluster, &damaged).await?;
     // Any peer reports the cluster-wide status.
     let elsewhere = cluster.url("a0")?;
-    let told = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
+    let printed = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
     let counted = format!("repaired {}", damaged.len());
-    ensure!(told.contains(&counted), "no {counted:?} in {told}");
+    ensure!(printed.contains(&counted), "no {counted:?} in {printed}");
     read(ctx, &cluster, &objects).await?;
     ctx.note(format!(
         "{} corrupt replicas found by one pass over {} blocks, and repaired {:.1} s later",

@@ -29,8 +29,8 @@ async fn every_fault_at_once(folder: &Path) -> anyhow::Result<()> {
     let arguments = ["--config", "wrong.toml", "--zone", "two words", "--data-dir", "untouched"];
     let ended = shoald(folder, &arguments).await?.expect(USAGE)?;
     for name in ["capacitty", "replicas", "http", "listen", "mdns", "--zone"] {
-        let told = ended.err.lines().filter(|line| line.contains(name));
-        ensure!(told.count() >= 1, "the error does not mention {name}: {}", ended.err);
+        let mentions = ended.err.lines().filter(|line| line.contains(name));
+        ensure!(mentions.count() >= 1, "the error does not mention {name}: {}", ended.err);
     }
     ensure!(ended.err.lines().count() == 6, "expected one line per error: {}", ended.err);
     ensure!(
@@ -88,10 +88,10 @@ async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> 
         .await?;
 
         let second = shoald(folder, &arguments).await?.expect(1)?;
-        let says = second.err.lines().any(|line| {
+        let is_explained = second.err.lines().any(|line| {
             line.contains("another daemon uses the data directory") && line.contains("data")
         });
-        ensure!(says, "the second daemon said {}", second.err);
+        ensure!(is_explained, "the second daemon said {}", second.err);
         ctx.http.get(&url).await.context("the first daemon after the second one's try")?;
 
         signal(&first, stop)?;
@@ -115,8 +115,8 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     let mut lines = BufReader::new(log).lines();
     let address = within(TIMEOUT, "the daemon", async {
         while let Some(line) = lines.next_line().await? {
-            let said = line.split_once("http=").map(|(_, rest)| rest.split_whitespace().next());
-            if let Some(Some(address)) = said {
+            let logged = line.split_once("http=").map(|(_, rest)| rest.split_whitespace().next());
+            if let Some(Some(address)) = logged {
                 return anyhow::Ok(address.to_owned());
             }
         }

@@ -175,11 +175,12 @@ async fn two_users(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
         let buckets: Vec<_> = found.objects.iter().map(|object| object.bucket.as_deref()).collect();
         let are = !buckets.is_empty() && buckets.iter().all(|bucket| *bucket == Some(wanted));
         ensure!(are, "{name} owns objects of {buckets:?}");
-        let told = shoal(&cluster.files()?, &[&urls[2]], &["ls", "--owner", name]).await?;
-        let told = told.expect(0)?.out;
+        let printed = shoal(&cluster.files()?, &[&urls[2]], &["ls", "--owner", name]).await?;
+        let printed = printed.expect(0)?.out;
         ensure!(
-            told.lines().count() == buckets.len() && told.lines().all(|line| line.contains(wanted)),
-            "ls --owner {name}: {told}"
+            printed.lines().count() == buckets.len()
+                && printed.lines().all(|line| line.contains(wanted)),
+            "ls --owner {name}: {printed}"
         );
     }
 
@@ -518,8 +519,8 @@ fn admin_token_file(cluster: &TestCluster) -> anyhow::Result<()> {
         let mode = std::fs::metadata(&path)?.permissions().mode() & 0o777;
         ensure!(mode == 0o600, "the file's mode is {mode:o}");
         let log = std::fs::read_to_string(&node.log)?;
-        let told = log.matches(token.trim()).count();
-        ensure!(told <= 1, "the token is in the log {told} times");
+        let printed = log.matches(token.trim()).count();
+        ensure!(printed <= 1, "the token is in the log {printed} times");
     }
     ensure!(found == 1, "{found} peers have an administrator's token instead of the founder alone");
     Ok(())

@@ -44,13 +44,16 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
     let [first, second, third] = [0x11, 0x22, 0x33].map(|byte| format!("{byte:02x}").repeat(16));
     let content = Content { seed: 9_001, size: 700 };
     let create: [(&str, &str); 2] = [("if-none-match", "*"), ("x-shoal-request", &first)];
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for url in &urls[..3] {
         let response =
             put(&ctx.http, url, "races/repeated", content, &create).await?.expect(201)?;
-        told.push(response.document::<Object>()?.version);
+        reported.push(response.document::<Object>()?.version);
     }
-    ensure!(told.iter().all(|version| *version == told[0]), "versions {told:?} of one request");
+    ensure!(
+        reported.iter().all(|version| *version == reported[0]),
+        "versions {reported:?} of one request"
+    );
     // Different bytes are not a retry, and the same ID on another object is a separate request.
     let changed = Content { seed: 9_002, size: 900 };
     put(&ctx.http, &urls[1], "races/repeated", changed, &create).await?.expect(409)?;
@@ -64,7 +67,7 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
         ensure!(deleted.existed, "the first response");
     }
 
-    let tag = format!("\"{}\"", told[0].clone().context("the object has no version")?);
+    let tag = format!("\"{}\"", reported[0].clone().context("the object has no version")?);
     let replace: [(&str, &str); 2] = [("if-match", &tag), ("x-shoal-request", &second)];
     let append: [(&str, &str); 2] = [("if-match", &tag), ("x-shoal-request", &third)];
     let appended = async |url: &str| {
@@ -74,15 +77,15 @@ async fn repeated(ctx: &Ctx, urls: &[String]) -> anyhow::Result<()> {
             append.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         anyhow::Ok(send(request).await?)
     };
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for url in &urls[..2] {
-        told.push(appended(url).await?.expect(200)?.document::<Object>()?.version);
+        reported.push(appended(url).await?.expect(200)?.document::<Object>()?.version);
     }
-    ensure!(told[0] == told[1], "versions {told:?} of one append");
+    ensure!(reported[0] == reported[1], "versions {reported:?} of one append");
     for url in &urls[..2] {
         put(&ctx.http, url, "races/repeated", changed, &replace).await?.expect(412)?;
     }
-    let weak = format!("W/\"{}\"", told[0].clone().context("the object has no version")?);
+    let weak = format!("W/\"{}\"", reported[0].clone().context("the object has no version")?);
     let weak: [(&str, &str); 1] = [("if-match", &weak)];
     let refused = put(&ctx.http, &urls[0], "races/repeated", changed, &weak).await?;
     refused.expect(412).context("a weak tag").map(drop)

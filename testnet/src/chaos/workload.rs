@@ -140,19 +140,19 @@ impl Workload {
         let Some(kept) = kept else { return };
         self.reads.fetch_add(1, Ordering::Relaxed);
         let request = object(&self.http, Method::GET, url, &kept.name);
-        let told = |what: &str| format!("{} through {url}: {what}", kept.name);
+        let describe = |what: &str| format!("{} through {url}: {what}", kept.name);
         match call(request).await {
             Outcome::Answered(response) if response.status != 200 => {
-                lock(&self.wrong).push(told(&response.problem()));
+                lock(&self.wrong).push(describe(&response.problem()));
             }
             Outcome::Answered(response)
                 if response.body != kept.content.slice(0, kept.content.size) =>
             {
-                lock(&self.wrong).push(told("wrong bytes"));
+                lock(&self.wrong).push(describe("wrong bytes"));
             }
             Outcome::Answered(_) => {}
-            Outcome::NotSent => lock(&self.unanswered).push(told("connection refused")),
-            Outcome::Unknown(why) => lock(&self.unanswered).push(told(&why)),
+            Outcome::NotSent => lock(&self.unanswered).push(describe("connection refused")),
+            Outcome::Unknown(why) => lock(&self.unanswered).push(describe(&why)),
         }
     }
 
@@ -193,10 +193,10 @@ impl Workload {
         let pairs = urls.iter().flat_map(|url| kept.iter().map(move |kept| (url, kept)));
         let checks = stream::iter(pairs).map(|(url, kept)| async move {
             let request = object(&self.http, Method::GET, url, &kept.name);
-            let told = || format!("{} through {url}", kept.name);
-            let response = call(request).await.done().with_context(told)?;
+            let describe = || format!("{} through {url}", kept.name);
+            let response = call(request).await.done().with_context(describe)?;
             let is_same = response.body == kept.content.slice(0, kept.content.size);
-            ensure!(is_same, "{}: wrong bytes", told());
+            ensure!(is_same, "{}: wrong bytes", describe());
             Ok(())
         });
         checks.buffer_unordered(CHECKS_MAX).try_collect::<()>().await

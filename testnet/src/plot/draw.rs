@@ -326,8 +326,8 @@ where
             if *y > y_end {
                 let middle = i32::midpoint(top_left.0, bottom_right.0);
                 let text = style(SMALL_PX, HPos::Center, VPos::Bottom);
-                let told = if *y < 10.0 { format!("{y:.1}") } else { number(y.round()) };
-                write(area, &told, (middle, top_left.1 - 2), &text)?;
+                let shown = if *y < 10.0 { format!("{y:.1}") } else { number(y.round()) };
+                write(area, &shown, (middle, top_left.1 - 2), &text)?;
                 // A break shows that the bar is clipped.
                 let gap = Rectangle::new(
                     [(top_left.0, top_left.1 + 6), (bottom_right.0, top_left.1 + 9)],
@@ -524,7 +524,7 @@ mod tests {
         assert_eq!(root.attribute("width"), Some(size.0.as_str()));
         assert_eq!(root.attribute("height"), Some(size.1.as_str()));
         let texts = document.descendants().filter(|node| node.has_tag_name("text"));
-        let told: Vec<&str> = texts.filter_map(|node| node.text()).map(str::trim).collect();
+        let shown: Vec<&str> = texts.filter_map(|node| node.text()).map(str::trim).collect();
         let wanted = [
             "A made-up picture",
             "time, s",
@@ -539,9 +539,9 @@ mod tests {
             "77",
         ];
         for words in wanted {
-            assert!(told.contains(&words), "{words} is not in {told:?}");
+            assert!(shown.contains(&words), "{words} is not in {shown:?}");
         }
-        assert!(told.iter().filter(|line| line.contains("Nothing was measured")).count() > 1);
+        assert!(shown.iter().filter(|line| line.contains("Nothing was measured")).count() > 1);
         let drawn = |attribute: &str, colour: &str| {
             document.descendants().any(|node| node.attribute(attribute) == Some(colour))
         };

@@ -105,8 +105,8 @@ impl Failure {
             .zip(colours)
             .map(|(name, colour)| self.series(name, name.clone(), colour, Shape::Line))
             .collect();
-        let told = format!("{} (killed)", self.killed);
-        series.push(self.series(&self.killed, told, Colour::Vermillion, Shape::ThickLine));
+        let label = format!("{} (killed)", self.killed);
+        series.push(self.series(&self.killed, label, Colour::Vermillion, Shape::ThickLine));
         let panel = Panel {
             x: XAxis::numbers("time (s)"),
             y_label: "completed requests per second".to_owned(),
@@ -138,8 +138,8 @@ impl Failure {
         }
     }
 
-    fn series(&self, name: &str, told: String, colour: Colour, shape: Shape) -> Series {
+    fn series(&self, name: &str, label: String, colour: Colour, shape: Shape) -> Series {
         let points = self.samples.rates(|counter| counter == name);
-        Series { name: told, colour, shape, points }
+        Series { name: label, colour, shape, points }
     }
 }

@@ -171,13 +171,13 @@ impl Panel {
 impl Figure {
     /// Returns the first series with each name.
     pub(crate) fn legend(&self) -> Vec<&Series> {
-        let mut told: Vec<&Series> = Vec::new();
+        let mut shown: Vec<&Series> = Vec::new();
         for series in self.panels.iter().flat_map(|panel| &panel.series) {
-            if told.iter().all(|other| other.name != series.name) {
-                told.push(series);
+            if shown.iter().all(|other| other.name != series.name) {
+                shown.push(series);
             }
         }
-        told
+        shown
     }
 
     /// Exports all points and labelled marks as CSV.
@@ -195,8 +195,8 @@ impl Figure {
                     format!("{title},{name},{at},{y},{spread}")
                 }));
             }
-            let told = panel.marks.iter().filter(|mark| !mark.label.is_empty());
-            rows.extend(told.map(|mark| format!("{title},{},{},,,", quoted(&mark.label), mark.x)));
+            let shown = panel.marks.iter().filter(|mark| !mark.label.is_empty());
+            rows.extend(shown.map(|mark| format!("{title},{},{},,,", quoted(&mark.label), mark.x)));
         }
         rows.join("\n") + "\n"
     }
@@ -313,8 +313,8 @@ mod tests {
 
     #[test]
     fn numbers_have_separators_and_no_trailing_zeros() {
-        let told = [0.0, 0.25, 7.0, 1_500.0, 1_234_567.0, -4_000.5].map(number);
-        assert_eq!(told, ["0", "0.25", "7", "1,500", "1,234,567", "-4,000.5"]);
+        let shown = [0.0, 0.25, 7.0, 1_500.0, 1_234_567.0, -4_000.5].map(number);
+        assert_eq!(shown, ["0", "0.25", "7", "1,500", "1,234,567", "-4,000.5"]);
         assert_eq!(number(0.1 + 0.2), "0.3");
     }
 

@@ -114,7 +114,7 @@ impl Targets {
     /// would be wrong.
     async fn sample(&self) -> Option<Sample> {
         let (urls, known) = self.urls.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let (mut counters, mut held, mut said) = (BTreeMap::new(), 0, RepairStatus::default());
+        let (mut counters, mut held, mut reported) = (BTreeMap::new(), 0, RepairStatus::default());
         for url in urls {
             let Ok((made, blocks, status)) = self.ask(&url).await else {
                 if known.contains(&url) {
@@ -125,9 +125,9 @@ impl Targets {
             self.urls.lock().unwrap_or_else(PoisonError::into_inner).1.insert(url.clone());
             counters.insert(url, made);
             held += blocks;
-            said = said.and(&status);
+            reported = reported.and(&status);
         }
-        let gauges = [(HELD, held as f64), (REPORTED, said.blocks_missing_copies as f64)];
+        let gauges = [(HELD, held as f64), (REPORTED, reported.blocks_missing_copies as f64)];
         Some(Sample { counters, gauges: gauges.into() })
     }
 

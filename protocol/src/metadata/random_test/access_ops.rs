@@ -1,10 +1,10 @@
 //! Draws the commands that change permissions.
 
-use super::Chance;
+use super::Generator;
 use crate::metadata::testing::World;
 use crate::metadata::{Access, AccessOp, Grant, Label, Op, query};
 
-impl Chance {
+impl Generator {
     pub(super) fn access_op(&mut self, world: &World) -> Op {
         let (bucket, user) = (self.object().bucket, self.user_name());
         Op::Access(match self.below(15) {

@@ -16,13 +16,13 @@ const BUCKETS: [&str; 3] = ["docs", "pics", "temp"];
 const KEYS: [&str; 3] = ["a", "a/b", "c"];
 
 /// Generates random commands. It uses few names, so that the commands interact.
-pub(super) struct Chance {
+pub(super) struct Generator {
     pub(super) prng: Prng,
     /// Recently opened session IDs, and some invalid ones.
     pub(super) sessions: Vec<u64>,
 }
 
-impl Chance {
+impl Generator {
     pub(super) fn new(seed: u64, session: u64) -> Self {
         Self { prng: Prng::new(seed), sessions: vec![session, 1_000_000, 0] }
     }

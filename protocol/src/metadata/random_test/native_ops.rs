@@ -1,6 +1,6 @@
 //! Draws the commands of feature level 1.
 
-use super::Chance;
+use super::Generator;
 use crate::metadata::testing::{World, content, found, lock_name, member, root};
 use crate::metadata::{
     ContentType, DisplayName, Due, DueEntry, Label, LeaseId, Match, ObjectName, Op, Precondition,
@@ -8,7 +8,7 @@ use crate::metadata::{
 };
 use crate::topology::{Epoch, ReplicaCount, Topology, Zone};
 
-impl Chance {
+impl Generator {
     /// Returns a recent log index, which may be a version.
     fn version(&mut self, world: &World) -> u64 {
         world.index.saturating_sub(self.below(30))
@@ -23,13 +23,13 @@ impl Chance {
     }
 
     fn precondition(&mut self, world: &World, name: &ObjectName) -> Precondition {
-        let side = |chance: &mut Self| match chance.below(6) {
+        let side = |generator: &mut Self| match generator.below(6) {
             0 => Some(Match::Any),
             1 => Some(Match::OneOf(vec![
                 Tag::Version(world.version(name).unwrap_or(3)),
                 Tag::Root(root(1)),
             ])),
-            2 => Some(Match::OneOf(vec![Tag::Root(content(chance.upload()).root)])),
+            2 => Some(Match::OneOf(vec![Tag::Root(content(generator.upload()).root)])),
             _ => None,
         };
         match self.below(3) {

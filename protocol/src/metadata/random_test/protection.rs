@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::side_tables::{multiparts, names, versions};
-use super::{BUCKETS, Chance, USERS};
+use super::{BUCKETS, Generator, USERS};
 use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionChange};
 use crate::metadata::testing::{World, bucket, user};
 use crate::metadata::{
@@ -208,11 +208,11 @@ fn protected(world: &World, version: &Version) -> impl PartialEq + std::fmt::Deb
 
 /// Checks a random history. Returns each command of an ordinary user, and whether it was accepted.
 fn run(seed: u64, level: FeatureLevel) -> Vec<(Op, bool)> {
-    let (mut world, mut chance) = Chance::start_at(seed, level);
+    let (mut world, mut generator) = Generator::start_at(seed, level);
     let (mut permissions, mut sent) = (Permissions::default(), Vec::new());
     for _ in 0..STEPS {
         let before = world.clone();
-        let (actor, op, result) = chance.step(&mut world);
+        let (actor, op, result) = generator.step(&mut world);
         if result.is_ok() {
             let (before, after) = (&before, &world);
             let change =

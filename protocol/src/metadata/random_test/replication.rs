@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{Chance, side_tables};
+use super::{Generator, side_tables};
 use crate::WallTime;
 use crate::metadata::testing::{World, upload, user};
 use crate::metadata::{
@@ -18,9 +18,9 @@ proptest! {
 
     #[test]
     fn counts_indexes_and_lists_agree_after_every_command(seed: u64) {
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         for step in 0..400 {
-            drop(chance.step(&mut world));
+            drop(generator.step(&mut world));
             if step % 10 == 0 {
                 world.check();
                 side_tables::check(&world);
@@ -32,10 +32,10 @@ proptest! {
 
     #[test]
     fn a_rejected_command_changes_only_the_request_cache(seed: u64) {
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         for _ in 0..200 {
             let before = world.map.clone();
-            let (_, op, answer) = chance.step(&mut world);
+            let (_, op, answer) = generator.step(&mut world);
             if answer.is_err() {
                 let rest = |map: &BTreeMap<Bytes, Bytes>| {
                     let rows = map.iter().filter(|(key, _)| !matches!(key[0], b'q' | b'Q'));
@@ -50,19 +50,19 @@ proptest! {
     #[test]
     fn replicas_agree_whatever_their_batch_size(seed: u64, batch in 1..9usize) {
         // Build a log, applying its entries to one replica one at a time.
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         let begin = world.clone();
         let mut log = Vec::new();
         let mut answers = Vec::new();
         for _ in 0..150 {
-            if chance.one_in(3) {
-                world.pass(chance.below(400));
+            if generator.one_in(3) {
+                world.pass(generator.below(400));
             }
             let command = Command {
-                request: RequestId([chance.below(256).to_le_bytes(), [0; 8]].concat().try_into().unwrap()),
+                request: RequestId([generator.below(256).to_le_bytes(), [0; 8]].concat().try_into().unwrap()),
                 at: world.at,
-                actor: chance.actor(),
-                op: chance.op(&world),
+                actor: generator.actor(),
+                op: generator.op(&world),
             };
             answers.push(world.apply(&command));
             log.push(command);
@@ -91,12 +91,12 @@ proptest! {
 
     #[test]
     fn a_request_is_applied_once(seed: u64) {
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         let mut log: Vec<(Command, Result<Outcome, Refusal>)> = Vec::new();
         for number in 0..150u64 {
-            if !log.is_empty() && chance.one_in(3) {
+            if !log.is_empty() && generator.one_in(3) {
                 // Repeat a request with a later timestamp, as a new leader would.
-                let (mut command, answer) = chance.pick(&log);
+                let (mut command, answer) = generator.pick(&log);
                 command.at = world.at;
                 let before = world.map.clone();
                 prop_assert_eq!(world.apply(&command), answer);
@@ -104,7 +104,7 @@ proptest! {
             } else {
                 let mut request = [9; 16];
                 request[..8].copy_from_slice(&number.to_be_bytes());
-                let (at, actor, op) = (world.at, chance.actor(), chance.op(&world));
+                let (at, actor, op) = (world.at, generator.actor(), generator.op(&world));
                 let command = Command { request: RequestId(request), at, actor, op };
                 let answer = world.apply(&command);
                 log.push((command, answer));
@@ -114,7 +114,7 @@ proptest! {
 
     #[test]
     fn a_dead_upload_stays_dead(seed: u64) {
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         let mut dead = BTreeSet::new();
         // Lagging peers see earlier states.
         let mut behind: Vec<BTreeMap<Bytes, Bytes>> = Vec::new();
@@ -122,8 +122,8 @@ proptest! {
             if step % 50 == 0 {
                 behind.push(world.map.clone());
             }
-            drop(chance.step(&mut world));
-            for session in chance.sessions.clone() {
+            drop(generator.step(&mut world));
+            for session in generator.sessions.clone() {
                 for number in 0..8 {
                     let id = upload(session, number);
                     let state = query::upload_state(&world.map, id).unwrap();
@@ -141,7 +141,7 @@ proptest! {
         }
         // An upload that a lagging peer considers dead is dead.
         for state in &behind {
-            for session in &chance.sessions {
+            for session in &generator.sessions {
                 for number in 0..8 {
                     let id = upload(*session, number);
                     if query::upload_state(state, id).unwrap() == UploadState::Dead {
@@ -176,12 +176,12 @@ proptest! {
 
     #[test]
     fn a_flipped_bit_of_a_command_never_stops_a_peer(seed: u64, flips in prop::collection::vec((any::<prop::sample::Index>(), 0..8u8), 1..4)) {
-        let (mut world, mut chance) = Chance::start(seed);
+        let (mut world, mut generator) = Generator::start(seed);
         for _ in 0..60 {
-            drop(chance.step(&mut world));
+            drop(generator.step(&mut world));
         }
         for _ in 0..20 {
-            let op = chance.op(&world);
+            let op = generator.op(&world);
             let command = Command { request: RequestId([3; 16]), at: world.at, actor: Actor::System, op };
             let mut bytes = command.encode().unwrap().to_vec();
             for (at, bit) in &flips {

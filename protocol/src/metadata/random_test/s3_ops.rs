@@ -1,6 +1,6 @@
 //! Draws the commands of the S3 data model.
 
-use super::Chance;
+use super::Generator;
 use super::side_tables::{multiparts, versions};
 use crate::WallTime;
 use crate::metadata::s3::{
@@ -22,7 +22,7 @@ fn put(name: ObjectName, content: Content, object: NewObject, origin: Origin) ->
     S3Op::Put(Box::new(PutObject { name, root, size, upload, object, condition, origin }))
 }
 
-impl Chance {
+impl Generator {
     pub(super) fn s3_op(&mut self, world: &World) -> S3Op {
         let name = self.object();
         let version = self.version_id(world, &name);

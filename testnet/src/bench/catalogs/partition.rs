@@ -159,8 +159,8 @@ pub(super) async fn known(http: &Http, url: &str) -> anyhow::Result<Clusters> {
 async fn pulled(http: &Http, urls: &[String]) -> anyhow::Result<Vec<(u64, u64)>> {
     let mut all = Vec::new();
     for url in urls {
-        let told = http.metric(url, "shoal_catalog_pulled_bytes_total").await?;
-        all.push((told, http.metric(url, "shoal_catalog_pull_asked_bytes_total").await?));
+        let pulled_bytes = http.metric(url, "shoal_catalog_pulled_bytes_total").await?;
+        all.push((pulled_bytes, http.metric(url, "shoal_catalog_pull_asked_bytes_total").await?));
     }
     Ok(all)
 }

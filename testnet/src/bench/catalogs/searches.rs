@@ -84,8 +84,8 @@ pub(super) async fn recall(http: &Http, url: &str, numbers: &[u64]) -> anyhow::R
         let (last, before) = (words.next(), words.next());
         let (last, before) = last.zip(before).context("the key has no words")?;
         let before = before.rsplit('/').next().unwrap_or(before);
-        let told = find(http, url, &format!("\"{before} {last}\""), 5).await?;
-        found += u64::from(told.hits.iter().any(|hit| hit.key == key));
+        let result = find(http, url, &format!("\"{before} {last}\""), 5).await?;
+        found += u64::from(result.hits.iter().any(|hit| hit.key == key));
     }
     Ok(found)
 }

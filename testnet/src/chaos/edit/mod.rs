@@ -127,11 +127,11 @@ async fn apply(
     let leaves = model.change(change.offset, content);
     readers.record_version(known(ctx, cluster, model).await?);
 
-    let told = shoal(&folder, &[&url], &["stat", NAME, "--json"]).await?.expect(0)?.out;
-    let told: serde_json::Value = serde_json::from_str(&told)?;
+    let stat = shoal(&folder, &[&url], &["stat", NAME, "--json"]).await?.expect(0)?.out;
+    let stat: serde_json::Value = serde_json::from_str(&stat)?;
     let figure = |name: &str| {
-        let found = told.get(name).and_then(serde_json::Value::as_u64);
-        found.with_context(|| format!("stat does not show {name}: {told}"))
+        let found = stat.get(name).and_then(serde_json::Value::as_u64);
+        found.with_context(|| format!("stat does not show {name}: {stat}"))
     };
     let (blocks, bytes) = (figure("new_blocks")?, figure("new_block_bytes")?);
     let fits = (leaves + 1..=leaves + NODES_MAX).contains(&blocks)
@@ -139,8 +139,8 @@ async fn apply(
     ensure!(fits, "{blocks} blocks of {bytes} bytes are new where {leaves} chunks changed");
     let text = shoal(&folder, &[&url], &["stat", NAME]).await?.expect(0)?.out;
     let line = text.lines().find(|line| line.starts_with("new blocks"));
-    let says = line.is_some_and(|line| line.contains(&format!("{blocks}, ")));
-    ensure!(says, "stat does not show {blocks} new blocks: {text}");
+    let is_shown = line.is_some_and(|line| line.contains(&format!("{blocks}, ")));
+    ensure!(is_shown, "stat does not show {blocks} new blocks: {text}");
 
     let written = stored_bytes(ctx, cluster).await? - before;
     let most = u64::from(REPLICAS) * bytes;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::api::SearchState;
-use protocol::catalog::{Answer, EntryId, Items, Left, Question};
+use protocol::catalog::{EntryId, Items, OverlayRequest, OverlayResponse, RemainingEntries};
 use protocol::format::Blob;
 use protocol::limits::CATALOG_QUOTA;
 use protocol::{Cid, ClusterId, Codec};
@@ -36,7 +36,7 @@ pub(super) enum Defect {
     /// Tags contain control characters.
     ControlCharacters,
     /// The head claims a million entries.
-    SaysMillion,
+    ClaimsMillion,
     /// The head claims a few entries, but reconciliation offers a million.
     OffersMillion,
     /// Responses stall before their last byte.
@@ -53,7 +53,7 @@ impl Defect {
         Self::ForeignHead,
         Self::LongNames,
         Self::ControlCharacters,
-        Self::SaysMillion,
+        Self::ClaimsMillion,
         Self::OffersMillion,
         Self::Unfinished,
         Self::Endless,
@@ -69,7 +69,7 @@ impl Defect {
             | Self::LongNames
             | Self::ControlCharacters
             | Self::OffersMillion => SearchState::CutOff,
-            Self::SaysMillion => SearchState::TooLarge,
+            Self::ClaimsMillion => SearchState::TooLarge,
             Self::Unfinished | Self::Endless => SearchState::Unreachable,
         }
     }
@@ -91,7 +91,7 @@ pub(super) struct Catalog {
     /// The head announced by gossip.
     pub(super) head: Bytes,
     /// The head included in responses.
-    told: Bytes,
+    served_head: Bytes,
     items: Items,
     entries: BTreeMap<EntryId, (Entry, Blob)>,
 }
@@ -119,9 +119,10 @@ impl Catalog {
         foreign: &Bytes,
     ) -> anyhow::Result<Self> {
         let signer = Signer::new();
-        let count = if defect == Defect::SaysMillion { MILLION } else { entries.len() as u64 };
+        let count = if defect == Defect::ClaimsMillion { MILLION } else { entries.len() as u64 };
         let head = signer.sign_head(&signer.head(&defect.name(), count, contact))?;
-        let told = if defect == Defect::ForeignHead { foreign.clone() } else { head.clone() };
+        let served_head =
+            if defect == Defect::ForeignHead { foreign.clone() } else { head.clone() };
         let by = if defect == Defect::Signature { &Signer::new() } else { &signer };
         let signed =
             entries.into_iter().map(|entry| Ok((forge::id_of(&entry)?, by.sign_entry(entry)?)));
@@ -131,7 +132,7 @@ impl Catalog {
         } else {
             Items::of(entries.iter().map(|(id, (entry, _))| (entry.sequence, *id)))?
         };
-        Ok(Self { signer, defect, head, told, items, entries })
+        Ok(Self { signer, defect, head, served_head, items, entries })
     }
 
     /// Builds a catalog of a few generated entries.
@@ -163,38 +164,43 @@ impl Catalog {
         self.entries.len() as u64
     }
 
-    fn answer(&self, question: Question) -> anyhow::Result<RawResponse> {
-        match (self.defect, question) {
+    fn answer(&self, request: OverlayRequest) -> anyhow::Result<RawResponse> {
+        match (self.defect, request) {
             (Defect::Unfinished, _) => Ok(RawResponse::Unfinished),
             (Defect::Endless, _) => Ok(RawResponse::Endless),
-            (_, Question::Reconcile { message, .. }) => {
+            (_, OverlayRequest::Reconcile { message, .. }) => {
                 let message = self.items.answer(&message)?;
-                let answer = Answer::Reconcile { head: self.told.clone(), message };
+                let answer = OverlayResponse::Reconcile { head: self.served_head.clone(), message };
                 Ok(RawResponse::Bytes(answer.encode()?))
             }
-            (Defect::Unasked, Question::Entries { .. }) => {
+            (Defect::Unasked, OverlayRequest::Entries { .. }) => {
                 let root = Cid::of(Codec::Raw, b"unasked");
                 let unasked = self.signer.sign_entry(entry(99, "forgery unasked", root, 7))?;
                 Ok(RawResponse::Bytes(forge::entries(&[unasked])?))
             }
-            (_, Question::Entries { ids, .. }) => {
+            (_, OverlayRequest::Entries { ids, .. }) => {
                 let known = ids.iter().filter_map(|id| self.entries.get(id).cloned());
                 Ok(RawResponse::Bytes(forge::entries(&known.collect::<Vec<_>>())?))
             }
             // Force the follower into reconciliation, which is where the defects are.
-            (_, Question::Changes { .. }) => {
-                let (left, entries) = (Left::Unsaid, Vec::new());
-                let answer = Answer::Changes { head: self.told.clone(), left, entries, next: None };
+            (_, OverlayRequest::Changes { .. }) => {
+                let (left, entries) = (RemainingEntries::Unsaid, Vec::new());
+                let answer = OverlayResponse::Changes {
+                    head: self.served_head.clone(),
+                    left,
+                    entries,
+                    next: None,
+                };
                 Ok(RawResponse::Bytes(answer.encode()?))
             }
             (
                 _,
-                Question::Heads
-                | Question::HeadsOf { .. }
-                | Question::CompareHeads { .. }
-                | Question::Summary { .. }
-                | Question::Search { .. }
-                | Question::Block { .. },
+                OverlayRequest::Heads
+                | OverlayRequest::HeadsOf { .. }
+                | OverlayRequest::CompareHeads { .. }
+                | OverlayRequest::Summary { .. }
+                | OverlayRequest::Search { .. }
+                | OverlayRequest::Block { .. },
             ) => Ok(RawResponse::Nothing),
         }
     }
@@ -219,23 +225,23 @@ pub(super) struct Served {
 
 impl Served {
     /// Handles an overlay request.
-    pub(super) fn answer(&mut self, question: &[u8]) -> RawResponse {
-        let Ok(question) = Question::decode(question) else { return RawResponse::Nothing };
-        let given = match question {
-            Question::Heads | Question::HeadsOf { .. } => {
-                Answer::Heads(Vec::new()).encode().map(RawResponse::Bytes).ok()
+    pub(super) fn answer(&mut self, request: &[u8]) -> RawResponse {
+        let Ok(request) = OverlayRequest::decode(request) else { return RawResponse::Nothing };
+        let given = match request {
+            OverlayRequest::Heads | OverlayRequest::HeadsOf { .. } => {
+                OverlayResponse::Heads(Vec::new()).encode().map(RawResponse::Bytes).ok()
             }
-            Question::CompareHeads { .. } | Question::Summary { .. } | Question::Search { .. } => {
-                None
-            }
-            Question::Block { root, path } => {
+            OverlayRequest::CompareHeads { .. }
+            | OverlayRequest::Summary { .. }
+            | OverlayRequest::Search { .. } => None,
+            OverlayRequest::Block { root, path } => {
                 Some(self.block(path.last().copied().unwrap_or(root)))
             }
-            Question::Reconcile { cluster, .. }
-            | Question::Entries { cluster, .. }
-            | Question::Changes { cluster, .. } => {
+            OverlayRequest::Reconcile { cluster, .. }
+            | OverlayRequest::Entries { cluster, .. }
+            | OverlayRequest::Changes { cluster, .. } => {
                 let catalog = self.catalogs.get(&cluster);
-                catalog.and_then(|catalog| catalog.answer(question).ok())
+                catalog.and_then(|catalog| catalog.answer(request).ok())
             }
         };
         given.unwrap_or(RawResponse::Nothing)
@@ -250,6 +256,6 @@ impl Served {
         if self.wrong_blocks % 4 == 3 && !self.blocks.contains_key(&cid) {
             return RawResponse::Endless;
         }
-        Answer::Block(bytes).encode().map_or(RawResponse::Nothing, RawResponse::Bytes)
+        OverlayResponse::Block(bytes).encode().map_or(RawResponse::Nothing, RawResponse::Bytes)
     }
 }

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use libp2p::identity::Keypair;
-use protocol::catalog::{EntryId, Standing};
+use protocol::catalog::{CatalogVersion, EntryId};
 use protocol::format::{Blob, encode};
 use protocol::{Cid, ClusterId, Codec, WallTime};
 use serde::Serialize;
@@ -20,7 +20,7 @@ const BYTES_MAX: usize = 4 << 20;
 pub(super) struct Head {
     pub(super) key: [u8; 32],
     pub(super) name: String,
-    pub(super) standing: Standing,
+    pub(super) standing: CatalogVersion,
     pub(super) entries: u64,
     pub(super) peers: u32,
     pub(super) contacts: Vec<String>,
@@ -43,7 +43,7 @@ pub(super) struct Entry {
 
 /// Mirrors the first variants of the overlay response, so that `Entries` gets the right tag.
 #[derive(Serialize)]
-enum Answer<'a> {
+enum OverlayResponse<'a> {
     #[expect(dead_code, reason = "reserves variant index 0")]
     Heads,
     #[expect(dead_code, reason = "reserves variant index 1")]
@@ -68,7 +68,7 @@ pub(super) fn id_of(entry: &Entry) -> anyhow::Result<EntryId> {
 
 /// Encodes a response that contains these entries.
 pub(super) fn entries(entries: &[(Entry, Blob)]) -> anyhow::Result<Bytes> {
-    bytes(&Answer::Entries(entries))
+    bytes(&OverlayResponse::Entries(entries))
 }
 
 /// A cluster's signing key.
@@ -93,7 +93,7 @@ impl Signer {
         Head {
             key: self.key(),
             name: name.to_owned(),
-            standing: Standing { epoch: 1, sequence: entries },
+            standing: CatalogVersion { epoch: 1, sequence: entries },
             entries,
             peers: 1,
             contacts: vec![contact.to_owned()],
@@ -121,7 +121,7 @@ impl Signer {
 
 #[cfg(test)]
 mod tests {
-    use protocol::catalog::{Answer, Head as HonestHead, PublicKey};
+    use protocol::catalog::{Head as HonestHead, OverlayResponse, PublicKey};
     use protocol::{Cid, Codec};
 
     use super::{Entry, Signer, entries, id_of, now};
@@ -146,9 +146,12 @@ mod tests {
             modified: now(),
         };
         let id = id_of(&entry).unwrap();
-        let told = entries(&[signer.sign_entry(entry).unwrap()]).unwrap();
-        let Answer::Entries(mut told) = Answer::decode(&told).unwrap() else { panic!("{told:?}") };
-        let (found, _) = told.remove(0).checked(&PublicKey::from_bytes(signer.key())).unwrap();
+        let encoded = entries(&[signer.sign_entry(entry).unwrap()]).unwrap();
+        let OverlayResponse::Entries(mut encoded) = OverlayResponse::decode(&encoded).unwrap()
+        else {
+            panic!("{encoded:?}")
+        };
+        let (found, _) = encoded.remove(0).checked(&PublicKey::from_bytes(signer.key())).unwrap();
         assert_eq!(found, id);
     }
 }

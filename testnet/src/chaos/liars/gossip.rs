@@ -86,7 +86,7 @@ pub(super) async fn each(
 ) -> anyhow::Result<usize> {
     let urls = cluster.urls();
     let mut liar = None;
-    let mut told = 0;
+    let mut forged_count = 0;
     for (number, (name, defect)) in lies(honest, &cluster.address("b0")?)?.into_iter().enumerate() {
         if number % BAN_THRESHOLD == 0 {
             let next = Outsider::start(silent(), None).await?;
@@ -109,9 +109,9 @@ pub(super) async fn each(
             })
             .await?;
         }
-        told += 1;
+        forged_count += 1;
     }
-    Ok(told)
+    Ok(forged_count)
 }
 
 /// Totals of all floods.

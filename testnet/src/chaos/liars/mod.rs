@@ -14,8 +14,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use protocol::api::{Cluster, Clusters, KnownCluster, SearchState};
-use protocol::catalog::{Answer, Question};
-use protocol::limits::{OVERLAY_QUESTION_BYTES_MAX, SEARCH_CLAUSES_MAX};
+use protocol::catalog::{OverlayRequest, OverlayResponse};
+use protocol::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
 use protocol::{Cid, ClusterId};
 use reqwest::Method;
 
@@ -68,7 +68,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     replays(ctx, &cluster, &listener, &honest, withdrawn)
         .await
         .context("a replayed catalog head")?;
-    let told = gossip::each(ctx, &cluster, &honest).await.context("forged gossip")?;
+    let returned = gossip::each(ctx, &cluster, &honest).await.context("forged gossip")?;
     let unlisted = unlisted(ctx, &cluster, &a0).await.context("content in no catalog")?;
     let shared = SharedContent { whole: root, first_block: unlisted.clone() };
     let liars = offer(&cluster, &honest, &shared).await.context("forged catalogs")?;
@@ -105,7 +105,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         grown = grown.max(more);
     }
     ctx.note(format!(
-        "{told} forged gossip messages and {} forged catalogs were rejected; {} peers sent {} invalid messages, \
+        "{returned} forged gossip messages and {} forged catalogs were rejected; {} peers sent {} invalid messages, \
          each was disconnected, and no daemon processed more than {}",
         liars.len(),
         flooded.peers,
@@ -176,8 +176,10 @@ async fn follower_head(
     let view: Cluster = serde_json::from_str(&view)?;
     let leader = view.leader.context("there is no leader")?;
     let other = if cluster.node("a0")?.peer_id == leader { "a1" } else { "a0" };
-    let (told, _) = outsider.call(&cluster.address(other)?, Question::Heads.encode()?).await?;
-    let Answer::Heads(heads) = Answer::decode(&told.context("no response")?)? else {
+    let (returned, _) =
+        outsider.call(&cluster.address(other)?, OverlayRequest::Heads.encode()?).await?;
+    let OverlayResponse::Heads(heads) = OverlayResponse::decode(&returned.context("no response")?)?
+    else {
         anyhow::bail!("no catalog heads were returned");
     };
     Ok(heads.into_iter().next().context("there is no head")?.0)
@@ -262,9 +264,9 @@ async fn offer(
     for defect in Defect::ALL {
         let served = Arc::<Mutex<Served>>::default();
         let answering = Arc::clone(&served);
-        let handler = move |question: &[u8]| {
+        let handler = move |request: &[u8]| {
             // The data stays valid even if another thread panicked.
-            answering.lock().unwrap_or_else(PoisonError::into_inner).answer(question)
+            answering.lock().unwrap_or_else(PoisonError::into_inner).answer(request)
         };
         let outsider = Outsider::start(Box::new(handler), None).await?;
         let catalog = if defect == Defect::Names {
@@ -385,7 +387,7 @@ async fn costly(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     let took = watch.elapsed();
     let asker = Outsider::start(silent(), None).await?;
     asker.connect(&cluster.address("b0")?).await?;
-    for bytes in [OVERLAY_QUESTION_BYTES_MAX + 1, 1 << 20] {
+    for bytes in [OVERLAY_REQUEST_BYTES_MAX + 1, 1 << 20] {
         let (answer, _) = asker.call(&cluster.address("b0")?, vec![1; bytes].into()).await?;
         ensure!(answer.is_none(), "a request of {bytes} bytes was answered");
     }

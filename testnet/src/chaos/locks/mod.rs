@@ -127,10 +127,10 @@ impl LockTest<'_> {
             return Ok(attempt);
         }
         while response.status == 202 {
-            let told: LockAnswer = response.document()?;
+            let reply: LockAnswer = response.document()?;
             ensure!(
-                told.state == LockState::Queued && told.position > Some(0),
-                "unexpected lock response: {told:?}"
+                reply.state == LockState::Queued && reply.position > Some(0),
+                "unexpected lock response: {reply:?}"
             );
             // Use a different peer, because the queue position is cluster-wide.
             response = self.call(url(1), &claim, LockOp::Acquire, ttl, Some(WAIT)).await?;
@@ -198,7 +198,7 @@ fn millis(duration: Duration) -> Option<u64> {
 
 /// Returns the fencing token of a grant.
 fn granted(response: Response) -> anyhow::Result<u64> {
-    let told: LockAnswer = response.expect(200)?.document()?;
-    ensure!(told.state == LockState::Granted, "unexpected lock response: {told:?}");
-    told.fence.context("a grant without a fencing token")
+    let reply: LockAnswer = response.expect(200)?.document()?;
+    ensure!(reply.state == LockState::Granted, "unexpected lock response: {reply:?}");
+    reply.fence.context("a grant without a fencing token")
 }

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
-use protocol::limits::OVERLAY_ANSWER_BYTES_MAX;
+use protocol::limits::OVERLAY_RESPONSE_BYTES_MAX;
 
 /// Write size of an endless response.
 const PIECE_BYTES: usize = 16 << 10;
@@ -50,12 +50,12 @@ impl request_response::Codec for Frames {
         &mut self,
         _: &StreamProtocol,
         io: &mut T,
-        question: Bytes,
+        request: Bytes,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        write(io, question.len(), &question).await
+        write(io, request.len(), &request).await
     }
 
     async fn write_response<T>(
@@ -70,8 +70,8 @@ impl request_response::Codec for Frames {
         match answer {
             RawResponse::Bytes(bytes) => write(io, bytes.len(), &bytes).await,
             RawResponse::Unfinished => {
-                let most = vec![7; OVERLAY_ANSWER_BYTES_MAX - 1];
-                write(io, OVERLAY_ANSWER_BYTES_MAX, &most).await?;
+                let most = vec![7; OVERLAY_RESPONSE_BYTES_MAX - 1];
+                write(io, OVERLAY_RESPONSE_BYTES_MAX, &most).await?;
                 // Stall until either side times out.
                 std::future::pending().await
             }
@@ -90,7 +90,7 @@ async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Bytes> {
     let mut length = [0; 4];
     io.read_exact(&mut length).await?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > OVERLAY_ANSWER_BYTES_MAX {
+    if length > OVERLAY_RESPONSE_BYTES_MAX {
         return Err(io::Error::other(format!("a message of {length} bytes")));
     }
     let mut bytes = BytesMut::zeroed(length);
@@ -98,9 +98,13 @@ async fn read(io: &mut (impl AsyncRead + Unpin)) -> io::Result<Bytes> {
     Ok(bytes.freeze())
 }
 
-async fn write(io: &mut (impl AsyncWrite + Unpin), said: usize, bytes: &[u8]) -> io::Result<()> {
-    let said = u32::try_from(said).map_err(io::Error::other)?;
-    io.write_all(&said.to_be_bytes()).await?;
+async fn write(
+    io: &mut (impl AsyncWrite + Unpin),
+    declared: usize,
+    bytes: &[u8],
+) -> io::Result<()> {
+    let declared = u32::try_from(declared).map_err(io::Error::other)?;
+    io.write_all(&declared.to_be_bytes()).await?;
     io.write_all(bytes).await?;
     io.flush().await
 }

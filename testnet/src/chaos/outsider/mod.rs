@@ -123,10 +123,10 @@ impl Outsider {
     pub(super) async fn call(
         &self,
         address: &str,
-        question: Bytes,
+        request: Bytes,
     ) -> anyhow::Result<(Option<Bytes>, Duration)> {
         let (peer, _) = named(address)?;
-        self.command(|reply| Command::Request { peer, question, reply }).await
+        self.command(|reply| Command::Request { peer, request, reply }).await
     }
 
     /// Publishes gossip messages, and returns how many were sent.

@@ -41,7 +41,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// A command from the test.
 pub(super) enum Command {
     Dial { peer: PeerId, address: Multiaddr, done: oneshot::Sender<()> },
-    Request { peer: PeerId, question: Bytes, reply: Reply },
+    Request { peer: PeerId, request: Bytes, reply: Reply },
     Publish { messages: Vec<Bytes>, done: oneshot::Sender<usize> },
     Providers { key: Vec<u8>, done: oneshot::Sender<usize> },
 }
@@ -175,8 +175,8 @@ impl Task {
                 drop(self.swarm.dial(options));
                 respond(done, ());
             }
-            Command::Request { peer, question, reply } => {
-                let id = protocols.overlay.send_request(&peer, question);
+            Command::Request { peer, request, reply } => {
+                let id = protocols.overlay.send_request(&peer, request);
                 self.asked.insert(id, (Stopwatch::start(), reply));
             }
             Command::Publish { messages, done } => {
@@ -258,6 +258,6 @@ impl Task {
 }
 
 /// Replies to a command, ignoring a dropped receiver.
-fn respond<T>(whom: oneshot::Sender<T>, what: T) {
-    let _has_gone = whom.send(what).is_err();
+fn respond<T>(reply: oneshot::Sender<T>, what: T) {
+    let _has_gone = reply.send(what).is_err();
 }

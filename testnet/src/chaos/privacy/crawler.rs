@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
-use protocol::catalog::{Answer, Head, Items, PublicKey, Pulling, Question, Standing};
+use protocol::catalog::{
+    CatalogVersion, Head, Items, OverlayRequest, OverlayResponse, PublicKey, Reconciler,
+};
 use protocol::limits::OVERLAY_IDS_MAX;
 
 use super::super::outsider::Outsider;
@@ -22,7 +24,7 @@ const BLOCKS_MAX: usize = 8;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Observed {
     /// Each catalog version, with its entry count.
-    pub(super) standings: BTreeSet<(Standing, u64)>,
+    pub(super) standings: BTreeSet<(CatalogVersion, u64)>,
     /// The sequence numbers of all entries.
     pub(super) sequences: BTreeSet<u64>,
 }
@@ -60,11 +62,13 @@ pub(super) async fn run(
 async fn call(
     outsider: &Outsider,
     address: &str,
-    question: &Question,
-) -> anyhow::Result<Option<Answer>> {
-    let (response, _) = outsider.call(address, question.encode()?).await?;
-    let response = response.map(|response| Answer::decode(&response)).transpose()?;
-    Ok(response.filter(|response| !matches!(response, Answer::Busy { .. } | Answer::NotFound)))
+    request: &OverlayRequest,
+) -> anyhow::Result<Option<OverlayResponse>> {
+    let (response, _) = outsider.call(address, request.encode()?).await?;
+    let response = response.map(|response| OverlayResponse::decode(&response)).transpose()?;
+    Ok(response.filter(|response| {
+        !matches!(response, OverlayResponse::Busy { .. } | OverlayResponse::NotFound)
+    }))
 }
 
 /// Fetches a peer's catalog head, its entries and some of the listed root blocks.
@@ -73,25 +77,31 @@ pub(super) async fn crawl(
     address: &str,
     observed: &mut Observed,
 ) -> anyhow::Result<()> {
-    let Some(Answer::Heads(heads)) = call(outsider, address, &Question::Heads).await? else {
+    let Some(OverlayResponse::Heads(heads)) =
+        call(outsider, address, &OverlayRequest::Heads).await?
+    else {
         return Ok(());
     };
     // There is no head until something has been published.
     let Some(head) = heads.into_iter().next() else { return Ok(()) };
     let key = observed.head(&head.0)?;
     let cluster = key.cluster();
-    let question = Question::Changes { cluster, after: 0, has: None };
-    if let Some(Answer::Changes { head, entries, .. }) = call(outsider, address, &question).await? {
+    let request = OverlayRequest::Changes { cluster, after: 0, has: None };
+    if let Some(OverlayResponse::Changes { head, entries, .. }) =
+        call(outsider, address, &request).await?
+    {
         observed.head(&head)?;
         for entry in entries {
             observed.sequences.insert(entry.checked(&key)?.1.sequence);
         }
     }
-    let (mut pulling, mut message) = Pulling::begin(Items::of([])?)?;
+    let (mut pulling, mut message) = Reconciler::begin(Items::of([])?)?;
     loop {
-        let question = Question::Reconcile { cluster, message };
-        let answered = call(outsider, address, &question).await?;
-        let Some(Answer::Reconcile { head, message: response }) = answered else { return Ok(()) };
+        let request = OverlayRequest::Reconcile { cluster, message };
+        let answered = call(outsider, address, &request).await?;
+        let Some(OverlayResponse::Reconcile { head, message: response }) = answered else {
+            return Ok(());
+        };
         observed.head(&head)?;
         match pulling.step(&response, usize::MAX)? {
             Some(next) => message = next,
@@ -102,8 +112,8 @@ pub(super) async fn crawl(
     if ids.is_empty() {
         return Ok(());
     }
-    let question = Question::Entries { cluster, ids };
-    let Some(Answer::Entries(entries)) = call(outsider, address, &question).await? else {
+    let request = OverlayRequest::Entries { cluster, ids };
+    let Some(OverlayResponse::Entries(entries)) = call(outsider, address, &request).await? else {
         return Ok(());
     };
     let mut roots = BTreeMap::new();
@@ -113,9 +123,9 @@ pub(super) async fn crawl(
         roots.insert(entry.sequence, entry.root);
     }
     for root in roots.into_values().rev().take(BLOCKS_MAX) {
-        let question = Question::Block { root, path: Vec::new() };
-        match call(outsider, address, &question).await? {
-            Some(Answer::Block(bytes)) if root.matches(&bytes) => {}
+        let request = OverlayRequest::Block { root, path: Vec::new() };
+        match call(outsider, address, &request).await? {
+            Some(OverlayResponse::Block(bytes)) if root.matches(&bytes) => {}
             // The object was unpublished in the meantime.
             None => {}
             Some(response) => bail!("unexpected response for {root}: {response:?}"),

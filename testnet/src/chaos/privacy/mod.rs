@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use protocol::api::Clusters;
-use protocol::catalog::{Answer, ProviderKey, Question};
+use protocol::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
 use protocol::{Cid, Prng};
 use reqwest::Method;
 
@@ -110,10 +110,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Checks that every counter the non-member saw depends only on public changes.
 fn counts(observed: &Observed, changes: u64, entries: u64) -> anyhow::Result<()> {
-    for (standing, told) in &observed.standings {
+    for (standing, announced) in &observed.standings {
         ensure!(standing.epoch <= 1, "unexpected catalog epoch: {standing:?}");
         ensure!(standing.sequence <= changes, "{standing:?} after {changes} changes");
-        ensure!(*told <= standing.sequence, "{told} entries after {standing:?}");
+        ensure!(*announced <= standing.sequence, "{announced} entries after {standing:?}");
     }
     ensure!(
         observed.sequences.iter().all(|sequence| *sequence <= changes),
@@ -135,10 +135,10 @@ fn forms(cid: &Cid) -> [Vec<u8>; 4] {
 /// Checks that the capture contains public data and no private data.
 fn ensure_no_leak(record: &Record, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
     // Finding public data shows that the capture works.
-    let told: Vec<Vec<u8>> = public.iter().map(|cid| cid.digest().to_vec()).collect();
+    let announced: Vec<Vec<u8>> = public.iter().map(|cid| cid.digest().to_vec()).collect();
     let word = [PUBLIC.as_bytes().to_vec()];
     ensure!(record.find(&word)?.len() == 1, "no public name was seen");
-    ensure!(!record.find(&told)?.is_empty(), "no public content was seen");
+    ensure!(!record.find(&announced)?.is_empty(), "no public content was seen");
     let mut wanted = vec![PRIVATE.as_bytes().to_vec()];
     wanted.extend(private.iter().flat_map(forms));
     let found = record.find(&wanted)?;
@@ -182,11 +182,11 @@ async fn requests(
             let root = public.first().copied().filter(|_| prng.chance(1, 4));
             let (root, path) = root.map_or((cid, vec![]), |root| (root, vec![cid]));
             let (response, took) =
-                requester.call(address, Question::Block { root, path }.encode()?).await?;
-            match response.map(|response| Answer::decode(&response)).transpose()? {
-                Some(Answer::NotFound) => times.push((is_there, took)),
+                requester.call(address, OverlayRequest::Block { root, path }.encode()?).await?;
+            match response.map(|response| OverlayResponse::decode(&response)).transpose()? {
+                Some(OverlayResponse::NotFound) => times.push((is_there, took)),
                 // Rate limited, or the peer is not ready yet.
-                Some(Answer::Busy { .. }) | None => {}
+                Some(OverlayResponse::Busy { .. }) | None => {}
                 Some(response) => anyhow::bail!("{cid} was answered: {response:?}"),
             }
         }

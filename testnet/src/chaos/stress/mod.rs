@@ -89,11 +89,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ));
     world.latencies.lines().into_iter().for_each(|line| ctx.note(line));
     let means = memory.means(PARTS);
-    let told = |means: &[u64]| {
+    let describe = |means: &[u64]| {
         means.iter().map(|bytes| (bytes >> 20).to_string()).collect::<Vec<_>>().join(", ")
     };
-    ctx.note(format!("mean memory of a0 in each tenth of that time: {} MiB", told(&means)));
-    ctx.note(format!("and while it warmed up: {} MiB", told(&warming.means(1))));
+    ctx.note(format!("mean memory of a0 in each tenth of that time: {} MiB", describe(&means)));
+    ctx.note(format!("and while it warmed up: {} MiB", describe(&warming.means(1))));
     ctx.note(format!("of it, in caches and write buffers: {before} MiB before, {after} MiB after"));
     let (first, last) = (means[0], means[PARTS - 1]);
     let is_flat = last <= first + first / DRIFT_PART;

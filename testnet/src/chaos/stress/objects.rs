@@ -136,7 +136,7 @@ impl ValidRange {
         };
         match self.changes(key).any(is_so) {
             true => Ok(()),
-            false => Err(self.told(key, found.map(|bytes| bytes.len() as u64))),
+            false => Err(self.mismatch(key, found.map(|bytes| bytes.len() as u64))),
         }
     }
 
@@ -148,11 +148,11 @@ impl ValidRange {
         };
         match self.changes(key).any(is_so) {
             true => Ok(()),
-            false => Err(self.told(key, size)),
+            false => Err(self.mismatch(key, size)),
         }
     }
 
-    fn told(self, key: u32, size: Option<u64>) -> String {
+    fn mismatch(self, key: u32, size: Option<u64>) -> String {
         let found = size.map_or_else(|| "nothing".to_owned(), |size| format!("{size} bytes"));
         let might: Vec<String> =
             self.changes(key).take(5).map(|left| format!("{left:?}")).collect();

@@ -45,7 +45,7 @@ struct Bad {
     directory: &'static str,
     ticket: String,
     status: i32,
-    says: &'static str,
+    message: &'static str,
 }
 
 /// Each invalid ticket is rejected with its reason, and does not prevent a later join.
@@ -61,11 +61,11 @@ async fn tickets(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let mut forged = Ticket::from_text(&invite(ctx, &home, None).await?)?;
     forged.secret[0] ^= 1;
     cluster.net().stop("b0")?;
-    let bad = |directory, ticket: &str, status, says| Bad {
+    let bad = |directory, ticket: &str, status, message| Bad {
         directory,
         ticket: ticket.to_owned(),
         status,
-        says,
+        message,
     };
     let all = [
         bad("used", &used, 1, "the ticket was used by another peer"),
@@ -107,12 +107,12 @@ async fn refused(folder: &Path, bad: &Bad) -> anyhow::Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let ended = shoald(folder, &arguments(bad.directory, &bad.ticket, &http)).await?;
     let CommandOutput { err, .. } = ended.expect(bad.status)?;
-    let mut told = err.lines().filter(|line| line.starts_with("shoald: "));
-    let (line, more) = (told.next().unwrap_or_default(), told.next());
+    let mut errors = err.lines().filter(|line| line.starts_with("shoald: "));
+    let (line, more) = (errors.next().unwrap_or_default(), errors.next());
     ensure!(
-        line.contains(bad.says) && more.is_none(),
+        line.contains(bad.message) && more.is_none(),
         "the error does not contain {:?}: {err}",
-        bad.says
+        bad.message
     );
     Ok(())
 }

@@ -48,13 +48,13 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
     let mut connection = peer.connect().await?;
     let guest = peer.call(&mut connection, GUEST, &[]).await?;
     ensure!(guest.is_negotiated, "the public protocol was not negotiated: {guest:?}");
-    let mut told = 0;
+    let mut responses = 0;
     for number in 0..TRIES {
         if number % STREAMS == 0 {
             connection = peer.connect().await?;
         }
         let class = Class::ALL[number % Class::ALL.len()];
-        let (name, asked) = (protocol_name(id, class), question(cid, number)?);
+        let (name, asked) = (protocol_name(id, class), request(cid, number)?);
         let response = peer.call(&mut connection, &name, &asked).await?;
         ensure!(!response.is_negotiated, "attempt {number}: {name} was negotiated: {response:?}");
         ensure!(
@@ -68,15 +68,15 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
             let Some(response) = response.bytes.get(4..) else { continue };
             let refusal = decode_answer(response).err().context("a guessed ticket was accepted")?;
             ensure!(refusal.kind == Kind::Denied, "a guessed ticket: {refusal}");
-            told += 1;
+            responses += 1;
         }
     }
-    ensure!(told > 0, "none of {GUESSES} guessed tickets was answered");
+    ensure!(responses > 0, "none of {GUESSES} guessed tickets was answered");
     let lines = refusals(cluster)? - refusals_before;
     let allowed = 1 + watch.elapsed().as_secs() / 60;
     ensure!(lines as u64 <= allowed, "the log names one non-member {lines} times");
     ctx.note(format!(
-        "a non-member requested a block {TRIES} times and guessed {GUESSES} tickets, of which {told} got a response"
+        "a non-member requested a block {TRIES} times and guessed {GUESSES} tickets, of which {responses} got a response"
     ));
     Ok(())
 }
@@ -88,7 +88,7 @@ fn refusals(cluster: &TestCluster) -> anyhow::Result<usize> {
 }
 
 /// Encodes a block request as a member would.
-fn question(cid: Cid, number: usize) -> anyhow::Result<Vec<u8>> {
+fn request(cid: Cid, number: usize) -> anyhow::Result<Vec<u8>> {
     let request = Request::GetBlock { cid };
     let id = number as u64 + 1;
     let frame = Message::Request { id, patience: Duration::from_secs(5), request }.encode()?;
@@ -151,14 +151,14 @@ impl NonMember {
         &self,
         connection: &mut StreamMuxerBox,
         name: &str,
-        question: &[u8],
+        request: &[u8],
     ) -> anyhow::Result<Received> {
         let opened = poll_fn(|cx| connection.poll_outbound_unpin(cx));
         let mut stream: SubstreamBox = within(TIMEOUT, "a stream", opened).await??;
         let expected = [line("/multistream/1.0.0"), line(name)].concat();
         let refused = [line("/multistream/1.0.0"), line("na")].concat();
         let exchange = async {
-            stream.write_all(&[&expected, question].concat()).await?;
+            stream.write_all(&[&expected, request].concat()).await?;
             stream.close().await?;
             let mut received = Vec::new();
             // A stream reset also ends the response.
