@@ -171,3 +171,13 @@ pub(crate) mod index {
     pub use crate::index::BlockLocation as Place;
     pub use crate::index::key_after as behind;
 }
+
+/// Earlier names in [`crate::metadata`].
+pub(crate) mod metadata {
+    pub use crate::metadata::RequestParams as Asked;
+}
+
+/// Earlier names in [`crate::api`].
+pub(crate) mod api {
+    pub use crate::api::RangeHeader as Asked;
+}

@@ -7,7 +7,8 @@ use bytes::{Buf as _, Bytes};
 use futures::{Stream, StreamExt as _};
 use protocol::dag::ByteRange;
 use protocol::metadata::{
-    Actor, Asked, ObjectName, Outcome, RequestId, Source, SourceError, Written, query, recall,
+    Actor, ObjectName, Outcome, RequestId, RequestParams, Source, SourceError, Written, query,
+    recall,
 };
 use protocol::{Cid, Fault, Kind};
 
@@ -23,9 +24,9 @@ use crate::meta::Freshness;
 pub(super) fn request_of(
     request: RequestId,
     actor: &Actor,
-    asked: &Asked<'_>,
+    params: &RequestParams<'_>,
 ) -> Result<RequestId, Fault> {
-    request.to(actor, asked).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
+    request.to(actor, params).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
 }
 
 /// Returns the recorded result of a write, if there is one.

@@ -13,8 +13,8 @@ use futures::{Stream, StreamExt};
 use lru::LruCache;
 use protocol::dag::Content;
 use protocol::metadata::{
-    Actor, Asked, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, Source, UserName,
-    query, recall,
+    Actor, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, RequestParams, Source,
+    UserName, query, recall,
 };
 use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
@@ -158,7 +158,7 @@ pub async fn refer<E: Env>(
     request: RequestId,
     op: Op,
 ) -> Result<Outcome, Fault> {
-    let request = request_of(request, &actor, &Asked::Change(&op))?;
+    let request = request_of(request, &actor, &RequestParams::Change(&op))?;
     let user = actor.user().cloned();
     let read = move |state: &dyn Source| {
         let principal = user.as_ref().map(|user| Principal::named(state, user)).transpose()?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::metadata::{Actor, Asked, Command, Op, Outcome, Refusal, RequestId};
+use protocol::metadata::{Actor, Command, Op, Outcome, Refusal, RequestId, RequestParams};
 use protocol::{Fault, Kind, WallTime};
 
 use super::idempotency::request_of;
@@ -23,7 +23,7 @@ pub(crate) async fn propose<E: Env>(
     op: Op,
     actor: Actor,
 ) -> Result<Outcome, Fault> {
-    let request = request_of(request, &actor, &Asked::Change(&op))?;
+    let request = request_of(request, &actor, &RequestParams::Change(&op))?;
     submit(meta, request, op, actor).await
 }
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::{
-    Access, Actor, Asked, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition,
-    Principal, RequestId, Source, SourceError, Tags, Written, check, query,
+    Access, Actor, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition,
+    Principal, RequestId, RequestParams, Source, SourceError, Tags, Written, check, query,
 };
 use protocol::{Fault, Kind};
 
@@ -68,16 +68,16 @@ pub async fn put_object_with_metadata<E: Env>(
     mut source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Written, Fault> {
-    let asked = Asked::Put {
+    let params = RequestParams::Put {
         name: &change.name,
         content_type: &description.content_type,
         tags: &description.tags,
         public: description.public,
         precondition: &change.precondition,
     };
-    let mut request = request_of(change.request, &change.actor, &asked)?;
+    let mut request = request_of(change.request, &change.actor, &params)?;
     if !metadata.is_empty() {
-        request = request_of(request, &change.actor, &Asked::Metadata(&metadata))?;
+        request = request_of(request, &change.actor, &RequestParams::Metadata(&metadata))?;
     }
     let change = Change { request, ..change };
     let recorded = precheck(context, &change).await?;
@@ -170,7 +170,7 @@ pub async fn pin_content<E: Env>(
 ) -> Result<Uploaded, Fault> {
     let staged = Staged::store(context, source.map_ok(Piece::Bytes), options).await?;
     let root = staged.root();
-    let request = request_of(request, &actor, &Asked::Pin { root })?;
+    let request = request_of(request, &actor, &RequestParams::Pin { root })?;
     let op = Op::Pin { root, size: staged.size(), upload: staged.owner() };
     staged.commit(context, request, op, actor).await??;
     Ok(staged.uploaded)
@@ -194,6 +194,6 @@ pub(super) fn access(
 
 /// Returns the error for a write without permission.
 pub(super) fn denied(actor: &Actor, name: &ObjectName) -> Fault {
-    let who = actor.user().map_or("this peer".to_owned(), |user| format!("user {user}"));
-    Fault::new(Kind::Denied, format!("{who} may not write to bucket {}", name.bucket))
+    let subject = actor.user().map_or("this peer".to_owned(), |user| format!("user {user}"));
+    Fault::new(Kind::Denied, format!("{subject} may not write to bucket {}", name.bucket))
 }

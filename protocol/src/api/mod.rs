@@ -32,6 +32,7 @@ use utoipa::ToSchema;
 
 use crate::error::{Fault, Kind};
 
+pub use crate::compat::api::*;
 pub use crate::repair::{RepairStatus, ScrubProgress};
 pub use access::{
     CreateSession, CreateToken, CreateUser, Secret, Session, Token, Tokens, User, Users,
@@ -59,7 +60,7 @@ pub use permissions::{
 };
 pub use queue::{DeadLetter, Moved, Queue};
 pub use quota::{QuotaReport, SetQuota};
-pub use range::{Asked, Part};
+pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};

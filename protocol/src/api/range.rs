@@ -1,32 +1,32 @@
-//! The `Range` header, as far as it is understood: one range of bytes. Source: RFC 9110, section 14.
+//! Parses a `Range` header with a single byte range (RFC 9110, section 14).
 
-/// What a client asked for, before the size is known.
+/// A requested range, before the size of the content is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
-    /// Everything: no range, or one that is not understood, which a server ignores.
+pub enum RangeHeader {
+    /// The whole content. A server ignores a range that it does not understand.
     All,
-    /// From a first byte to a last one, or to the end.
+    /// A range that starts at a given offset.
     From {
-        /// The first.
+        /// The offset of the first byte.
         first: u64,
-        /// The last, if it was said.
+        /// The offset of the last byte, or `None` for the end of the content.
         last: Option<u64>,
     },
-    /// So many bytes at the end.
+    /// This many bytes at the end.
     Last(u64),
 }
 
-/// A part of a thing of a known size: `first..end`. Only all of nothing is empty.
+/// A satisfiable range, `first..end`. It is empty only if the content is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Its first byte.
+    /// The offset of the first byte.
     pub first: u64,
-    /// The byte behind its last one.
+    /// The offset after the last byte.
     pub end: u64,
 }
 
-impl Asked {
-    /// Returns what a header's text asks for.
+impl RangeHeader {
+    /// Parses a header value. An invalid or unsupported one selects the whole content.
     #[must_use]
     pub fn of(header: &str) -> Self {
         Self::parse(header).unwrap_or(Self::All)
@@ -47,11 +47,11 @@ impl Asked {
         }
     }
 
-    /// Returns the part of a thing of `size` bytes, or `None` when nothing of it was asked for.
+    /// Clamps the range to content of `size` bytes. Returns `None` if it is unsatisfiable.
     #[must_use]
     pub fn within(self, size: u64) -> Option<Part> {
         let part = match self {
-            // All of nothing is something that can be given.
+            // Empty content can still be served whole.
             Self::All => return Some(Part { first: 0, end: size }),
             Self::From { first, last } => {
                 Part { first, end: last.map_or(size, |last| last.saturating_add(1).min(size)) }
@@ -64,11 +64,11 @@ impl Asked {
 
 #[cfg(test)]
 mod tests {
-    use super::{Asked, Part};
+    use super::{Part, RangeHeader};
 
     #[test]
     fn ranges_are_cut_to_the_size_or_refused() {
-        let part = |text: &str, size| Asked::of(text).within(size);
+        let part = |text: &str, size| RangeHeader::of(text).within(size);
         assert_eq!(part("bytes=0-0", 10), Some(Part { first: 0, end: 1 }));
         assert_eq!(part("bytes=5-", 10), Some(Part { first: 5, end: 10 }));
         assert_eq!(part("bytes=-3", 10), Some(Part { first: 7, end: 10 }));

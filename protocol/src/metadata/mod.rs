@@ -63,6 +63,7 @@ mod testing;
 #[cfg(test)]
 mod voters_test;
 
+pub use crate::compat::metadata::*;
 pub use access::{Access, AccessOp, Grant};
 pub use apply::{ApplyError, apply, apply_stamped, check, may_write, recall};
 pub use audit::AuditEntry;
@@ -82,7 +83,7 @@ pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use quota::{QuotaOp, Usage, UserQuota};
 pub use reference::{DIRECTORY_TYPE, Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};
-pub use request::{Asked, RequestId};
+pub use request::{RequestId, RequestParams};
 pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};
 pub use source::{Draft, Source, SourceError};
 pub use table::{session_of, upload_in};

@@ -25,7 +25,7 @@ impl core::fmt::Debug for RequestId {
 
 /// The parameters of a request that are the same in every retry.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub enum Asked<'a> {
+pub enum RequestParams<'a> {
     /// An operation without a request body.
     Change(&'a Op),
     /// An object write. The body is unknown when the stored response is looked up, so the caller
@@ -70,10 +70,10 @@ impl RequestId {
     ///
     /// # Errors
     /// [`FormatError::TooLong`] if the parameters exceed the size of a command.
-    pub fn to(self, actor: &Actor, asked: &Asked<'_>) -> Result<Self, FormatError> {
+    pub fn to(self, actor: &Actor, params: &RequestParams<'_>) -> Result<Self, FormatError> {
         // A retry may use another token of the same user.
         let actor = &actor.user().map_or(Actor::System, |user| Actor::User(user.clone()));
-        let bytes = encode("a request", &(self, actor, asked), COMMAND_BYTES_MAX)?;
+        let bytes = encode("a request", &(self, actor, params), COMMAND_BYTES_MAX)?;
         let mut id = [0; 16];
         id.copy_from_slice(&Cid::of(Codec::Raw, &bytes).digest()[..16]);
         Ok(Self(id))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::testing::{object, root, upload, user};
-use super::{Actor, Asked, ContentType, Op, Precondition, RequestId, Tags};
+use super::{Actor, ContentType, Op, Precondition, RequestId, RequestParams, Tags};
 
 /// Golden ids for each kind of request. Peers of different builds must derive the same ones.
 const GOLDEN: [&str; 4] = [
@@ -25,21 +25,25 @@ fn request_ids_are_scoped_to_user_and_change() {
         precondition: any.clone(),
     };
     let (first, second) = (delete(&one), delete(&other));
-    let put = |name, content_type, public, precondition| Asked::Put {
+    let put = |name, content_type, public, precondition| RequestParams::Put {
         name,
         content_type,
         tags: &tags,
         public,
         precondition,
     };
-    let edit =
-        |name, offset, precondition, attempt| Asked::Edit { name, offset, precondition, attempt };
-    let asked = [
-        Asked::Change(&first),
+    let edit = |name, offset, precondition, attempt| RequestParams::Edit {
+        name,
+        offset,
+        precondition,
+        attempt,
+    };
+    let params = [
+        RequestParams::Change(&first),
         put(&one, &plain, false, &any),
         edit(&one, None, &any, 0),
-        Asked::Pin { root: root(1) },
-        Asked::Change(&second),
+        RequestParams::Pin { root: root(1) },
+        RequestParams::Change(&second),
         put(&other, &plain, false, &any),
         put(&one, &text, false, &any),
         put(&one, &plain, true, &any),
@@ -49,25 +53,25 @@ fn request_ids_are_scoped_to_user_and_change() {
         edit(&one, Some(1), &any, 0),
         edit(&one, None, &new, 0),
         edit(&one, None, &any, 1),
-        Asked::Pin { root: root(2) },
+        RequestParams::Pin { root: root(2) },
     ];
     let mut seen = BTreeSet::new();
     for client in [RequestId([1; 16]), RequestId([2; 16])] {
         for actor in [Actor::System, Actor::User(user("ann")), Actor::User(user("bob"))] {
-            for asked in &asked {
-                let id = client.to(&actor, asked).unwrap();
-                assert!(seen.insert(id), "{client:?} of {actor:?} for {asked:?} is taken");
-                assert_eq!(client.to(&actor, asked).unwrap(), id);
+            for params in &params {
+                let id = client.to(&actor, params).unwrap();
+                assert!(seen.insert(id), "{client:?} of {actor:?} for {params:?} is taken");
+                assert_eq!(client.to(&actor, params).unwrap(), id);
                 // Another token of the same user gives the same id.
                 if let Actor::User(user) = &actor {
                     let bearer = Actor::Bearer { user: user.clone(), token: 7 };
-                    assert_eq!(client.to(&bearer, asked).unwrap(), id);
+                    assert_eq!(client.to(&bearer, params).unwrap(), id);
                 }
             }
         }
     }
     let ann = Actor::User(user("ann"));
-    let ids = asked.iter().take(4).map(|asked| RequestId([1; 16]).to(&ann, asked).unwrap());
+    let ids = params.iter().take(4).map(|params| RequestId([1; 16]).to(&ann, params).unwrap());
     assert_eq!(ids.map(|id| format!("{id:?}")).collect::<Vec<_>>(), GOLDEN);
 }
 
@@ -77,7 +81,7 @@ fn the_committed_content_is_part_of_the_request_id() {
     let id = |number| {
         let op =
             super::testing::put(&object("docs", "a"), upload(1, number), Precondition::default());
-        RequestId([1; 16]).to(&ann, &Asked::Change(&op)).unwrap()
+        RequestId([1; 16]).to(&ann, &RequestParams::Change(&op)).unwrap()
     };
     assert_ne!(id(1), id(2));
 }

@@ -10,7 +10,7 @@ mod values;
 
 use bytes::Bytes;
 use core::fmt::Debug;
-use protocol::api::Asked;
+use protocol::api::RangeHeader;
 use protocol::catalog;
 use protocol::dag::pb::Node;
 use protocol::dag::{ByteRange, Reader, directory};
@@ -359,13 +359,13 @@ fn check_work_row(input: &[u8]) -> bool {
 
 fn check_range_text(input: &[u8]) -> bool {
     let Ok(text) = core::str::from_utf8(input) else { return false };
-    let asked = Asked::of(text);
+    let asked = RangeHeader::of(text);
     for size in [0, 1, 300, u64::MAX] {
         let Some(part) = asked.within(size) else { continue };
         assert!(part.end <= size);
-        assert!(part.first < part.end || (asked == Asked::All && part.first == part.end));
+        assert!(part.first < part.end || (asked == RangeHeader::All && part.first == part.end));
     }
-    asked != Asked::All
+    asked != RangeHeader::All
 }
 
 fn check_tag_text(input: &[u8]) -> bool {

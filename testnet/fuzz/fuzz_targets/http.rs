@@ -1,13 +1,13 @@
-//! HTTP headers: a range from `api::Asked::of` lies within the content, and an accepted entity tag
+//! HTTP headers: a range from `api::RangeHeader::of` lies within the content, and an accepted entity tag
 //! survives a round trip.
 #![no_main]
 
-use protocol::api::{Asked, parse_digests};
+use protocol::api::{RangeHeader, parse_digests};
 use protocol::metadata::Tag;
 
 libfuzzer_sys::fuzz_target!(|input: (u64, &str)| {
     let (size, text) = input;
-    if let Some(part) = Asked::of(text).within(size) {
+    if let Some(part) = RangeHeader::of(text).within(size) {
         assert!(part.first <= part.end && part.end <= size);
     }
     if let Ok(digests) = parse_digests(text) {

@@ -176,10 +176,10 @@ impl Cables {
         unshare.args(["--net", "--", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = unshare.spawn().context("cannot create a network namespace")?;
         // `cat` echoes only after `unshare` has entered the new namespace.
-        let is_there = echo(&mut holder);
+        let exists = echo(&mut holder);
         let id = holder.id();
         self.holders.push(holder);
-        is_there.context("the process that holds the network namespace is not running")?;
+        exists.context("the process that holds the network namespace is not running")?;
         inside(id, "ip", &["link", "set", "lo", "up"])?;
         Ok(id)
     }

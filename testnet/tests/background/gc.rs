@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use node::peers::Placements;
 use node::store::Store;
-use node::{Entry, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, WorkSettings};
+use node::{
+    Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
+};
 use protocol::OwnerId;
 use protocol::invite::secret_hash;
 use protocol::metadata::{
@@ -38,7 +40,7 @@ impl Peer {
             grace_ms: 1_000,
         };
         let settings = NodeSettings {
-            entry: Entry::Found(founding),
+            entry: StartMode::Found(founding),
             name,
             zone: Zone::default(),
             store: store_settings(),

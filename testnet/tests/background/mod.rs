@@ -5,7 +5,7 @@ mod partition_deletion;
 mod summary;
 
 use bytes::Bytes;
-use node::store::{self, RowsWanted, Store, StoreSettings};
+use node::store::{self, InventoryQuery, Store, StoreSettings};
 use protocol::repair::Summary;
 use protocol::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::{Machine, SimEnv};
@@ -39,7 +39,7 @@ async fn holds(store: &Store<SimEnv>, number: u64) -> bool {
 async fn full_scan(store: &Store<SimEnv>) -> Summary {
     let (mut summary, mut after) = (Summary::new(), None);
     loop {
-        let wanted = RowsWanted { partitions: None, after, limit: 4_096 };
+        let wanted = InventoryQuery { partitions: None, after, limit: 4_096 };
         let page = store.rows(wanted).await.expect("the index is readable");
         page.rows.iter().for_each(|row| summary.insert(row));
         after = page.next;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use node::store::{Departed, Proviso, Store};
+use node::store::{DeletedPartitions, DeletionGuard, Store};
 use protocol::OwnerId;
 use protocol::limits::STORE_DROP_ROWS_MAX;
 use protocol::metadata::upload_in;
@@ -35,15 +35,15 @@ async fn owners(store: &Store<SimEnv>, limit: usize) -> Vec<OwnerId> {
     store.owners_after(None, limit).await.expect("the index is readable")
 }
 
-async fn depart(store: &Store<SimEnv>, confirmed: Confirmed) -> Departed {
-    store.depart(confirmed, Proviso::new(|| true)).await.expect("the disk works")
+async fn delete_partitions(store: &Store<SimEnv>, confirmed: Confirmed) -> DeletedPartitions {
+    store.delete_partitions(confirmed, DeletionGuard::new(|| true)).await.expect("the disk works")
 }
 
 #[test]
 fn a_large_partition_is_deleted() {
     with_large_partition(async |_, store, confirmed| {
-        let departed = depart(store, confirmed).await;
-        assert_eq!(departed, Departed { partitions: 1, blocks: 1, bytes: 8, too_large: 0 });
+        let deleted = delete_partitions(store, confirmed).await;
+        assert_eq!(deleted, DeletedPartitions { partitions: 1, blocks: 1, bytes: 8, too_large: 0 });
         assert_eq!((store.usage().blocks, owners(store, 1).await), (0, Vec::new()));
         assert_eq!(store.owners(block(0).0).await.unwrap(), []);
     });
@@ -55,7 +55,7 @@ fn a_large_partition_that_differs_from_the_confirmation_is_untouched() {
         // The count stays the same, and only the last range differs.
         store.release(upload_in(1, 2 * (OWNERS - 1))).await.unwrap();
         put(store, 0, upload_in(2, 0)).await;
-        assert_eq!(depart(store, confirmed).await, Departed::default());
+        assert_eq!(delete_partitions(store, confirmed).await, DeletedPartitions::default());
         assert_eq!(owners(store, usize::MAX).await.len() as u64, OWNERS);
     });
 }
@@ -71,8 +71,8 @@ fn a_reference_added_during_the_deletion_keeps_its_block() {
                 }
                 store.claim(vec![block(0).0], late, false).await.unwrap()
             };
-            let (departed, claimed) = tokio::join!(depart(store, confirmed), add);
-            assert_eq!((claimed, departed.blocks), (vec![Some(8)], 0));
+            let (deleted, claimed) = tokio::join!(delete_partitions(store, confirmed), add);
+            assert_eq!((claimed, deleted.blocks), (vec![Some(8)], 0));
             assert!(owners(store, usize::MAX).await.contains(&late));
             assert_eq!(store.get(block(0).0).await.unwrap(), Some(block(0).1));
         });
@@ -83,14 +83,17 @@ fn a_reference_added_during_the_deletion_keeps_its_block() {
 fn an_expired_confirmation_stops_the_deletion_and_a_new_one_completes_it() {
     with_large_partition(async |_, store, confirmed| {
         let checks = AtomicU32::new(0);
-        let expiring = Proviso::new(move || checks.fetch_add(1, Ordering::Relaxed) < 3);
-        assert_eq!(store.depart(confirmed, expiring).await.unwrap(), Departed::default());
+        let expiring = DeletionGuard::new(move || checks.fetch_add(1, Ordering::Relaxed) < 3);
+        assert_eq!(
+            store.delete_partitions(confirmed, expiring).await.unwrap(),
+            DeletedPartitions::default()
+        );
         let left = owners(store, usize::MAX).await.len() as u64;
         assert!(0 < left && left < OWNERS, "{left} references are left");
         assert!(holds(store, 0).await);
 
         let confirmed = full_scan(store).await.partitions().collect();
-        assert_eq!(depart(store, confirmed).await.partitions, 1);
+        assert_eq!(delete_partitions(store, confirmed).await.partitions, 1);
         assert!(!holds(store, 0).await);
     });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use node::repair::ScanMetrics;
-use node::store::{Proviso, Store, SummaryCache};
+use node::store::{DeletionGuard, Store, SummaryCache};
 use protocol::fault_injection::Bugs;
 use protocol::limits::FULL_SCAN_INTERVAL;
 use protocol::metadata::upload_in;
@@ -41,7 +41,10 @@ async fn mutate(store: &Store<SimEnv>, mut prng: Prng) {
         _ => {
             let summary = full_scan(store).await;
             let some = summary.partitions().filter(|_| prng.chance(1, 8)).collect();
-            store.depart(some, Proviso::new(|| true)).await.expect("the disk works");
+            store
+                .delete_partitions(some, DeletionGuard::new(|| true))
+                .await
+                .expect("the disk works");
         }
     }
 }

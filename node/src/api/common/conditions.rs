@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use axum::http::{HeaderMap, header};
-use protocol::api::Asked;
+use protocol::api::RangeHeader;
 use protocol::metadata::{NoTag, Tag};
 use protocol::{Cid, Fault, Kind, WallTime};
 
@@ -63,13 +63,13 @@ impl Validators {
     ///
     /// A date in `If-Range` always fails: two versions can share a second, and the client would join
     /// parts of both.
-    pub(in crate::api) fn range(&self, headers: &HeaderMap) -> Asked {
+    pub(in crate::api) fn range(&self, headers: &HeaderMap) -> RangeHeader {
         if list(headers, "if-range").any(|tag| !tag.starts_with('"') || !self.matches(tag)) {
-            return Asked::All;
+            return RangeHeader::All;
         }
         let mut ranges = list(headers, "range");
-        let (Some(range), None) = (ranges.next(), ranges.next()) else { return Asked::All };
-        Asked::of(range)
+        let (Some(range), None) = (ranges.next(), ranges.next()) else { return RangeHeader::All };
+        RangeHeader::of(range)
     }
 
     fn matches(&self, tag: &str) -> bool {

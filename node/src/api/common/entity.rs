@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use protocol::api::Asked;
+use protocol::api::RangeHeader;
 use protocol::dag::ByteRange;
 use protocol::metadata::{Content, ObjectName};
 use protocol::{Cid, Fault, Kind, WallTime};
@@ -154,10 +154,10 @@ impl Entity {
             return Ok(self.with_headers(StatusCode::NOT_MODIFIED.into_response()));
         }
         let range = self.validators.range(headers);
-        if let (Payload::File(root), Asked::All) = (&self.payload, range) {
+        if let (Payload::File(root), RangeHeader::All) = (&self.payload, range) {
             crate::objects::loss::ensure_not_lost(api.node.objects(), *root).await?;
         }
-        if method != Method::HEAD && range == Asked::All {
+        if method != Method::HEAD && range == RangeHeader::All {
             let (size, body) = self.payload.open(api, 0, None).await?;
             return Ok(self.with_headers(([(header::CONTENT_LENGTH, size)], body).into_response()));
         }
@@ -176,7 +176,7 @@ impl Entity {
         };
         let mut response =
             ([(header::CONTENT_LENGTH, part.end - part.first)], body).into_response();
-        if range != Asked::All {
+        if range != RangeHeader::All {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
             let content_range = format!("bytes {}-{}/{size}", part.first, part.end - 1);
             insert(&mut response, header::CONTENT_RANGE, &content_range);

@@ -15,7 +15,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use protocol::dag::ByteRange;
 use protocol::metadata::{
-    Access, Asked, Content, ObjectName, ObjectVersion, Precondition, RequestId, Source,
+    Access, Content, ObjectName, ObjectVersion, Precondition, RequestId, RequestParams, Source,
     SourceError, Tag, Written, check, query,
 };
 use protocol::{Fault, Kind};
@@ -108,7 +108,7 @@ fn attempts_of(change: &Change, at: EditAt) -> Result<Vec<RequestId>, Fault> {
         EditAt::End => None,
     };
     let ids = (0..ATTEMPTS_MAX).map(|attempt| {
-        request_of(*request, actor, &Asked::Edit { name, offset, precondition, attempt })
+        request_of(*request, actor, &RequestParams::Edit { name, offset, precondition, attempt })
     });
     ids.collect()
 }

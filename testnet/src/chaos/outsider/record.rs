@@ -63,7 +63,7 @@ impl Record {
             };
             by_prefix.entry(*beginning).or_default().push(number);
         }
-        let mut is_there = vec![false; wanted.len()];
+        let mut exists = vec![false; wanted.len()];
         let streams: Vec<Buffer> = lock(&self.streams).clone();
         for stream in streams {
             let bytes = lock(&stream).to_ascii_lowercase();
@@ -72,12 +72,11 @@ impl Record {
                 for number in numbers.into_iter().flatten() {
                     let text = &wanted[*number];
                     let there = bytes.get(at..at + text.len());
-                    is_there[*number] |=
-                        there.is_some_and(|there| there.eq_ignore_ascii_case(text));
+                    exists[*number] |= there.is_some_and(|there| there.eq_ignore_ascii_case(text));
                 }
             }
         }
-        let found = wanted.iter().zip(is_there).filter(|(_, is_there)| *is_there);
+        let found = wanted.iter().zip(exists).filter(|(_, exists)| *exists);
         Ok(found.map(|(text, _)| &text[..]).collect())
     }
 }

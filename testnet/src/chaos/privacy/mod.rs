@@ -175,16 +175,16 @@ async fn requests(
             }
             asked += 1;
             let there = private[prng.index(private.len()).context("nothing is private")?];
-            let is_there = prng.chance(1, 2);
+            let exists = prng.chance(1, 2);
             let absent = Cid::from_digest(there.codec(), random(&mut prng));
-            let cid = if is_there { there } else { absent };
+            let cid = if exists { there } else { absent };
             // Request the block either as a root or as a child of a public root.
             let root = public.first().copied().filter(|_| prng.chance(1, 4));
             let (root, path) = root.map_or((cid, vec![]), |root| (root, vec![cid]));
             let (response, took) =
                 requester.call(address, OverlayRequest::Block { root, path }.encode()?).await?;
             match response.map(|response| OverlayResponse::decode(&response)).transpose()? {
-                Some(OverlayResponse::NotFound) => times.push((is_there, took)),
+                Some(OverlayResponse::NotFound) => times.push((exists, took)),
                 // Rate limited, or the peer is not ready yet.
                 Some(OverlayResponse::Busy { .. }) | None => {}
                 Some(response) => anyhow::bail!("{cid} was answered: {response:?}"),

@@ -27,9 +27,9 @@ pub(super) struct Comparison {
 impl Comparison {
     /// Compares samples of `(block exists, latency)`. Returns `None` unless both kinds are present.
     pub(super) fn of(times: &[(bool, Duration)]) -> Option<Self> {
-        let sorted = |is_there: bool| {
+        let sorted = |exists: bool| {
             let mut found: Vec<Duration> =
-                times.iter().filter(|(of, _)| *of == is_there).map(|(_, time)| *time).collect();
+                times.iter().filter(|(of, _)| *of == exists).map(|(_, time)| *time).collect();
             found.sort_unstable();
             found
         };
@@ -76,10 +76,10 @@ mod tests {
     /// longer.
     fn rounds(more_us: u64) -> Vec<Comparison> {
         let mut prng = Prng::new(7);
-        let mut time = |is_there: bool| {
+        let mut time = |exists: bool| {
             let slow = if prng.chance(1, 20) { 10 } else { 1 };
-            let more = if is_there { more_us } else { 0 };
-            (is_there, Duration::from_micros((300 + prng.below(100)) * slow + more))
+            let more = if exists { more_us } else { 0 };
+            (exists, Duration::from_micros((300 + prng.below(100)) * slow + more))
         };
         let mut round = || {
             Comparison::of(&[true, false].repeat(40).into_iter().map(&mut time).collect::<Vec<_>>())

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Batch, DiskError, Durability, Home, Map, Space};
+use node::env::{Batch, Database, DiskError, Durability, Map, Space};
 use protocol::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint};
 use protocol::record::checksum;
 use protocol::{OwnerId, Prng};
@@ -84,7 +84,7 @@ pub(super) type File = Arc<Mutex<FileContent>>;
 
 /// The maps of one database, and the queue of its write-ahead log.
 #[derive(Debug, Default)]
-pub(super) struct Database {
+pub(super) struct SimDatabase {
     pub(super) maps: Maps,
     pub(super) queue: Vec<QueuedBatch>,
     /// Whether a task is writing the log.
@@ -95,8 +95,8 @@ pub(super) struct Database {
 pub(super) struct State {
     pub(super) profile: DiskProfile,
     pub(super) capacity_bytes: u64,
-    pub(super) blocks: Database,
-    pub(super) metadata: Database,
+    pub(super) blocks: SimDatabase,
+    pub(super) metadata: SimDatabase,
     pub(super) files: BTreeMap<String, File>,
     /// Files removed since the last directory sync. A power cut may bring them back.
     pub(super) unlinked: BTreeMap<String, File>,
@@ -109,25 +109,25 @@ impl State {
         Self {
             profile,
             capacity_bytes,
-            blocks: Database::default(),
-            metadata: Database::default(),
+            blocks: SimDatabase::default(),
+            metadata: SimDatabase::default(),
             files: BTreeMap::new(),
             unlinked: BTreeMap::new(),
             has_failed: false,
         }
     }
 
-    pub(super) fn database(&self, home: Home) -> &Database {
-        match home {
-            Home::Blocks => &self.blocks,
-            Home::Metadata => &self.metadata,
+    pub(super) fn database(&self, which: Database) -> &SimDatabase {
+        match which {
+            Database::Blocks => &self.blocks,
+            Database::Metadata => &self.metadata,
         }
     }
 
-    pub(super) fn database_mut(&mut self, home: Home) -> &mut Database {
-        match home {
-            Home::Blocks => &mut self.blocks,
-            Home::Metadata => &mut self.metadata,
+    pub(super) fn database_mut(&mut self, which: Database) -> &mut SimDatabase {
+        match which {
+            Database::Blocks => &mut self.blocks,
+            Database::Metadata => &mut self.metadata,
         }
     }
 
@@ -143,8 +143,8 @@ impl State {
 
     /// Discards the queued writes and the error state of a process that has ended.
     fn detach(&mut self) {
-        for home in Home::ALL {
-            let database = self.database_mut(home);
+        for which in Database::ALL {
+            let database = self.database_mut(which);
             database.queue.clear();
             database.writing = false;
         }
@@ -185,8 +185,8 @@ impl Device {
     pub fn cut_power(&self) {
         let mut state = lock(&self.state);
         state.detach();
-        for home in Home::ALL {
-            state.database_mut(home).maps.cut_power(&self.rng);
+        for which in Database::ALL {
+            state.database_mut(which).maps.cut_power(&self.rng);
         }
         for (name, file) in std::mem::take(&mut state.unlinked) {
             if self.rng.chance_ppm(250_000) {
@@ -203,8 +203,8 @@ impl Device {
     pub fn kill_process(&self) {
         let mut state = lock(&self.state);
         state.detach();
-        for home in Home::ALL {
-            state.database_mut(home).maps.recover();
+        for which in Database::ALL {
+            state.database_mut(which).maps.recover();
         }
     }
 
@@ -224,7 +224,7 @@ impl Device {
 
     /// Empties the metadata database, as `--rejoin` and `shoald recover --from` do.
     pub fn discard_metadata(&self) {
-        lock(&self.state).metadata = Database::default();
+        lock(&self.state).metadata = SimDatabase::default();
     }
 
     /// Replaces the block index as the real driver replaces a corrupt one. Only the small blocks are

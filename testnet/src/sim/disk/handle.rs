@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use node::env::{
-    Batch, Change, Disk, DiskError, DiskFile, DiskView, Durability, Home, Map, MapReader, Space,
+    Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
+    Space,
 };
 use tokio::sync::oneshot;
 
@@ -94,11 +95,11 @@ impl SimDisk {
     }
 
     /// Commits a database's queued batches in groups until the queue is empty.
-    async fn write_log(self, home: Home) {
+    async fn write_log(self, which: Database) {
         loop {
             let group = {
                 let mut state = lock(&self.device.state);
-                let database = state.database_mut(home);
+                let database = state.database_mut(which);
                 let group = std::mem::take(&mut database.queue);
                 database.writing = !group.is_empty();
                 database.maps.submit(group.iter().map(|queued| queued.batch.clone()).collect());
@@ -113,7 +114,7 @@ impl SimDisk {
                 outcome = self.delay_sync().await;
             }
             if outcome.is_ok() {
-                lock(&self.device.state).database_mut(home).maps.finish(synced);
+                lock(&self.device.state).database_mut(which).maps.finish(synced);
             }
             for queued in group {
                 for change in &queued.batch.changes {
@@ -132,19 +133,19 @@ impl Disk for SimDisk {
     type View = SimView;
 
     /// The simulated maps free deleted entries at once, so there is nothing to compact.
-    async fn settle(&self, _home: Home) -> Result<(), DiskError> {
+    async fn settle(&self, _database: Database) -> Result<(), DiskError> {
         self.delay_read().await
     }
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
         self.delay_read().await?;
-        lock(&self.device.state).database(map.home()).maps.get(map, &key)
+        lock(&self.device.state).database(map.database()).maps.get(map, &key)
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
         self.delay_read().await?;
         let state = lock(&self.device.state);
-        let maps = &state.database(map.home()).maps;
+        let maps = &state.database(map.database()).maps;
         keys.iter().map(|key| maps.get(map, key)).collect()
     }
 
@@ -157,27 +158,27 @@ impl Disk for SimDisk {
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         self.delay_read().await?;
         let state = lock(&self.device.state);
-        Ok(state.database(map.home()).maps.entries(map, &from, until.as_deref(), limit))
+        Ok(state.database(map.database()).maps.entries(map, &from, until.as_deref(), limit))
     }
 
     async fn query<T: Send + 'static>(
         &self,
-        home: Home,
+        which: Database,
         read: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         self.delay_read().await?;
-        read(&lock(&self.device.state).database(home).maps)
+        read(&lock(&self.device.state).database(which).maps)
     }
 
-    async fn freeze(&self, home: Home) -> Result<SimView, DiskError> {
+    async fn freeze(&self, which: Database) -> Result<SimView, DiskError> {
         self.delay_read().await?;
-        let maps = lock(&self.device.state).database(home).maps.snapshot();
+        let maps = lock(&self.device.state).database(which).maps.snapshot();
         Ok(SimView { disk: self.clone(), maps: Arc::new(maps) })
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         self.check()?;
-        let home = batch.home()?;
+        let which = batch.database()?;
         for change in &batch.changes {
             if let Change::Put { map: Map::RaftLog, key, .. } = change
                 && let Ok(index) = key[..].try_into()
@@ -189,7 +190,7 @@ impl Disk for SimDisk {
         let idle = {
             let mut state = lock(&self.device.state);
             let free_bytes = state.space().free_bytes;
-            let database = state.database_mut(home);
+            let database = state.database_mut(which);
             let waiting: u64 = database.queue.iter().map(|queued| batch_bytes(&queued.batch)).sum();
             let bytes = batch_bytes(&batch);
             if bytes > 0 && waiting + bytes > free_bytes {
@@ -199,7 +200,7 @@ impl Disk for SimDisk {
             !std::mem::replace(&mut database.writing, true)
         };
         if idle {
-            self.process.spawn("disk", self.clone().write_log(home));
+            self.process.spawn("disk", self.clone().write_log(which));
         }
         done.await.unwrap_or(Err(DiskError::Closed))
     }
@@ -250,7 +251,7 @@ impl Disk for SimDisk {
     }
 }
 
-impl DiskView for SimView {
+impl DiskSnapshot for SimView {
     async fn scan(
         &self,
         map: Map,

@@ -11,7 +11,7 @@ mod sizes;
 
 use std::io::Write;
 
-use node::net::gossip_habits;
+use node::net::gossip_params;
 use protocol::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
 
 use model::{DEADLINE_MS, DELIVERED_MIN, Plan, Row, measure};
@@ -53,7 +53,7 @@ pub(crate) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
 }
 
 fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::Result<bool> {
-    let config = gossip_habits()?;
+    let config = gossip_params()?;
     writeln!(out, "heads: clusters of {MEMBERS} peers, 30 % of which die at once")?;
     writeln!(
         out,

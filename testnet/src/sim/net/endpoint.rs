@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Weak};
 
-use node::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, NetEvent};
+use node::env::{Gossip, GuestProtocol, GuestRequest, Inbound, Membership, NetEvent};
 use protocol::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
 use protocol::wire::{Class, Frame};
 use protocol::{ClusterId, PeerId};
@@ -69,7 +69,7 @@ pub(super) struct Process {
     inboxes: BTreeMap<Class, Channel<Inbound>>,
     events: mpsc::Sender<NetEvent>,
     event_receiver: Option<mpsc::Receiver<NetEvent>>,
-    request_queues: BTreeMap<GuestProtocol, Channel<GuestQuestion>>,
+    request_queues: BTreeMap<GuestProtocol, Channel<GuestRequest>>,
     gossip: Channel<Gossip>,
     pub(super) admission: Admission,
     /// The known addresses of other peers.
@@ -131,14 +131,14 @@ impl Process {
     pub(super) fn request_queue(
         &self,
         protocol: GuestProtocol,
-    ) -> Option<mpsc::Sender<GuestQuestion>> {
+    ) -> Option<mpsc::Sender<GuestRequest>> {
         Some(self.request_queues.get(&protocol)?.sender.clone())
     }
 
     pub(super) fn take_guests(
         &mut self,
         protocol: GuestProtocol,
-    ) -> Option<mpsc::Receiver<GuestQuestion>> {
+    ) -> Option<mpsc::Receiver<GuestRequest>> {
         self.request_queues.get_mut(&protocol)?.receiver.take()
     }
 

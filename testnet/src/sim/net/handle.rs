@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::env::{
-    Gossip, GuestProtocol, GuestQuestion, Inbound, Membership, Net, NetError, NetEvent, Verdict,
+    Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
+    NetEvent,
 };
 use protocol::PeerId;
 use protocol::catalog::ProviderKey;
@@ -96,7 +97,7 @@ impl SimNet {
             return std::future::pending().await;
         }
         let (sender, receiver) = oneshot::channel();
-        let incoming = GuestQuestion { from: local, question: request.clone(), answer: sender };
+        let incoming = GuestRequest { from: local, question: request.clone(), answer: sender };
         self.network().request_queue(local, to, protocol, address)?.try_send(incoming).ok()?;
         let response = receiver.await.ok().filter(|a| a.len() <= response_max)?;
         let arrives = self.transmit(to, local, &response).await;
@@ -179,7 +180,7 @@ impl Net for SimNet {
         Err(NetError::Unanswered { addresses: addresses.len() })
     }
 
-    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestQuestion>> {
+    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>> {
         self.network().take_guests(self.local_peer(), protocol)
     }
 
@@ -195,7 +196,7 @@ impl Net for SimNet {
                 }
                 let (verdict, validation) = oneshot::channel();
                 if queue.try_send(Gossip { from: local, bytes, verdict }).is_ok()
-                    && validation.await == Ok(Verdict::Blame)
+                    && validation.await == Ok(GossipVerdict::Blame)
                 {
                     net.process.world().fail(format!("{to} blames {local} for gossip"));
                 }

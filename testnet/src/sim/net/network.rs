@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::env::{Gossip, GuestProtocol, GuestQuestion, Inbound, NetEvent};
+use node::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
 use protocol::wire::{Class, Frame};
 use protocol::{PeerId, Prng};
 use tokio::sync::mpsc;
@@ -157,7 +157,7 @@ impl Network {
         to: PeerId,
         protocol: GuestProtocol,
         address: &str,
-    ) -> Option<mpsc::Sender<GuestQuestion>> {
+    ) -> Option<mpsc::Sender<GuestRequest>> {
         let mut state = lock(&self.state);
         let has_address =
             state.endpoints.get(&to).is_some_and(|endpoint| endpoint.address == address);
@@ -325,7 +325,7 @@ impl Network {
         &self,
         at: PeerId,
         protocol: GuestProtocol,
-    ) -> Option<mpsc::Receiver<GuestQuestion>> {
+    ) -> Option<mpsc::Receiver<GuestRequest>> {
         lock(&self.state).process(at)?.take_guests(protocol)
     }
 

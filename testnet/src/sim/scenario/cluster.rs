@@ -9,7 +9,9 @@ use std::time::Duration;
 use node::index::Index;
 use node::meta::{Freshness, Observed, Observer};
 use node::peers::Placements;
-use node::{CatalogQuota, Entry, Federation, MetaProbe, Node, NodeSettings, Planted, WorkSettings};
+use node::{
+    CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
+};
 use protocol::limits::LATE_REPLICA_WAIT_MIN;
 use protocol::metadata::{Actor, DisplayName, Op};
 use protocol::topology::Zone;
@@ -78,7 +80,7 @@ impl Cluster {
         let machine_number = self.plan.first_machine + u32::try_from(number).unwrap_or(0);
         let machine = Machine::new(&self.world, machine_number);
         let settings = NodeSettings {
-            entry: Entry::Stay,
+            entry: StartMode::Stay,
             name: DisplayName::new(&format!("n{number}")).expect("the name is valid"),
             zone,
             store: self.plan.store.clone(),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use node::env::Env as _;
 use node::index::Id;
-use node::{Entry, Node, NodeSettings, StartOptions};
+use node::{Node, NodeSettings, StartMode, StartOptions};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::{ClusterId, Fault};
 use tokio::sync::oneshot;
@@ -33,7 +33,7 @@ pub struct Host {
 #[derive(Debug, Default)]
 struct State {
     /// How the node founds or joins the cluster. `None` until it is invited.
-    entry: Option<Entry>,
+    entry: Option<StartMode>,
     options: StartOptions,
     node: Option<Node<SimEnv>>,
     is_member: bool,
@@ -85,7 +85,7 @@ impl Host {
     }
 
     /// Sets how the node founds or joins the cluster.
-    pub fn invite(&self, entry: Entry) {
+    pub fn invite(&self, entry: StartMode) {
         lock(&self.state).entry = Some(entry);
     }
 

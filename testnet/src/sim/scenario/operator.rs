@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node::env::Env as _;
-use node::{Entry, Founding};
+use node::{Founding, StartMode};
 use protocol::invite::{Ticket, secret_hash};
 use protocol::metadata::voters::voter_count;
 use protocol::metadata::{Actor, DisplayName, Label, MemberState, Op, query};
@@ -28,8 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const TICKET_MILLIS: u64 = 7 * 24 * 3_600_000;
 
 /// Returns the settings with which the first machine founds the cluster.
-pub(super) fn founding_entry(plan: &Plan) -> Entry {
-    Entry::Found(Founding {
+pub(super) fn founding_entry(plan: &Plan) -> StartMode {
+    StartMode::Found(Founding {
         cluster_name: DisplayName::new("simulated").expect("the name is valid"),
         admin_token_hash: secret_hash(b"the administrator's token"),
         replicas: plan.replicas,
@@ -129,7 +129,7 @@ pub async fn invite(cluster: &Cluster, via: &Host, host: &Host) {
         Ok(ticket)
     });
     match ticket.await {
-        Some(Ok(ticket)) => host.invite(Entry::Join(ticket)),
+        Some(Ok(ticket)) => host.invite(StartMode::Join(ticket)),
         Some(Err(fault)) => {
             cluster.world.record(format_args!("no ticket for {}: {fault}", host.number), &[]);
         }

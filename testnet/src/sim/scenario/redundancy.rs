@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use node::Node;
 use node::meta::Freshness;
-use node::store::{Rows, RowsWanted};
+use node::store::{InventoryPage, InventoryQuery};
 use protocol::metadata::Source;
 use protocol::metadata::query::{self, UploadState};
 use protocol::placement::{Partition, Placement};
@@ -94,8 +94,8 @@ async fn inventory(
 ) -> Result<(PeerId, BTreeSet<RowKey>, Arc<Placement>), Fault> {
     let (mut keys, mut after) = (BTreeSet::new(), None);
     loop {
-        let wanted = RowsWanted { partitions: None, after, limit: ROWS };
-        let Rows { rows, next } = node.objects().store.rows(wanted).await?;
+        let wanted = InventoryQuery { partitions: None, after, limit: ROWS };
+        let InventoryPage { rows, next } = node.objects().store.rows(wanted).await?;
         keys.extend(rows.iter().map(protocol::repair::Row::key));
         after = next;
         if after.is_none() {

@@ -5,7 +5,7 @@
 //!
 //! Source: gossipsub v1.1, as implemented by libp2p-gossipsub.
 
-use node::net::GossipHabits;
+use node::net::GossipParams;
 use protocol::Prng;
 
 use super::network::{Network, Peer, millis};
@@ -33,12 +33,12 @@ struct PeerState {
 /// The mesh state of all peers.
 #[derive(Debug)]
 pub(super) struct Mesh {
-    config: GossipHabits,
+    config: GossipParams,
     states: Vec<PeerState>,
 }
 
 impl Mesh {
-    pub(super) fn new(peers: u32, config: GossipHabits) -> Self {
+    pub(super) fn new(peers: u32, config: GossipParams) -> Self {
         Self { config, states: vec![PeerState::default(); peers as usize] }
     }
 
@@ -223,7 +223,7 @@ impl Mesh {
 
 #[cfg(test)]
 mod tests {
-    use node::net::gossip_habits;
+    use node::net::gossip_params;
     use protocol::Prng;
 
     use super::Mesh;
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn mesh_degree_stays_in_bounds_after_a_crash() {
-        let (mut prng, config) = (Prng::new(1), gossip_habits().unwrap());
+        let (mut prng, config) = (Prng::new(1), gossip_params().unwrap());
         let mut network = Network::new(200, 60, &mut prng);
         let mut mesh = Mesh::new(network.peers(), config);
         let mut run_minute = |network: &Network, mesh: &mut Mesh, from: u64| {

@@ -9,7 +9,7 @@
     reason = "peer, head and slot counts are small"
 )]
 
-use node::net::GossipHabits;
+use node::net::GossipParams;
 use protocol::Prng;
 use protocol::catalog::refresh_period;
 use protocol::limits::{CATALOG_ASK_PAUSE, HEAD_BUDGET_BYTES};
@@ -132,7 +132,7 @@ impl Row {
 
 struct Model {
     plan: Plan,
-    config: GossipHabits,
+    config: GossipParams,
     sizes: MessageSizes,
     prng: Prng,
     network: Network,
@@ -149,7 +149,7 @@ struct Model {
 }
 
 /// Runs the model.
-pub(super) fn measure(plan: Plan, config: GossipHabits, sizes: &MessageSizes) -> Row {
+pub(super) fn measure(plan: Plan, config: GossipParams, sizes: &MessageSizes) -> Row {
     let mut prng = Prng::new(plan.seed ^ u64::from(plan.clusters) << 32);
     let network = Network::new(plan.clusters, plan.connections, &mut prng);
     let peers = network.peers();
