@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::args::target::{BucketPrefix, segment};
 use crate::client::endpoint::Endpoints;
+use crate::client::metadata::read_bucket;
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
@@ -25,6 +26,22 @@ pub(crate) fn list_request(location: &BucketPrefix, is_delimited: bool) -> ApiRe
     )
     .parameter("prefix", &location.prefix);
     if is_delimited { request.parameter("delimiter", "/") } else { request }
+}
+
+/// Returns the pages of older versions in `location` that anyone can download. Returns `None` unless
+/// the bucket has S3 versioning, because only then does a version keep its ACL when it is replaced.
+pub(crate) async fn public_versions<'a>(
+    endpoints: &'a Endpoints,
+    location: &BucketPrefix,
+) -> Result<Option<Pages<'a>>, Fault> {
+    match read_bucket(endpoints, &location.bucket).await {
+        Ok(bucket) if matches!(bucket.versioning.as_str(), "enabled" | "suspended") => {}
+        Err(fault) if fault.kind != Kind::NotFound => return Err(fault),
+        Ok(_) | Err(_) => return Ok(None),
+    }
+    let path = format!("public-versions/{}", segment(&location.bucket));
+    let request = ApiRequest::get(path, format!("list the public versions in {location}"));
+    Ok(Some(Pages::new(endpoints, request.parameter("prefix", &location.prefix), None, None)))
 }
 
 /// One page of a paginated response.

@@ -9,7 +9,7 @@ use protocol::{Fault, Kind};
 
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, list_request};
+use crate::client::listing::{Pages, list_request, public_versions};
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows, visibility};
@@ -42,14 +42,25 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
     let mut rows = json.then(|| JsonRows::open("objects"));
     // Piped output ends each line with the name.
     let with_labels = args.public || output::is_terminal();
+    let mut print = |page: ObjectInfoList| match &mut rows {
+        Some(rows) => {
+            prefixes.extend(page.prefixes);
+            rows.rows(&page.objects)
+        }
+        None => output::text(&page_text(&page, has_bucket, with_labels)),
+    };
     while let Some(mut page) = pages.next::<ObjectInfoList>().await? {
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
-        match &mut rows {
-            Some(rows) => {
-                rows.rows(&page.objects)?;
-                prefixes.extend(page.prefixes);
-            }
-            None => output::text(&page_text(&page, has_bucket, with_labels))?,
+        print(page)?;
+    }
+    // Older versions follow the last page of current ones.
+    if let Some(location) = args.place.as_ref().filter(|_| args.public && pages.cursor().is_null())
+        && let Some(mut older) = public_versions(endpoints, location).await?
+    {
+        while let Some(VersionInfoList { versions: mut objects, .. }) = older.next().await? {
+            let owner = args.owner.as_ref();
+            objects.retain(|info| owner.is_none_or(|owner| info.details.object.owner == *owner));
+            print(ObjectInfoList { objects, prefixes: Vec::new(), next: None })?;
         }
     }
     match rows {
@@ -166,6 +177,10 @@ fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> Stri
             (Some(_), _) if has_bucket => key.to_owned(),
             (Some(bucket), _) => format!("{bucket}/{key}"),
             (None, cid) => cid.clone().unwrap_or_default(),
+        };
+        let name = match object.version.as_ref().filter(|_| !object.current) {
+            Some(version) => format!("{name}  (version {version})"),
+            None => name,
         };
         let name = if with_labels { name + &labels_text(info) } else { name };
         lines.push((key, row(&output::bytes_text(object.size), &object.modified, &name)));

@@ -3,8 +3,12 @@
 //! The target is an object, a prefix, a whole bucket or a pin. A pin appears in no catalog, so its
 //! readers need the CID. Unpublishing also removes S3 `public-read` ACLs.
 
+use std::collections::BTreeSet;
+
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent};
+use protocol::api::{
+    BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent, VersionInfoList,
+};
 use protocol::metadata::{BucketName, DIRECTORY_TYPE};
 use protocol::{Cid, Fault, Kind};
 use reqwest::Method;
@@ -13,7 +17,7 @@ use serde::Serialize;
 use crate::args::Publish;
 use crate::args::target::{BucketPrefix, Name, Target, segment};
 use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, list_request};
+use crate::client::listing::{Pages, list_request, public_versions};
 use crate::client::metadata::read_bucket;
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
@@ -78,7 +82,7 @@ impl PublishCommand<'_> {
             let path = format!("buckets/{}/public", segment(name));
             let request = ApiRequest::write(method, path, format!("{verb} bucket {name}"));
             let info: BucketInfo = request.send(self.endpoints).await?;
-            let (is_scanning, objects) = (info.details.scanning, info.details.bucket.objects);
+            let (is_scanning, versions) = (info.details.scanning, info.details.bucket.versions);
             let url = self.link(&format!("public/{}/", segment(name)));
             let line = self.line(&format!("bucket {name}"), url.as_deref());
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
@@ -86,7 +90,7 @@ impl PublishCommand<'_> {
                 self.note(
                     "the objects are joining the catalog in the background; see `shoal bucket ls`",
                 );
-            } else if !self.is_public && objects > 0 {
+            } else if !self.is_public && versions > 0 {
                 self.note(&format!(
                     "objects that are public individually stay public; list them with `shoal ls --recursive --public {name}`"
                 ));
@@ -154,18 +158,15 @@ impl PublishCommand<'_> {
         }
         let mut pages = Pages::new(endpoints, list_request(&below, false), None, None);
         while let Some(page) = pages.next::<Listing>().await? {
-            let keys = page.objects.into_iter().filter_map(|object| object.key);
-            let names: Vec<_> = keys
-                .map(|key| {
-                    Name::new(&location.bucket, &key).map_err(|reason| self.invalid(&key, &reason))
-                })
-                .collect();
-            let changes = stream::iter(names)
-                .map(|name| async move { set_object(endpoints, &name?, is_public).await });
-            let mut changes = changes.buffered(REQUESTS_IN_FLIGHT);
-            while let Some(info) = changes.try_next().await? {
-                found += 1;
-                self.add_object(info);
+            found += self
+                .keys(location, page.objects.into_iter().filter_map(|object| object.key))
+                .await?;
+        }
+        // The versions that are still public now belong to deleted objects.
+        if !is_public && let Some(mut pages) = public_versions(endpoints, &below).await? {
+            while let Some(page) = pages.next::<VersionInfoList>().await? {
+                let keys = page.versions.into_iter().filter_map(|info| info.details.object.key);
+                found += self.keys(location, keys.collect::<BTreeSet<_>>()).await?;
             }
         }
         if found == 0 {
@@ -174,6 +175,29 @@ impl PublishCommand<'_> {
             return Err(Fault::new(Kind::NotFound, detail));
         }
         Ok(())
+    }
+
+    /// Changes these objects in the bucket of `location`, and returns their number.
+    async fn keys(
+        &mut self,
+        location: &BucketPrefix,
+        keys: impl IntoIterator<Item = String>,
+    ) -> Result<u64, Fault> {
+        let Self { endpoints, is_public, .. } = *self;
+        let names: Vec<_> = keys
+            .into_iter()
+            .map(|key| {
+                Name::new(&location.bucket, &key).map_err(|reason| self.invalid(&key, &reason))
+            })
+            .collect();
+        let count = names.len() as u64;
+        let changes = stream::iter(names)
+            .map(|name| async move { set_object(endpoints, &name?, is_public).await });
+        let mut changes = changes.buffered(REQUESTS_IN_FLIGHT);
+        while let Some(info) = changes.try_next().await? {
+            self.add_object(info);
+        }
+        Ok(count)
     }
 
     fn add_object(&mut self, info: ObjectInfo) {

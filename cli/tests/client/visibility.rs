@@ -109,6 +109,21 @@ fn unpublish_warns_about_remaining_public_access() {
 }
 
 #[test]
+fn older_public_versions_are_listed_and_unpublished() {
+    let f = Fixture::new();
+    let older = json!({ "public_read": true, "current": false, "version": "7" });
+    respond(&f, "GET buckets/b", &bucket(&json!({ "versioning": "enabled" })));
+    respond(&f, "GET objects/b?", &json!({ "objects": [], "prefixes": [] }));
+    let versions = [version(&f, "d/gone", &older), version(&f, "d/gone", &older)];
+    respond(&f, "GET public-versions/b?", &json!({ "versions": versions }));
+    assert!(text(&f.run("ls b --public")).ends_with("  d/gone  (version 7)  [public-read]\n"));
+    assert_eq!(text(&f.run("ls b --public --owner nobody")), "");
+    respond(&f, "POST objects/b/d/gone", &version(&f, "d/gone", &json!({})));
+    assert!(text(&f.run("unpublish -r b/d/")).starts_with("withdrawn b/d/gone"));
+    assert_eq!(f.peer.recorded("POST /api/v1/objects/b/d/gone").len(), 1);
+}
+
+#[test]
 fn bucket_output_follows_the_mode() {
     let f = Fixture::new();
     let rule =

@@ -18,6 +18,19 @@ async fn get(daemon: &Daemon, path: &str) -> Value {
     daemon.admin(&format!("GET /api/v1/{path}")).expect(200).await.json()
 }
 
+/// Returns the keys of the older public versions, examining one version per request.
+async fn public_versions(daemon: &Daemon, prefix: &str) -> Vec<String> {
+    let (mut keys, mut after) = (Vec::new(), String::new());
+    loop {
+        let page =
+            get(daemon, &format!("public-versions/box?limit=1&prefix={prefix}{after}")).await;
+        let versions = page["versions"].as_array().unwrap();
+        keys.extend(versions.iter().map(|version| version["key"].as_str().unwrap().to_owned()));
+        let Some(next) = page["next"].as_str() else { return keys };
+        after = format!("&after={next}");
+    }
+}
+
 async fn unpublish(daemon: &Daemon, name: &str) -> Value {
     let request = daemon.admin(&format!("POST /api/v1/objects/{name}"));
     request.json(&json!({ "op": "set", "public": false })).expect(200).await.json()
@@ -73,6 +86,9 @@ async fn unpublishing_covers_older_deleted_and_locked_versions() {
     for url in &urls {
         s3.anonymous(url).expect(200).await;
     }
+    assert_eq!(public_versions(&daemon, "").await, ["deleted", "live"]);
+    assert_eq!(public_versions(&daemon, "li").await, ["live"]);
+    daemon.admin("GET /api/v1/public-versions/box?after=live").expect(400).await;
     for key in ["live", "deleted"] {
         let older = get(&daemon, &format!("versions/box/{key}")).await["versions"][1].clone();
         assert_eq!([&older["public_read"], &older["legal_hold"]], [true, true]);
@@ -81,6 +97,7 @@ async fn unpublishing_covers_older_deleted_and_locked_versions() {
     for url in &urls {
         s3.anonymous(url).expect(403).await;
     }
+    assert_eq!(public_versions(&daemon, "").await, [""; 0]);
 }
 
 #[tokio::test]

@@ -60,10 +60,10 @@ pub struct ObjectInfoList {
     pub next: Option<String>,
 }
 
-/// A page of an object's versions. Response to `GET versions/{bucket}/{key}`.
+/// A page of versions. Response to `GET versions/{bucket}/{key}` and `GET public-versions/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionInfoList {
-    /// Versions, newest first, including delete markers.
+    /// Versions, newest first within a key. Those of one object include delete markers.
     pub versions: Vec<ObjectInfo>,
     /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,

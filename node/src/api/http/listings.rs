@@ -1,4 +1,4 @@
-//! `/api/v1/objects` and `/api/v1/versions`: paged listings of objects and their versions.
+//! Paged listings of objects and their versions.
 
 use std::sync::Arc;
 
@@ -6,7 +6,10 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use protocol::api;
 use protocol::metadata::query::ListQuery;
-use protocol::metadata::{BucketName, ObjectVersion, Source, UserName, query};
+use protocol::metadata::s3::{self, PageQuery, VersionId};
+use protocol::metadata::{
+    BucketName, ObjectName, ObjectVersion, Source, SourceError, UserName, query,
+};
 
 use super::objects::{name_of, version_of};
 use super::{info, limit_of, missing, named};
@@ -49,6 +52,58 @@ pub(super) async fn list(
     };
     let found = api.node.meta().read(GUARDED, read).await?;
     Ok(Json(found.ok_or_else(|| missing::bucket(&bucket))?))
+}
+
+/// Lists the older versions in a bucket that anyone can download over S3.
+///
+/// `limit` bounds the versions that are examined, so a page can be empty and still have `next`.
+#[utoipa::path(get, path = "/api/v1/public-versions/{bucket}",
+    params(("prefix" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+    responses((status = 200, body = api::VersionInfoList), (status = 404, body = api::Problem)))]
+pub(super) async fn public_versions(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::VersionInfoList>, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let mut params = Params::new(query);
+    let (prefix, limit) = (params.take("prefix")?.unwrap_or_default(), limit_of(&mut params)?);
+    let mut page = PageQuery { prefix, limit, ..PageQuery::default() };
+    let mut after = None;
+    if let Some(text) = params.take("after")? {
+        let cursor = text.split_once('/').and_then(|(id, key)| Some((id.parse().ok()?, key)));
+        let (id, key) = cursor.ok_or_else(|| {
+            Failure::invalid(format!("after={text:?} is not of the form VERSION/KEY"))
+        })?;
+        (after, page.key_marker) = (Some(id), key.to_owned());
+    }
+    let wanted = bucket.clone();
+    let read = move |state: &dyn Source| {
+        let is_visible = caller.principal.bucket(state, &wanted)?.is_some();
+        is_visible.then(|| public_page(state, &wanted, &page, after)).transpose()
+    };
+    let found = api.node.meta().read(GUARDED, read).await?;
+    Ok(Json(found.ok_or_else(|| missing::bucket(&bucket))?))
+}
+
+fn public_page(
+    state: &dyn Source,
+    bucket: &BucketName,
+    page: &PageQuery,
+    after: Option<VersionId>,
+) -> Result<api::VersionInfoList, SourceError> {
+    let found = s3::query::versions(state, bucket, page, after)?;
+    let last = found.rows.last().filter(|_| found.next.is_some());
+    let next = last.map(|(key, (version, _))| format!("{}/{key}", version.id()));
+    let mut versions = Vec::new();
+    for (key, (version, is_newest)) in found.rows {
+        if !is_newest && s3::is_public_read(state, bucket, &key, &version)? {
+            let name = ObjectName { bucket: bucket.clone(), key };
+            versions.push(info::object(state, &name, &version.object, false)?);
+        }
+    }
+    Ok(api::VersionInfoList { versions, next })
 }
 
 /// Lists one user's objects across all buckets that the caller can see.

@@ -108,6 +108,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>) -> Router {
         .routes(routes!(listings::list))
         .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
         .routes(routes!(listings::versions))
+        .routes(routes!(listings::public_versions))
         .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))
         .routes(routes!(buckets::show, buckets::create, buckets::set, buckets::remove))
