@@ -16,7 +16,6 @@
 //! `docs/internals/design-decisions.md` for the rationale.
 
 mod absence;
-mod agenda;
 mod budget;
 mod comparison;
 mod desired;
@@ -34,13 +33,13 @@ mod scrub;
 mod status;
 mod summary;
 mod surplus;
+mod survey_order;
 mod walk;
 
 pub use crate::compat::RepairPlanted as Planted;
 #[doc(hidden)]
 pub use crate::compat::repair::*;
 pub use absence::Absences;
-pub use agenda::{SurveyBatch, SurveyOrder, SurveyPosition};
 pub use budget::{Budget, BudgetSettings};
 pub use comparison::{Comparison, ResponseAction, Step, View, answer, check, differing};
 pub use desired::{Absence, ReplicaAssignment, Scope};
@@ -58,6 +57,7 @@ pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
 pub use status::{Meter, RepairStatus, ScrubProgress, status};
 pub use summary::{Bucket, Stamp, Summary};
 pub use surplus::{Confirmations, DropEvidence, KeepReason, may_drop};
+pub use survey_order::{SurveyBatch, SurveyOrder, SurveyPosition};
 pub use walk::{ContentRoots, DagBlock, DagWalk};
 
 #[cfg(test)]

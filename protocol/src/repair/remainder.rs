@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::agenda::{SurveyBatch, SurveyPosition};
+use super::survey_order::{SurveyBatch, SurveyPosition};
 use crate::placement::Partition;
 
 /// The unfinished part of one survey.

@@ -17,10 +17,10 @@
 mod borrow;
 mod collect;
 mod compare;
+mod grant;
 mod hints;
 mod interface;
 mod job;
-mod lend;
 mod load;
 mod message;
 mod own;
@@ -56,7 +56,7 @@ mod faults_test;
 #[cfg(test)]
 mod format_test;
 #[cfg(test)]
-mod lend_test;
+mod grant_test;
 #[cfg(test)]
 mod queue_test;
 #[cfg(test)]

@@ -8,10 +8,10 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::compare::Comparisons;
+use super::grant::{SHARE_JOBS_MIN, Surplus, weight_of};
 use super::hints::Hints;
 use super::interface::{AffinityFn, Change, Input, Output, Policy};
 use super::job::{JobId, Row, RowState, truncate_reason};
-use super::lend::{SHARE_JOBS_MIN, Surplus, weight_of};
 use super::load::{Load, RateMeter};
 use super::message::{Done, LeaseId, Message, Outcome};
 use super::ready::{Fraction, Ready};

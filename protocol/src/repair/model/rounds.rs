@@ -175,14 +175,14 @@ impl World {
         if desired.placement().topology().peer(id).is_none() {
             return;
         }
-        let (mut agenda, mut compared) = (SurveyOrder::default(), Vec::new());
+        let (mut survey, mut compared) = (SurveyOrder::default(), Vec::new());
         for other in others {
             let Some(differing) = self.compare(id, other, &desired) else { continue };
-            agenda.differs(other, &differing);
+            survey.differs(other, &differing);
             compared.push(other);
         }
         let (epoch, mut repairs) = (desired.epoch(), Vec::new());
-        for part in agenda.parts(&desired, None, None) {
+        for part in survey.parts(&desired, None, None) {
             let mut findings = Findings::default();
             compared.retain(|other| {
                 let differing = part.differing.get(other).map_or(&[][..], Vec::as_slice);

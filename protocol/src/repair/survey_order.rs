@@ -108,11 +108,11 @@ mod tests {
 
     /// Returns the partitions in survey order.
     fn order(
-        agenda: &SurveyOrder,
+        survey: &SurveyOrder,
         desired: &ReplicaAssignment,
         from: Option<SurveyPosition>,
     ) -> Vec<Partition> {
-        let parts = agenda.clone().parts(desired, None, from);
+        let parts = survey.clone().parts(desired, None, from);
         assert!(parts.iter().all(|part| part.partitions.len() <= INVENTORY_PARTITIONS_MAX));
         assert!(parts.iter().all(|part| part.partitions.is_sorted()));
         parts.into_iter().flat_map(|part| part.partitions).collect()
@@ -122,12 +122,12 @@ mod tests {
     fn least_replicated_partitions_come_first() {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
-        let mut agenda = SurveyOrder::default();
+        let mut survey = SurveyOrder::default();
         // One replica differs in every partition, and the other in the last three.
-        own.iter().for_each(|(partition, [one, _])| agenda.differs(*one, &[*partition]));
+        own.iter().for_each(|(partition, [one, _])| survey.differs(*one, &[*partition]));
         let urgent = &own[own.len() - 3..];
-        urgent.iter().for_each(|(partition, [_, other])| agenda.differs(*other, &[*partition]));
-        let order = order(&agenda, &desired, None);
+        urgent.iter().for_each(|(partition, [_, other])| survey.differs(*other, &[*partition]));
+        let order = order(&survey, &desired, None);
         let partitions = |some: &[(Partition, _)]| -> Vec<Partition> {
             some.iter().map(|(partition, _)| *partition).collect()
         };
@@ -139,15 +139,15 @@ mod tests {
     fn survey_resumes_at_its_cursor_and_wraps_around() {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
-        let mut agenda = SurveyOrder::default();
-        own.iter().for_each(|(partition, [one, _])| agenda.differs(*one, &[*partition]));
-        let all = order(&agenda, &desired, None);
+        let mut survey = SurveyOrder::default();
+        own.iter().for_each(|(partition, [one, _])| survey.differs(*one, &[*partition]));
+        let all = order(&survey, &desired, None);
         let at = all.len() / 3;
         let from = SurveyPosition { agreeing: 2, partition: all[at] };
-        assert!(order(&agenda, &desired, Some(from)) == [&all[at..], &all[..at]].concat());
+        assert!(order(&survey, &desired, Some(from)) == [&all[at..], &all[..at]].concat());
         // A cursor past the end starts from the beginning.
         let behind = SurveyPosition { agreeing: 3, ..from };
-        assert!(order(&agenda, &desired, Some(behind)) == all);
+        assert!(order(&survey, &desired, Some(behind)) == all);
     }
 
     #[test]
@@ -155,10 +155,10 @@ mod tests {
         let desired = desired(&placement(5, 3), &[]);
         let own = own(&desired);
         let ((first, [one, _]), (second, [_, other])) = (own[0], own[1]);
-        let mut agenda = SurveyOrder::default();
-        agenda.differs(one, &[first]);
-        agenda.differs(other, &[second]);
-        let parts = agenda.parts(&desired, None, None);
+        let mut survey = SurveyOrder::default();
+        survey.differs(one, &[first]);
+        survey.differs(other, &[second]);
+        let parts = survey.parts(&desired, None, None);
         assert_eq!(parts.len(), 1);
         assert_eq!(parts[0].partitions, [first, second]);
         let differing = |peer| parts[0].differing.get(&peer).cloned().unwrap_or_default();
