@@ -1,4 +1,4 @@
-//! Checks the source tree: imports point down, and production code injects no bugs.
+//! Checks that lower layers do not import higher ones, and that production code injects no bugs.
 
 use std::fs;
 use std::path::Path;

@@ -195,7 +195,8 @@ fn check_size(members: u64) -> Result<(), Fault> {
 
 /// Rejects a peer that could not apply the cluster's log.
 async fn check_level<E: Env>(meta: &Meta<E>, supported: FeatureLevel) -> Result<(), Fault> {
-    // Older peers are rare, and only they need the latest level.
+    // Only a peer older than this one can be below the cluster's level, so only that rare case
+    // needs a linearizable read.
     let freshness =
         if supported < meta.supported_level() { Freshness::Latest } else { Freshness::Local };
     let level = meta.read(freshness, query::level).await?;

@@ -56,7 +56,7 @@ pub(crate) struct LocalMember {
     pub(crate) zone: Zone,
     pub(crate) capacity_bytes: u64,
     pub(crate) rejoin: bool,
-    /// Applies only if it founds the cluster.
+    /// The cluster's timeout preset. Used only if this peer founds the cluster.
     pub(crate) timeouts: TimeoutPreset,
 }
 

@@ -1,4 +1,4 @@
-//! Released names of renamed methods.
+//! Keeps renamed public methods available under their released names.
 
 #![expect(clippy::missing_errors_doc, reason = "each adapter links to the method it calls")]
 

@@ -1,4 +1,5 @@
-//! Released names of renamed items. Each module re-exports its group.
+//! Keeps renamed public items available under their released names. Each module re-exports its
+//! group.
 
 /// Earlier names in the crate root.
 pub(crate) mod root {

@@ -1,4 +1,5 @@
-//! The files that say what a data directory holds, readable without opening a database.
+//! Maintains the `format` and `cluster-id` files, which identify a data directory without opening a
+//! database.
 //!
 //! `format` is the highest feature level that the peer has applied. `cluster-id` outlives the loss of
 //! the metadata, and keeps the blocks from being taken into another cluster, which would free them.

@@ -1,4 +1,4 @@
-//! Keeps blocks whose index rows are damaged.
+//! Salvages blocks from a corrupt block index.
 //!
 //! Small blocks exist only in the index, so they are copied out of a corrupt one and verified
 //! against their CIDs. Blocks with unknown references get the placeholder owner.
@@ -21,7 +21,8 @@ use super::recovery::{self, OpenError};
 use super::sync_mark::{wal_numbers, wal_path};
 use crate::env::{Database, Map};
 
-/// Added to the number of a borrowed WAL, so that a new database considers it recent.
+/// Added to the number of a WAL taken from the old database, so that a new database considers it
+/// recent.
 const WAL_NUMBER_OFFSET: u64 = 1 << 20;
 
 /// Copies the intact small blocks of the database in `old` to `new`, durably. Returns whether all of

@@ -135,7 +135,7 @@ pub(super) struct SearchFields {
     pub(super) words: Field,
     /// Word parts of the texts in `name` that contain a compound word.
     pub(super) name_parts: Field,
-    /// The same for `words`.
+    /// Word parts of the texts in `words` that contain a compound word.
     pub(super) word_parts: Field,
     pub(super) tag: Field,
     pub(super) content_type: Field,
@@ -298,7 +298,7 @@ impl Words {
             let mut terms: Vec<String> = texts.iter().flat_map(|text| self.of(text)).collect();
             let mut seen: BTreeSet<String> = terms.iter().cloned().collect();
             let compounds = texts.iter().filter(|text| has_compound(text));
-            // Backwards: the file name says more than the folders before it.
+            // Reverse the parts, because the file name is more distinctive than its folders.
             let parts = compounds.flat_map(|text| self.part_tokens(text).into_iter().rev());
             let parts = parts.filter(|part| seen.insert(part.text.clone()));
             terms.extend(parts.map(|part| part_term(&part.text)));

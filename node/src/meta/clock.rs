@@ -1,4 +1,4 @@
-//! The clock that openraft sees.
+//! A scaled clock for openraft, which lets Raft timeouts change at runtime.
 //!
 //! openraft's timeouts are fixed when it starts. To apply another [`TimeoutPreset`] without a
 //! restart, this clock runs slower by the preset's factor, which stretches heartbeats, elections

@@ -115,7 +115,7 @@ async fn step<E: Env>(
         return Ok(true);
     }
     let silence = meta.env().now().since(leading_since);
-    // The voter policy's limits are LAN times.
+    // The voter policy's thresholds assume a LAN, so divide durations by the preset's factor.
     let factor = meta.timeouts().factor();
     let mut views = views(&status, &wanted, silence);
     views.iter_mut().for_each(|view| view.away /= factor);

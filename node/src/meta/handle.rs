@@ -74,7 +74,7 @@ struct Inner<E: Env> {
     quorum_probe: QuorumProbe,
     replication_pause: ReplicationPause,
     corruption: OnceLock<String>,
-    /// A lower level than this build's, when it stands in for an older one.
+    /// Caps the supported feature level, so that this build can emulate an older one.
     level_limit: OnceLock<FeatureLevel>,
     /// Whether the cluster is at a level where commands carry clock readings.
     has_cluster_time: AtomicBool,

@@ -210,7 +210,7 @@ impl<E: Env> MemberClient<E> {
         let (started, mut sent_bytes) = (self.transport.env.now(), 0);
         loop {
             let page = pages.next_within(self.batch.bytes()).await.map_err(broken)?;
-            // An empty state is one empty page.
+            // Always send the first page, even if the state is empty.
             if page.is_empty() && number > 0 {
                 break;
             }

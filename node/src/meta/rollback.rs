@@ -302,7 +302,8 @@ impl<E: Env> Meta<E> {
         leads: bool,
     ) -> Result<(), Fault> {
         let rollback_check = self.rollback_check();
-        // A joining peer reads the cluster's preset from the log that this check lets in.
+        // A joining peer learns the timeout preset from the log, which it receives only after this
+        // check. Until then, assume the WAN preset.
         let timeout = if self.applied() == 0 {
             TimeoutPreset::Wan.scale(RECORD_TIMEOUT)
         } else {

@@ -115,7 +115,7 @@ impl MetaHost {
         self.0.set_preset(preset);
     }
 
-    /// Runs a call into Raft on this host.
+    /// Runs `call` with this host as the task-local host that the Raft runtime uses.
     pub(super) async fn scope<T>(&self, call: impl Future<Output = T>) -> T {
         HOST.scope(self.clone(), call).await
     }

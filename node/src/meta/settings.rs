@@ -35,7 +35,7 @@ pub struct Observer(Option<Watcher>);
 
 type Watcher = Arc<dyn Fn(Observed<'_>) + Send + Sync>;
 
-/// What an [`Observer`] sees.
+/// An event reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
 pub enum Observed<'a> {
     /// An entry was applied. Its bytes must be the same on every peer.

@@ -19,7 +19,7 @@ pub(super) const PREFIX_BYTES: usize = 4;
 pub(super) struct Generation<'a> {
     reader: &'a dyn MapReader,
     number: u32,
-    /// The first corruption that a read met.
+    /// The first corruption that a read detected.
     corruption: OnceCell<String>,
 }
 
@@ -32,7 +32,8 @@ impl<'a> Generation<'a> {
         self.number
     }
 
-    /// Returns the corruption that reads have met, which [`SourceError`] cannot distinguish.
+    /// Returns any corruption that reads detected. [`SourceError`] does not distinguish it from
+    /// other failures.
     pub(super) fn corruption(self) -> Option<DiskError> {
         self.corruption.into_inner().map(|detail| DiskError::Corrupt { detail })
     }

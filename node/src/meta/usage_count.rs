@@ -1,4 +1,5 @@
-//! The leader's task that counts the buckets and pins that predate feature level 3.
+//! The leader's task that backfills usage counters for buckets and pins created before
+//! feature level 3.
 //!
 //! The position is in the replicated state, so a new leader continues where the last one stopped.
 

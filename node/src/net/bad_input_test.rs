@@ -185,7 +185,7 @@ async fn invalid_yamux_frame_closes_only_its_connection() {
     assert_others_unaffected(&mut victim, &mut bystander).await;
 }
 
-/// Returns the next stream of a class that a bare member opens.
+/// Waits for the test swarm to open a session stream of this class.
 async fn opened(swarm: &mut Swarm<Sessions>, class: Class) -> Stream {
     loop {
         if let SessionEvent::Opened { class: opened, stream, .. } = session_event(swarm).await
@@ -247,7 +247,7 @@ async fn readers_per_member_and_class_are_bounded() {
     for _ in 0..60 {
         swarm.behaviour_mut().reopen(to, Class::Bulk);
         let mut stream = opened(&mut swarm, Class::Bulk).await;
-        // Each announces the largest frame, and never sends it.
+        // Each stream declares a frame of the maximum size and never sends its body.
         let header = [1, 0, 0, 0, 0, 0x20, 0, 0];
         stream.write_all(&header).await.unwrap();
         stream.flush().await.unwrap();

@@ -1,4 +1,4 @@
-//! The root of a download, and whether it is known to exist.
+//! Checks that the root of a download exists before the block cache may serve it.
 //!
 //! The cache can hold deleted blocks indefinitely. It may serve content that is known to exist, but
 //! must never be the only evidence for a root.

@@ -1,4 +1,4 @@
-//! The statistics request between members.
+//! Sends and serves the request by which a member fetches another member's statistics.
 //!
 //! It travels as an inventory request of a reserved kind. A peer that predates it replies `invalid`
 //! at once, whereas it would let an unknown request type time out. The response is JSON, so fields

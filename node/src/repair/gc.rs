@@ -208,7 +208,8 @@ async fn collect<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Re
 
 async fn release<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
     for owner in owners {
-        // Every peer hears of every death. Those without a replica need not interrupt their writer.
+        // Every peer is notified of every dead owner. Skip the store's writer if this owner has no
+        // blocks here.
         if context.store.owned_after(owner, None, 1).await?.is_empty() {
             continue;
         }

@@ -3,7 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-/// Counters that stand still on an idle peer, apart from the daily scans. Clones share the values.
+/// Counters that increase on an idle peer only during the daily scans. Clones share the values.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ScanMetrics {

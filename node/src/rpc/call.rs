@@ -23,8 +23,8 @@ const _: () = assert!(REQUESTS_IN_FLIGHT_MAX == 256);
 /// Under the WAN preset, requests of at least this cost wait for a slot in their [`Window`].
 const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 
-/// What can share a slow link with a request that has its slot: blocks of the other traffic class,
-/// and blocks that the peer sends of its own accord.
+/// Allowance for bytes that can be queued ahead of a request that already has its window slot:
+/// blocks of the other traffic class, and transfers that the remote peer initiates.
 const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
 
 /// Identifies a pending request by peer, class and request id.

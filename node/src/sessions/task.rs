@@ -63,7 +63,7 @@ type Completion = (u64, Action, Instant, Result<(), Fault>);
 pub(super) struct Task<E: Env> {
     env: E,
     meta: Meta<E>,
-    /// Oldest first; the last one takes new uploads unless it is old.
+    /// Open sessions, oldest first. New uploads use the last one unless it is too old.
     open: Vec<Open>,
     /// Proposals in flight, at most one per session. They can take long without a leader, so
     /// uploads do not wait for them.

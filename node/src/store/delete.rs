@@ -258,7 +258,7 @@ impl<E: Env> Writer<E> {
             }
             step.deleted.partitions += 1;
         }
-        // Check the proviso last, with no wait between it and the write.
+        // Check the guard last, with no await between it and the write.
         if update.is_empty() || !guard.holds() {
             return Ok(DeletionStep { deleted: DeletedPartitions::default(), ..step });
         }

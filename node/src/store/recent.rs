@@ -1,4 +1,4 @@
-//! What the store remembers about recently used large blocks, to save a hash or a disk read.
+//! Caches the checksums and bytes of recently used large blocks, to save a hash or a disk read.
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;

@@ -443,7 +443,8 @@ async fn an_interrupted_rebuild_still_protects_every_block() {
     }
     store.stop().await;
     fixture.disk.lose_index();
-    // A rebuild has begun the segment and protected its first block.
+    // An interrupted rebuild has recorded the segment and added the placeholder owner to its first
+    // block.
     let mut begun = Batch::default();
     begun.put(Map::Segments, segment_key(1), Segment::default().encode());
     for key in reference_keys(&blocks[0].0, &OwnerId::REPAIR) {

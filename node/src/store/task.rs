@@ -265,7 +265,8 @@ impl<E: Env> Writer<E> {
         let database = self.shared.env.disk().database_space().await;
         let database = database.map_err(|error| self.shared.disk_error(error))?;
         // Small blocks and index rows must not use up the reserve of a separate metadata disk.
-        // Leaving only this disk's reserve refuses new blocks, but still allows compaction.
+        // If that disk is full, cap the segment disk's free space at its reserve. The store then
+        // refuses new blocks, but can still compact.
         let is_database_full =
             database.is_some_and(|it| it.free_bytes < self.settings.reserve_on(it));
         let usable_bytes = if is_database_full { reserve_bytes } else { u64::MAX };

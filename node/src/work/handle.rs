@@ -164,7 +164,8 @@ impl Work {
         self.send_command(Command::EnableBatches).await.ok();
     }
 
-    /// Changes the number of background slots. Returns false if the queue is too busy to be told.
+    /// Changes the number of background slots. Returns false if the command channel is full or
+    /// closed.
     pub(crate) fn try_set_background_slots(&self, slots: usize) -> bool {
         self.commands.try_send(Command::BackgroundSlots(slots)).is_ok()
     }

@@ -242,7 +242,7 @@ impl<E: Env> QueueTask<E> {
             let Err(unsent) = self.inbox.tasks.try_send(batch) else { continue };
             for Task { job, token } in unsent.into_inner() {
                 let lease = LeaseId { job: job.id, token };
-                // Jobs that start in its place cannot run either.
+                // Ignore the outputs: without an executor, no replacement job can run either.
                 let mut ignored = Vec::new();
                 self.handle(Input::Finished { lease, outcome: Outcome::Returned }, &mut ignored);
                 debug!(?lease, "the job executor has stopped");

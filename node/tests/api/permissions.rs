@@ -91,7 +91,7 @@ async fn search_totals_and_scores_ignore_hidden_buckets() {
         assert_eq!((&found["total"], &found["next"]), (&json!(1), &json!(null)));
         scores.push(found["hits"][0]["score"].as_f64().unwrap());
     }
-    // They differ only by the objects' age.
+    // The scores differ only because of the objects' age.
     assert!((scores[0] / scores[1] - 1.0).abs() < 0.001, "{scores:?}");
 }
 

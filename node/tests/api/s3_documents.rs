@@ -1,4 +1,5 @@
-//! A malformed XML body is refused and changes nothing, instead of being read in a wider sense.
+//! Tests that a malformed S3 XML body is refused and changes nothing, instead of being parsed
+//! leniently.
 
 use reqwest::RequestBuilder;
 

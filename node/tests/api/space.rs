@@ -1,4 +1,5 @@
-//! Usable space, the space of failed uploads, and errors that name the cause of a refused write.
+//! Tests that failed uploads free their space, that the status reports usable space, and that a
+//! refused write names its cause.
 
 use protocol::api::{CapacityState, HealthState, Status};
 use protocol::{Cid, Codec, Prng};

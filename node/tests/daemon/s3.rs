@@ -1,4 +1,4 @@
-//! Opening the S3 port.
+//! Tests the S3 listener's port conflicts and connection limit.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,5 @@
-//! Data directories of other builds, and restoring from automatic snapshots.
+//! Tests opening data directories of older and newer formats, and restoring from automatic
+//! snapshots.
 
 use std::fs;
 use std::io::{Read, Write};

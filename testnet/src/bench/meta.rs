@@ -45,7 +45,7 @@ const PAGE: u64 = 1_000;
 /// Pages to read.
 const PAGES: usize = 300;
 
-/// What was measured. Rates are per second.
+/// The results of the metadata benchmark. Rates are per second.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Metadata {
     repetitions: u32,

@@ -28,7 +28,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     lost_leaf(ctx).await.context("the only replica of a leaf is corrupt")
 }
 
-/// Something that was stored: its path below `/api/v1/`, and its content.
+/// A stored version or pin: its path below `/api/v1/`, and its content.
 type Stored = (String, Content);
 
 async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {

@@ -27,7 +27,7 @@ const SITE_B: &str = "203.0.113.2";
 const SITE_C: &str = "203.0.113.3";
 const SITE_B_MOVED: &str = "203.0.113.22";
 
-/// The promise for a peer whose address changes.
+/// How soon a peer must be reachable again after its address changes.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Eight chunks and a root for each of three files.

@@ -83,7 +83,7 @@ async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     ensure!(shown.contains("public bucket"), "{shown}");
     command(cluster, "b0", &format!("cat {last}")).await?;
 
-    // A sync adds, replaces and deletes. None of its writes may outlive the bucket's visibility.
+    // A sync adds, replaces and deletes objects. None may stay public once the bucket is private.
     fs::write(files.join("charts/lighthouse"), "new")?;
     fs::write(files.join("charts/chart-0001"), "changed")?;
     fs::remove_file(files.join("charts/chart-0002"))?;

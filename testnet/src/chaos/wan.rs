@@ -32,7 +32,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![1], cables: true, flags, ..UpOptions::default() };
     let mut cluster = ctx.start_cluster(&options).await?;
     cluster.net().emulate_wan(LINK)?;
-    // These peers are not told the preset.
+    // These peers start without the timeout preset, and must learn it from the cluster.
     for _ in 0..2 {
         cluster.net().add(None, &[]).await.context("joining")?;
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::rng::nanos;
 
-/// Seconds of tokio's clock in one virtual second: timers fire every 100 virtual microseconds.
+/// Tokio seconds per virtual second. This gives timers a resolution of 100 virtual microseconds.
 const TIME_SCALE: u64 = 10;
 
 /// The clock of a run. Copies show the same time.

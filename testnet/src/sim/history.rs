@@ -90,7 +90,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// Returns a request that begins now.
+    /// Returns a request that started at `begun` and has no response yet.
     #[must_use]
     pub fn begin(key: String, begun: u64, what: Operation) -> Self {
         Self { key, begun, ended: u64::MAX, what, told: Response::Nothing }

@@ -57,7 +57,7 @@ pub struct Machine {
     process: Mutex<Option<Arc<SimProcess>>>,
 }
 
-/// One process, from its start to its end.
+/// One simulated process. A restart creates a new one.
 #[derive(Debug)]
 pub(crate) struct SimProcess {
     world: World,

@@ -40,7 +40,7 @@ pub struct Stats {
     pub deleted: u64,
     /// Failed uploads and object changes, by error kind. `None` means that there was no response.
     pub refused: BTreeMap<Option<Kind>, u64>,
-    /// Downloads that delivered everything.
+    /// Completed downloads.
     pub delivered: u64,
     /// Failed downloads, by error kind. `None` means that there was no response.
     pub failed: BTreeMap<Option<Kind>, u64>,

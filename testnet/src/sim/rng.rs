@@ -27,7 +27,7 @@ impl SharedRng {
         parts > 0 && lock(&self.0).chance(parts, 1_000_000)
     }
 
-    /// Returns a time in `least..=most`.
+    /// Returns a duration in `min..=max`.
     pub(crate) fn between(&self, min: Duration, max: Duration) -> Duration {
         let span = nanos(max).saturating_sub(nanos(min));
         min + Duration::from_nanos(self.below(span.saturating_add(1)))

@@ -27,7 +27,7 @@ const START_DATE: WallTime = WallTime::from_unix_millis(1_767_225_600_000);
 /// The longest that a leader runs between timestamping a command and writing it to its log.
 const APPEND_DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// A run. Clones are handles to the same one.
+/// The shared state of one simulation run. Clones refer to the same run.
 #[derive(Clone, Debug)]
 pub struct World {
     shared: Arc<Shared>,

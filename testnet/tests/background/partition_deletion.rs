@@ -62,7 +62,7 @@ fn a_large_partition_that_differs_from_the_confirmation_is_untouched() {
 
 #[test]
 fn a_reference_added_during_the_deletion_keeps_its_block() {
-    // One sorts into a range that is already deleted, the other into one that is not.
+    // One late owner sorts into a range that is already deleted, the other into one that is not.
     for late in [upload_in(1, 1), upload_in(2, 0)] {
         with_large_partition(async |world, store, confirmed| {
             let add = async {

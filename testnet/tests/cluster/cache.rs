@@ -21,7 +21,7 @@ use super::helpers::on_cluster;
 /// Cache size of each peer.
 const CACHE_BYTES: u64 = 16 << 20;
 
-/// Bytes of an object of several blocks.
+/// Large enough for an object to span several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
 
 /// The owner of blocks that a test writes directly to a store.

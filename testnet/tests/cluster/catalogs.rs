@@ -30,7 +30,7 @@ fn detects_stale_catalog_from_lagging_peer() {
     assert!((1..=200).any(is_detected));
 }
 
-/// Returns what a peer knows of the only other cluster.
+/// Returns the status of the only remote cluster, as this peer sees it.
 fn remote_status(at: &Host) -> Option<ClusterStatus> {
     at.node().unwrap().catalogs().known().first().cloned()
 }

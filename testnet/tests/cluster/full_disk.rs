@@ -13,7 +13,7 @@ use shoal_testnet::sim::scenario::plan::Plan;
 
 use super::helpers::{on_cluster, store};
 
-/// Bytes of an object of several blocks.
+/// Large enough for an object to span several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
 /// The object's leaf blocks.
 const LEAVES: u64 = 5;

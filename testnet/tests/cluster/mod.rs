@@ -1,4 +1,4 @@
-//! Whole daemons on simulated machines.
+//! Tests that run complete daemons on simulated machines.
 
 mod batch;
 mod cache;

@@ -11,9 +11,9 @@ use shoal_testnet::sim::scenario::plan::Plan;
 
 use super::helpers::{on_cluster, store};
 
-/// Bytes of an object of several blocks.
+/// Large enough for an object to span several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
-/// Its blocks: leaves and the root.
+/// The object's leaves plus its root.
 const OBJECT_BLOCKS: u64 = 6;
 
 /// Uploads an object to five replicas under the relay rule `rule`. Returns the copies relayed, the

@@ -9,7 +9,7 @@ use shoal_testnet::sim::{CrashKind, DiskProfile};
 
 use super::helpers::{on_cluster, store};
 
-/// Bytes of an object of many blocks.
+/// Large enough for an object to span many blocks.
 const OBJECT_BYTES: usize = 32 << 20;
 
 /// How long a peer may be offline before its replicas are replaced.

@@ -1,4 +1,4 @@
-//! The metadata service alone on simulated machines.
+//! Tests that run only the Raft metadata service on simulated machines.
 
 mod rollback;
 mod seeds;

@@ -143,7 +143,8 @@ impl Credential {
     }
 }
 
-/// Lookups that need no quorum, unless the token is too new for this peer to know it.
+/// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
+/// the token is too new for this peer to know it.
 pub(in crate::api) const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
 
 /// Requires a valid credential. Reads first catch up with all revocations; writes are checked again

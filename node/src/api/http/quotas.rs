@@ -1,4 +1,4 @@
-//! `/api/v1/users/{name}/quota`: what a user stores, and may store.
+//! `/api/v1/users/{name}/quota`: a user's storage usage and quota.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -127,7 +127,7 @@ pub async fn serve_with(
         let (router, watcher, stop) = (router.clone(), graceful.watcher(), stop.clone());
         tokio::spawn(async move {
             match stop.run_until_cancelled(negotiate(stream, tls, error_format)).await {
-                // Served apart, because `Either` does not forward vectored write support.
+                // Two separate calls, because `Either` does not forward vectored write support.
                 Some(Ok(Either::Left(plain))) => serve_connection(plain, router, watcher).await,
                 Some(Ok(Either::Right(tls))) => serve_connection(tls, router, watcher).await,
                 Some(Err(error)) => debug!(err = %error, "TLS handshake failed"),

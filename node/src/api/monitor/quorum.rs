@@ -12,7 +12,7 @@ use crate::node::Node;
 /// Consecutive failed checks before a warning. One can fail just because this process was paused.
 const FAILED_CHECKS: u32 = 2;
 
-/// The same at startup, when the other peers may be starting too.
+/// Consecutive failed checks before a warning at startup, when other peers may be starting too.
 const FAILED_CHECKS_AT_STARTUP: u32 = 10;
 
 /// A peer cannot tell whether the others are gone or were recovered without it.

@@ -1,4 +1,4 @@
-//! Authentication. A request whose signature verifies carries a [`Caller`] extension.
+//! Authenticates S3 requests. A request whose signature verifies carries a [`Caller`] extension.
 
 use async_trait::async_trait;
 use protocol::Fault;
@@ -17,7 +17,8 @@ use crate::env::real::RealEnv;
 use crate::meta::Freshness;
 use crate::node::Node;
 
-/// Lookups that need no quorum, unless the key is too new for this peer to know it.
+/// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
+/// the key is too new for this peer to know it.
 const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
 
 /// The operations that an ACL can open to anonymous requests. Their handlers check it.

@@ -1,4 +1,4 @@
-//! One request on a bucket: who sent it, and its checked access to the metadata.
+//! The context of one S3 bucket request: the caller, and permission-checked metadata access.
 
 use axum::http::{HeaderMap, HeaderValue};
 use protocol::metadata::s3::{

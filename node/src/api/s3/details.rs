@@ -1,4 +1,4 @@
-//! The elements by which an S3 error names what it is about, such as `Key` in `NoSuchKey`.
+//! Builds the XML elements that identify the subject of an S3 error, such as `Key` in `NoSuchKey`.
 
 use protocol::limits::S3_PART_BYTES_MIN;
 use protocol::metadata::Refusal;

@@ -1,4 +1,4 @@
-//! Builds the request that `s3s` sees.
+//! Rewrites an authenticated S3 request into the form that is passed to the `s3s` crate.
 //!
 //! `s3s` parses some values more strictly than S3 does, and others more loosely. It therefore gets
 //! only values that it reads as intended. Operations find the originals in [`Received`].

@@ -22,7 +22,7 @@ use super::handoff::{Received, TrailerSlot};
 /// The XML that all requests together may hold in memory, before the larger ones are refused.
 const TOTAL_BYTES_MAX: usize = 256 << 20;
 
-/// What a request may hold regardless of the others.
+/// XML bytes that one request may hold even when the shared budget is exhausted.
 const GUARANTEED_BYTES: usize = 256 << 10;
 
 /// The subresources of an object that take an XML body.

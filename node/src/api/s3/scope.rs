@@ -1,4 +1,5 @@
-//! Rejects parameters and headers that narrow a request but that its operation would not apply.
+//! Rejects version selectors, preconditions and similar restrictions that the requested S3
+//! operation would ignore.
 //!
 //! Without this, a misspelt `versionId` would address the current version, and an empty
 //! `If-Match` would make a write unconditional.

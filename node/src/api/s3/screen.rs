@@ -1,4 +1,4 @@
-//! Rejects requests that ask for something which would otherwise be ignored.
+//! Rejects S3 requests that use unsupported features, instead of silently ignoring them.
 
 use axum::http::HeaderMap;
 

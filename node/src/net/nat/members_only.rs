@@ -1,6 +1,7 @@
 //! Restricts AutoNAT and DCUtR to members.
 //!
-//! Unwrapped, both dial on behalf of any peer and trust the addresses that any peer reports.
+//! Without this wrapper, both dial on behalf of any peer and trust the addresses that any peer
+//! reports.
 
 use std::collections::BTreeSet;
 use std::task::{Context, Poll, ready};

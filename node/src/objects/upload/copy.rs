@@ -89,8 +89,8 @@ impl<E: Env> ReplicaWrite<E> {
             });
         }
         let claim = Request::Claim { cids: vec![*cid], owner: *owner, root: false };
-        // Behind queued blocks, the claims of a window would return together and leave a distant
-        // link idle for a round trip.
+        // Send WAN claims in the control class. Queued behind blocks, a window's claims would all
+        // return together and leave the link idle for a round trip.
         let class = match (context.rpc.timeouts(), *class) {
             (TimeoutPreset::Wan, Class::Bulk) => Class::Control,
             (_, class) => class,

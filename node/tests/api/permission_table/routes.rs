@@ -1,4 +1,4 @@
-//! Finds what the daemon serves, from its OpenAPI document and its source.
+//! Lists the daemon's routes and operations, from its OpenAPI document and its source.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Runs cells against one cluster, with clients that each keep one request in flight.
+//! Runs benchmark workloads (cells) against one cluster. Each client keeps one request in flight.
 #![expect(clippy::disallowed_methods, reason = "speed is measured in real time")]
 
 use std::collections::{BTreeMap, BTreeSet};

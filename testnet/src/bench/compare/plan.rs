@@ -1,4 +1,4 @@
-//! The options of `testnet bench compare`, and the cells that they select.
+//! The options of `testnet bench compare`, and the workloads (cells) that they select.
 
 use std::fmt;
 use std::path::PathBuf;

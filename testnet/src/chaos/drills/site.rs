@@ -1,4 +1,5 @@
-//! A cluster that a drill runs by hand, as an operator would: any build, any flags, any order.
+//! A test cluster whose daemons a drill starts individually, with its own choice of build, flags
+//! and order.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

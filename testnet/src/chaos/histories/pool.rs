@@ -16,7 +16,7 @@ pub(super) trait PoolEntry {
     fn is_full(&self) -> bool;
 }
 
-/// A prefix with a few objects.
+/// A key prefix that holds a few objects, and the history of operations on them.
 #[derive(Debug)]
 pub(super) struct Prefix {
     pub(super) number: u64,

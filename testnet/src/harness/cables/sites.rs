@@ -1,6 +1,6 @@
 //! Sites: private networks behind NAT routers, each router in a namespace of its own.
 //!
-//! Every site uses the same private range. The peers' bridge plays the internet.
+//! Every site uses the same private range. The peers' bridge acts as the public internet.
 
 use super::{Cable, Cables, PEER_END, PEER_PORT, PEERS, connect, inside, ip};
 

@@ -44,7 +44,7 @@ pub struct Host {
     retired: Mutex<bool>,
 }
 
-/// All machines of a run. Clones are handles to the same ones.
+/// The machines of a simulated Raft group. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Group {
     pub world: World,
@@ -70,7 +70,7 @@ impl Host {
         !self.machine.is_running() && !self.is_retired()
     }
 
-    /// Ends the process, if one runs.
+    /// Crashes the process, if it is running.
     pub fn crash(&self, loss: CrashKind) {
         *lock(&self.meta) = None;
         if loss == CrashKind::Disk {

@@ -75,7 +75,7 @@ pub struct Options {
     pub peers: Option<usize>,
     /// The bug to inject.
     pub plant: Option<InjectedBug>,
-    /// Whether the trace keeps its lines.
+    /// Whether to keep the text of every trace event.
     pub verbose: bool,
 }
 

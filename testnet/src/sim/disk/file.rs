@@ -87,7 +87,7 @@ impl FileContent {
     pub(super) fn cut_power(&mut self, rng: &SharedRng) {
         let pending = std::mem::take(&mut self.pending);
         let count = pending.len() as u64;
-        // Nothing, everything, a prefix, or any subset of the writes survives.
+        // Choose which unsynced writes survive: none, all, a prefix or a random subset.
         let (prefix, survival_ppm) = match rng.below(4) {
             0 => (0, 0),
             1 => (count, 0),

@@ -162,7 +162,7 @@ impl Vocabulary {
     }
 }
 
-/// Draws how many names a cluster has.
+/// Returns a random catalog size for one cluster.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

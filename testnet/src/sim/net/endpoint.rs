@@ -165,7 +165,7 @@ impl Process {
         Some(self.connections.get(&peer)?.connection)
     }
 
-    /// Returns the peers it is connected to.
+    /// Returns each connected peer and the id of its connection.
     pub(super) fn connected(&self) -> Vec<(PeerId, u64)> {
         self.connections.iter().map(|(peer, end)| (*peer, end.connection)).collect()
     }

@@ -33,7 +33,7 @@ pub struct LinkProfile {
     pub losses: u64,
     /// Frames that arrive twice, in parts per million.
     pub repeats: u64,
-    /// Frames that later ones overtake, in parts per million.
+    /// Frames delivered out of order, in parts per million.
     pub overtaken: u64,
     /// Frames that break their connection, in parts per million.
     pub resets: u64,

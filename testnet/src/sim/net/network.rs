@@ -119,7 +119,8 @@ impl Network {
             state.endpoints.get_mut(&peer).and_then(|endpoint| endpoint.process.take())
         };
         let Some(process) = process else { return };
-        // A killed process closes its connections; after a power cut there is only silence.
+        // A killed process resets its connections promptly. A power cut is detected only by a
+        // timeout.
         let within = if self.rng.below(2) == 0 { RESET_DELAY_MAX } else { DETECTION_DELAY_MAX };
         for (other, connection) in process.connected() {
             self.disconnect_later(world, other, peer, connection, within);

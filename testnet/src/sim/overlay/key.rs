@@ -34,7 +34,7 @@ impl Key {
     }
 }
 
-/// A peer, by its number in the order of joining.
+/// A peer's index, in join order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Peer(pub(super) u32);
 

@@ -81,7 +81,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// Returns whether the targets hold.
+    /// Returns whether enough routing entries were stale and enough lookups succeeded.
     pub(super) fn meets_targets(&self) -> bool {
         self.stale >= STALE_MIN && self.closest >= FOUND_MIN && self.record >= FOUND_MIN
     }

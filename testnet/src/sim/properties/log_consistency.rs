@@ -24,7 +24,7 @@ impl Log {
     }
 }
 
-/// Returns the beginning of an entry as text.
+/// Returns the first bytes of a log entry in hexadecimal.
 fn hex_prefix(bytes: &[u8]) -> String {
     bytes.iter().take(SHOWN_BYTES).map(|byte| format!("{byte:02x}")).collect()
 }

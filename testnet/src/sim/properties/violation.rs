@@ -67,7 +67,7 @@ impl Property {
 pub struct Violation {
     /// The violated property.
     pub property: Property,
-    /// When, in virtual milliseconds since the start of the run.
+    /// The time of the violation, in virtual milliseconds since the start of the run.
     pub at_millis: u64,
     /// What was observed.
     pub detail: String,

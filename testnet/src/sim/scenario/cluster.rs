@@ -25,7 +25,7 @@ use crate::sim::{CrashKind, Machine, SimEnv, World};
 
 const TICK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Bytes of a healthy device.
+/// The capacity of a healthy device.
 pub const DEVICE_BYTES: u64 = 1 << 30;
 
 /// Returns the federation settings of a peer. Its in-memory catalog index survives crashes, like a

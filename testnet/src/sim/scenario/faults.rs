@@ -67,7 +67,7 @@ pub struct Options {
     pub peers: Option<usize>,
     /// The bug to inject.
     pub plant: Option<InjectedBug>,
-    /// Whether the trace keeps its lines.
+    /// Whether to keep the text of every trace event.
     pub verbose: bool,
     /// Placements cached from earlier runs. They save time and do not affect the result.
     pub placements: Placements,

@@ -49,7 +49,7 @@ impl Host {
         Self { number, machine, settings, oracle, state: Mutex::default() }
     }
 
-    /// Returns the node, if one runs, is a member and has recovered.
+    /// Returns the node if it is running, has joined the cluster and has finished recovery.
     pub fn node(&self) -> Option<Node<SimEnv>> {
         lock(&self.state).node.clone()
     }
@@ -99,7 +99,7 @@ impl Host {
         lock(&self.state).options.level = level;
     }
 
-    /// Makes its next join replace its earlier membership.
+    /// Makes the next join replace this peer's earlier membership.
     pub fn set_rejoining(&self) {
         lock(&self.state).options.rejoin = true;
     }
@@ -110,7 +110,7 @@ impl Host {
         !self.machine.is_running() && !state.is_retired && state.entry.is_some()
     }
 
-    /// Starts the node, unless it runs, was not invited or its disk was lost.
+    /// Starts the node, unless it is already running, has not been invited or has lost its disk.
     pub fn boot(self: &Arc<Self>) {
         if !self.is_down() {
             return;
@@ -145,7 +145,7 @@ impl Host {
         state.is_member = true;
     }
 
-    /// Ends the node, if one runs.
+    /// Crashes the node, if it is running.
     pub fn crash(&self, loss: CrashKind) {
         {
             let mut state = lock(&self.state);

@@ -166,7 +166,7 @@ pub fn random_link_profile(prng: &mut Prng) -> LinkProfile {
     }
 }
 
-/// Draws how a slow disk behaves.
+/// Returns the profile of a disk with a random slowdown.
 pub fn slow_disk(prng: &mut Prng) -> DiskProfile {
     let slowness = 10 + u32::try_from(prng.below(90)).unwrap_or(0);
     DiskProfile { slowness, ..DiskProfile::default() }

@@ -108,7 +108,7 @@ pub(super) async fn read_current(
 }
 
 impl Client {
-    /// Runs a request inside the peer and counts how it ended.
+    /// Runs a write inside the peer's process and counts its outcome.
     async fn run_write<F>(&self, request: impl FnOnce(Node<SimEnv>) -> F)
     where
         F: Future<Output = Result<(), Fault>> + Send + 'static,

@@ -56,7 +56,7 @@ pub(super) struct World {
     pub(super) queues: Vec<Queue>,
     /// When each peer will have handled the messages received so far.
     busy_until: Vec<Instant>,
-    /// The tick that is scheduled for each peer.
+    /// The time of each peer's next scheduled tick.
     ticks: Vec<Option<Instant>>,
     events: BinaryHeap<Reverse<Scheduled>>,
     order: u64,

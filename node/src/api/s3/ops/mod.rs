@@ -1,4 +1,4 @@
-//! The handlers. Each translates one operation into queries and commands.
+//! The S3 operation handlers. Each translates one operation into metadata queries and commands.
 
 pub(super) mod acl;
 pub(super) mod bucket;

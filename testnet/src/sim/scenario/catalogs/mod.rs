@@ -34,7 +34,7 @@ const FAULT_PHASE: Duration = Duration::from_secs(60);
 pub struct Options {
     /// Injects a bug that accepts a stale catalog from a lagging peer.
     pub believe_lagging: bool,
-    /// Whether the trace keeps its lines.
+    /// Whether to keep the text of every trace event.
     pub verbose: bool,
 }
 

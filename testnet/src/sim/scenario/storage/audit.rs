@@ -1,4 +1,4 @@
-//! After the faults: garbage collection frees everything that it should, and nothing else.
+//! Checks that, once the faults stop, garbage collection frees all garbage and nothing else.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

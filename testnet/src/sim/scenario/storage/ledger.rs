@@ -1,4 +1,4 @@
-//! A replica of the metadata that never fails, and its history.
+//! A fault-free reference replica of the metadata, which records every change for the checks.
 //!
 //! The ledger applies each log entry when the first peer does. It therefore knows the outcome of
 //! every request, including those whose clients timed out. It uses the production state machine, so

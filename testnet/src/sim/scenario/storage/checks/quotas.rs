@@ -1,4 +1,4 @@
-//! No command takes a bucket or a user above a quota, or further above.
+//! Checks that no command raises the usage of a bucket or user to a value above its quota.
 
 use std::fmt::Display;
 
