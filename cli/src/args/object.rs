@@ -1,4 +1,4 @@
-//! The options of the commands about objects and content.
+//! Arguments of the commands that transfer, list and change objects.
 
 use std::path::PathBuf;
 

@@ -7,7 +7,7 @@ use protocol::api::{OBJECT_HEADER, VERSION_HEADER};
 use crate::args::target::{Name, segment};
 use crate::client::request::ApiRequest;
 
-/// How the client came to know a root CID.
+/// The source of a root CID.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Origin<'a> {
     /// The user gave the CID.

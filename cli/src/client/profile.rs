@@ -1,4 +1,4 @@
-//! Saved logins, and how they combine with flags and environment variables.
+//! Stores login profiles, and combines them with flags and environment variables.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};

@@ -1,4 +1,4 @@
-//! API tokens, and the endpoints that each may be sent to.
+//! Finds the API token, and restricts the endpoints that it is sent to.
 
 use std::fs::File;
 use std::io::Read;

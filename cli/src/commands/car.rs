@@ -1,4 +1,4 @@
-//! `shoal car export` and `shoal car import`.
+//! `shoal car export` and `shoal car import`: exchange content with IPFS tools as CAR files.
 
 use std::path::Path;
 

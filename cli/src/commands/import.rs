@@ -68,7 +68,7 @@ async fn import_and_commit(
         content_type: imported.content_type,
         public: false,
     };
-    // The commit claims every block, and a directory can have very many.
+    // The commit adds a reference to every block, which is slow for a large directory.
     let commit = ApiRequest::on_object(name, &op, format!("import {cid} as {name}"));
     commit.timeout(IMPORT_TIMEOUT).send(endpoints).await
 }

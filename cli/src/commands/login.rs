@@ -1,4 +1,4 @@
-//! `shoal login`, `shoal logout` and `shoal profiles`.
+//! `shoal login`, `shoal logout` and `shoal profiles`: save, delete and list login profiles.
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;

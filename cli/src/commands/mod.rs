@@ -1,4 +1,4 @@
-//! One module per command, and the dispatch to them.
+//! Dispatches a parsed command to the module that implements it.
 
 pub(crate) mod access;
 pub(crate) mod audit;

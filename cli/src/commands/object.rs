@@ -1,4 +1,5 @@
-//! `shoal restore` and `shoal tag`, and the rules that other commands on objects share with them.
+//! `shoal restore` and `shoal tag`: restore an older version, and show or change tags. Also rejects
+//! `--version` on a CID for other commands.
 
 use std::collections::BTreeMap;
 

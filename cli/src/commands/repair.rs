@@ -1,4 +1,5 @@
-//! `shoal repair`, `shoal scrub` and `shoal gc`.
+//! `shoal repair`, `shoal scrub` and `shoal gc`: show repair and scrub progress, and start a scrub
+//! or garbage collection.
 
 use protocol::api::{RepairReport, RepairStatus, ScrubProgress};
 use reqwest::Method;

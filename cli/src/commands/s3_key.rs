@@ -1,4 +1,4 @@
-//! `shoal key create --s3`.
+//! `shoal key create --s3`: creates an S3 access key and prints its credentials.
 
 use protocol::api::{NewToken, S3KeySecret};
 use reqwest::Method;

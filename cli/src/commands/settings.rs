@@ -1,4 +1,5 @@
-//! `shoal cluster config`, `shoal cluster upgrade`, and pausing garbage collection.
+//! `shoal cluster config` and `shoal cluster upgrade`: change cluster settings and raise the
+//! feature level. Also pauses and resumes garbage collection.
 
 use std::time::Duration;
 

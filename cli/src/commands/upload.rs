@@ -1,4 +1,5 @@
-//! `shoal upload` and `shoal update`.
+//! `shoal upload` and `shoal update`: store files, directories or standard input, and replace an
+//! object's content.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

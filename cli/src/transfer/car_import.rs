@@ -84,7 +84,8 @@ async fn store(
         if summary.roots.len() == 1 && summary.unreachable_blocks == 0 {
             pin(lease, root).await?;
         } else {
-            // A pin keeps every block of its upload. A new upload claims only this root's blocks.
+            // A pin keeps every block of its upload, so use a new upload that references only
+            // this root's blocks.
             let own = Lease::begin(endpoints, operation, None).await?;
             let result = pin(&own, root).await;
             own.end(endpoints).await;

@@ -1,6 +1,6 @@
 //! Compares a local file with an object by content. Timestamps are never trusted.
 //!
-//! The file is hashed along the object's own leaves, so any chunker gives the right result.
+//! The file is hashed at the object's leaf boundaries, so the result holds for any chunker.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;

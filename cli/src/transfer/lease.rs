@@ -1,4 +1,4 @@
-//! An upload that spans several requests. The cluster keeps its blocks while the lease lasts.
+//! Manages a multi-request upload. The cluster keeps its blocks until the lease expires.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::client::request::ApiRequest;
 /// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Returns the timeout for a commit, during which the peer claims every block.
+/// Returns the timeout for a commit, during which the peer adds a reference to every block.
 pub(super) fn commit_timeout(blocks: u64) -> Duration {
     Duration::from_secs(60 + blocks / 20)
 }

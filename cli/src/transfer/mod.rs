@@ -32,7 +32,7 @@ use crate::client::endpoint::Endpoints;
 /// Attempts for a file of a tree that changes while it is read, or meets a peer failure.
 const FILE_ATTEMPTS_MAX: u32 = 3;
 
-/// What both directions of a sync need.
+/// The context shared by push and pull syncs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SyncContext<'a> {
     pub(crate) endpoints: &'a Endpoints,

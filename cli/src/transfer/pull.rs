@@ -86,7 +86,7 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
 
     let bytes = remote.values().map(|file| file.size).sum();
     let progress = &report.start_progress(&folder.to_string(), Some(bytes));
-    // A dry run treats the obstacles as gone.
+    // A dry run treats the entries that block a download as deleted.
     let removed = obstacles.iter().filter(|_| sync.dry_run).map(|(path, _)| *path).collect();
     let puller = Puller { sync, replace, progress, removed };
     let download = async |(relative, file): (&String, &RemoteFile)| {

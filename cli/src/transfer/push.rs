@@ -128,7 +128,7 @@ async fn push_file(
     Ok(())
 }
 
-/// Whether the source is known not to have this key. Nothing is known at or below a skipped path.
+/// Whether the source definitely lacks this key. False at or below a skipped path.
 fn is_extraneous(local: &Scan, key: &str) -> bool {
     let kind = |path: &str| local.entries.get(path).copied();
     let is_opaque = |path: &str| {

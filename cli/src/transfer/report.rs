@@ -107,7 +107,7 @@ impl Report {
         summary.failures.push(fault.detail);
     }
 
-    /// Starts no further files.
+    /// Stops new transfers from starting, and prints `reason` once.
     pub(super) fn stop(&self, reason: &str) {
         if !self.is_stopped.replace(true) {
             self.warn(reason);

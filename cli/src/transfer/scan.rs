@@ -141,7 +141,8 @@ fn kind_of(entry: &DirEntry) -> walkdir::Result<EntryKind> {
     })
 }
 
-/// Returns why there is nothing to store at `path`, or the error if there may be something.
+/// Returns a reason to skip `path` if it vanished or is a broken symlink. Any other error is
+/// returned, because the path may hold data.
 fn skip_reason(path: &Path, error: walkdir::Error) -> io::Result<&'static str> {
     use rustix::io::Errno;
     const LOOP: &str = "it is a symlink loop";

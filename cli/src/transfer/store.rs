@@ -179,7 +179,7 @@ impl Uploader<'_> {
         }
         let staged = resumable::stage(self, source, operation).await?;
         let committed = if staged.is_resumed {
-            // A new lease claims only the blocks in use, so that the others are freed.
+            // A new lease references only the blocks in use, so that the others are freed.
             let lease = Lease::begin(self.endpoints, operation, None).await?;
             let committed = commit(&lease, staged.root).await;
             lease.end(self.endpoints).await;

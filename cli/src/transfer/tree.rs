@@ -97,7 +97,7 @@ struct TreeUpload<'a> {
     report: &'a Report,
     operation: &'a str,
     lease: Lease,
-    /// Large files. Pinning the tree claims their blocks.
+    /// Large files that were uploaded separately. Pinning the tree references their blocks.
     staged: RefCell<Vec<StagedFile>>,
 }
 

@@ -1,4 +1,4 @@
-//! `shoal car export` and `shoal car import`.
+//! Tests of `shoal car export` and `shoal car import`.
 
 use std::fs::{self, File};
 

@@ -1,4 +1,4 @@
-//! The administrative commands: peers, buckets, users and tokens.
+//! Tests of the commands that manage peers, buckets, users and tokens.
 
 use std::fs;
 

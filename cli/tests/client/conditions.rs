@@ -1,4 +1,4 @@
-//! Preconditions of `update` and `tag` under concurrent changes.
+//! Tests the preconditions of `update` and `tag` under concurrent changes.
 
 use std::fs;
 use std::process::Output;

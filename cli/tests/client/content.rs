@@ -1,4 +1,4 @@
-//! Uploads and downloads by CID: files, trees, ranges and peer failures.
+//! Tests of uploads and downloads by CID: files, trees, ranges and peer failures.
 
 use std::fs;
 use std::io::Write;

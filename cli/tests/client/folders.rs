@@ -1,4 +1,4 @@
-//! Directory trees: `upload`, `sync`, and `download`, `cp` and `mv` with `-r`.
+//! Tests of directory trees: `upload`, `sync`, and `download`, `cp` and `mv` with `-r`.
 
 use std::ffi::OsStr;
 use std::fs;

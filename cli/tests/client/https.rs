@@ -1,4 +1,4 @@
-//! HTTPS endpoints and certificate verification.
+//! Tests of HTTPS endpoints and certificate verification.
 #![expect(clippy::disallowed_methods, reason = "the TLS proxy is a real server")]
 
 use std::fs;

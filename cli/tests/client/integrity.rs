@@ -1,4 +1,5 @@
-//! Failed writes change nothing, uploads resume, and downloads treat local files as `cp` does.
+//! Tests that failed writes change nothing, uploads resume, and downloads treat local files as `cp`
+//! does.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};

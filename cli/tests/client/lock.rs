@@ -1,4 +1,4 @@
-//! `shoal lock` with a command.
+//! Tests of running a command under `shoal lock`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Saved profiles.
+//! Tests of `shoal login` and saved profiles.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;

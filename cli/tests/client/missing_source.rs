@@ -1,4 +1,4 @@
-//! `sync --delete` with a source that is empty or unmounted, and downloads that leave out objects.
+//! Tests of `sync --delete` with an empty or unmounted source, and of downloads that omit objects.
 
 use std::fs;
 

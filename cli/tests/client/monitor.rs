@@ -1,4 +1,4 @@
-//! `top`, `doctor`, and output that differs on a terminal.
+//! Tests of `top`, `doctor`, and output that differs on a terminal.
 
 use std::io::{Read, Write};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Commands that address objects by name.
+//! Tests of the commands that address objects by name.
 
 use std::fs;
 use std::process::Stdio;
@@ -225,7 +225,7 @@ fn stat_counts_total_and_new_blocks() {
     let (peer, home) = (FakePeer::start(), home());
     let mut bytes = bytes_of(2, 3 * MIB);
     let before = peer.add_file(&bytes).cid;
-    // The second MiB twice, and a new end.
+    // Append a duplicate of the second leaf and a new final leaf.
     bytes.extend_from_within(MIB..2 * MIB);
     bytes.extend([1, 2, 3]);
     let root = peer.add_file(&bytes);

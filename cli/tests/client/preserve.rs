@@ -1,4 +1,4 @@
-//! `--preserve`: modes and modification times.
+//! Tests that `--preserve` keeps file modes and modification times.
 
 use std::os::unix::fs::MetadataExt;
 

@@ -1,4 +1,4 @@
-//! Usage errors, suggestions and completions.
+//! Tests of usage errors, suggestions and shell completions.
 
 use crate::fake::FakePeer;
 use crate::{DeadPeer, assert_exit, command, home, shoal, text};

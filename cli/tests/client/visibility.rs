@@ -1,4 +1,5 @@
-//! How `stat`, listings, `publish` and `bucket` report visibility, bucket modes and object lock.
+//! Tests how `stat`, listings, `publish` and `bucket` report visibility, bucket modes and object
+//! lock.
 
 use serde_json::{Value, json};
 

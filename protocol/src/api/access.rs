@@ -1,4 +1,4 @@
-//! Users, tokens and sessions.
+//! HTTP API types for users, tokens and sessions.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Usable space: how much data the cluster can store with its replication factor and zones.
+//! Reports how much data the cluster can store with its replication factor and zones.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Remote clusters and their catalogs.
+//! HTTP API types for remote clusters and their catalogs.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The cluster, its peers and join tickets.
+//! HTTP API types for the cluster, its peers and join tickets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

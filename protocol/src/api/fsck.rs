@@ -1,4 +1,4 @@
-//! Reports of lost and under-replicated data.
+//! HTTP API types that report lost and under-replicated data.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Cluster health: what works now, and how many more peers can fail.
+//! Assesses whether the cluster can serve requests, and how many more peers can fail.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

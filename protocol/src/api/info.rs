@@ -1,5 +1,5 @@
-//! Objects and buckets together with everything that decides who can read them and how long they
-//! are kept. Each type adds fields to an older type of the same JSON document.
+//! HTTP API types that describe objects and buckets with their visibility and retention settings.
+//! Each adds fields to an older type of the same JSON document.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Exclusive locks, granted in FIFO order.
+//! HTTP API types for exclusive locks, which are granted in FIFO order.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -102,7 +102,7 @@ impl From<&Fault> for Problem {
 impl From<Problem> for Fault {
     fn from(problem: Problem) -> Self {
         Self {
-            // A kind of a later version is at least known to be a failure.
+            // A newer peer may send an error kind that this build does not know.
             kind: Kind::from_name(&problem.kind).unwrap_or(Kind::Internal),
             detail: problem.detail,
             retry_after: problem.retry_after_ms.map(Duration::from_millis),

@@ -1,4 +1,4 @@
-//! Objects, their versions, and the buckets they are in.
+//! HTTP API types for objects, versions, buckets and uploads.
 
 use std::collections::BTreeMap;
 

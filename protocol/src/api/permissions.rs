@@ -1,4 +1,4 @@
-//! Restricted users, grants, token expiry and the audit log.
+//! HTTP API types for restricted users, grants, token expiry and the audit log.
 //!
 //! Several types here add fields to an older type of the same JSON document. Requests omit new
 //! fields that have their default, so that older peers accept them.

@@ -1,4 +1,4 @@
-//! A peer's job queue.
+//! HTTP API types that report the state of a peer's job queue.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ pub struct Queue {
     pub dead_letters: Vec<DeadLetter>,
 }
 
-/// Dead letters that are shown.
+/// Maximum number of permanently failed jobs in a response.
 const LETTERS_MAX: usize = 1_000;
 
 impl Queue {

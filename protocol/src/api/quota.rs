@@ -1,4 +1,4 @@
-//! User quotas and usage.
+//! HTTP API types for user quotas and usage.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

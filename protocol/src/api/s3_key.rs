@@ -1,4 +1,4 @@
-//! S3 access keys.
+//! HTTP API types for S3 access keys.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! Search results.
+//! HTTP API types for search results.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Cluster-wide settings and upgrades.
+//! HTTP API types for cluster-wide settings and upgrades.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

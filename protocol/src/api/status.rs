@@ -1,4 +1,4 @@
-//! A snapshot of the cluster's health and load.
+//! HTTP API types for a snapshot of the cluster's health and load.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,4 @@
-//! User metadata: the name-value pairs that S3 sends as `x-amz-meta-*` headers.
+//! HTTP API types for user metadata: the name-value pairs that S3 sends as `x-amz-meta-*` headers.
 
 use std::collections::BTreeMap;
 

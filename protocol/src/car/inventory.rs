@@ -36,7 +36,7 @@ pub struct CarSummary {
 struct Record {
     /// `None` until the block appears.
     len: Option<u32>,
-    /// Its part of [`CarInventory::links`].
+    /// The range of its links in [`CarInventory::links`].
     links: Range<u32>,
     is_v0: bool,
     /// The size of its DAG, once that is known to be complete.

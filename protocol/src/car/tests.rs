@@ -1,4 +1,4 @@
-//! Tests of the codec and the completeness check.
+//! Tests of the CAR codec and completeness check.
 
 use bytes::Bytes;
 

@@ -151,8 +151,8 @@ pub const CATALOG_TRIAL: Duration = Duration::from_secs(7 * 24 * 3600);
 pub const CATALOG_RESIDENCY_MIN: Duration = Duration::from_secs(3600);
 
 /// Unused catalogs that displaced others share one eighth of the quota. An attacker who creates
-/// many clusters can evict no more than that per [`CATALOG_TRIAL`]. If they hold a larger share of
-/// the slots, the last of them make way for new clusters.
+/// many clusters can evict no more than that per [`CATALOG_TRIAL`]. If new clusters fill more than
+/// this share of a full registry, the most recently admitted can be evicted.
 pub const CATALOG_TRIAL_SHARE: u64 = 8;
 
 /// How long a cluster may be silent before its entries are deleted. This outlasts a long shutdown.

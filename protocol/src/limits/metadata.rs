@@ -75,8 +75,8 @@ pub const BUCKET_SCAN_STEP: usize = super::META_EFFECTS_MAX / 4;
 /// Buckets and pins counted per command after the upgrade to level 3. Each takes a few reads.
 pub const USAGE_COUNT_STEP: usize = 512;
 
-/// Entries up to which public buckets may fill the catalog. Other clusters cannot search a larger
-/// one.
+/// Catalog size beyond which public buckets add no entries. Other clusters cannot search a larger
+/// catalog.
 pub const CATALOG_ENTRIES_MAX: u64 = super::SUMMARY_NAMES_MAX as u64;
 
 /// Users per cluster.

@@ -45,7 +45,7 @@ impl Membership {
     /// Returns the detector for the peer that `own` describes.
     ///
     /// # Errors
-    /// Those of [`GossipEntry::validate`].
+    /// Fails if `own` does not pass [`GossipEntry::validate`].
     pub fn new(
         mut own: GossipEntry,
         config: Config,

@@ -82,7 +82,7 @@ pub enum AccessOp {
         /// Its lifetime in milliseconds, counted from the command's time.
         ttl_ms: u64,
     },
-    /// Makes every object of a bucket public, or ends that. For the bucket's owner.
+    /// Makes a whole bucket public, or private again. For the bucket's owner.
     SetBucketPublic {
         /// The bucket.
         bucket: BucketName,

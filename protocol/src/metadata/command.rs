@@ -42,7 +42,7 @@ pub enum Actor {
 }
 
 impl Actor {
-    /// Returns the user; `None` for the peers themselves.
+    /// Returns the user, or `None` if a peer issued the command on its own behalf.
     #[must_use]
     pub const fn user(&self) -> Option<&UserName> {
         match self {
@@ -438,7 +438,7 @@ pub enum Op {
         secret_hash: [u8; 32],
         /// When it expires, on the wall clock.
         expires: WallTime,
-        /// A note on whom it is for.
+        /// A description of the ticket's purpose.
         label: Label,
     },
     /// Revokes a join ticket. For administrators.
@@ -454,7 +454,7 @@ pub enum Op {
         /// time.
         member: Member,
     },
-    /// Changes a member. For administrators.
+    /// Changes a member's name, zone or capacity. For administrators.
     SetMember {
         /// The member's Raft id.
         raft_id: u64,
@@ -521,7 +521,7 @@ pub enum Op {
     /// Stores the key that signs the catalog. It must be the key from which the cluster id was
     /// derived.
     SetCatalogKey {
-        /// The secret: [`crate::catalog::ClusterKey::from_seed`].
+        /// The secret seed for [`crate::catalog::ClusterKey::from_seed`].
         seed: ClusterSeed,
     },
     /// Publishes or unpublishes the actor's pin.

@@ -1,4 +1,4 @@
-//! Feature levels, pausing garbage collection, and the recovery command.
+//! Tests of feature levels, pausing garbage collection, and the recovery command.
 
 use super::testing::{World, member, object, put, upload};
 use super::{

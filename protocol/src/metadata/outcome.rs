@@ -63,7 +63,7 @@ pub enum Outcome {
     },
     /// A session was opened.
     SessionOpened {
-        /// Its number: the first eight bytes of its uploads, big-endian.
+        /// The session number. It forms the first eight bytes (big-endian) of its upload ids.
         session: u64,
     },
     /// A lease was granted or renewed.

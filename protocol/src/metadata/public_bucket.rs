@@ -20,8 +20,8 @@ pub(super) struct PublicBucket {
 }
 
 impl PublicBucket {
-    /// Returns false for a row from an earlier time that the bucket was public. Remote clusters have
-    /// dropped that entry, and learn of it again only under a new sequence number.
+    /// Returns whether `row` was added since the bucket last became public. Remote clusters have
+    /// dropped older entries, and learn of them again only under a new sequence number.
     pub(super) const fn covers(&self, row: &Published) -> bool {
         row.sequence > self.since
     }

@@ -19,7 +19,7 @@ pub struct Reference {
     pub size: u64,
     /// The upload that owns the blocks.
     pub upload: OwnerId,
-    /// Whether it becomes an object that must be a file.
+    /// Whether the command creates a file object, so that the content must not be a directory.
     pub is_named: bool,
 }
 

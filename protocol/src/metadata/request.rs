@@ -59,7 +59,7 @@ pub enum RequestParams<'a> {
         /// Its root.
         root: Cid,
     },
-    /// The user metadata of an object. It refines the id that was derived for [`Self::Put`].
+    /// An object's user metadata, which is mixed into the id derived for [`Self::Put`].
     Metadata(&'a UserMetadata),
 }
 

@@ -227,7 +227,7 @@ mod tests {
             above in prop::collection::vec((key(), prop::option::of(key())), 0..20),
             scans in prop::collection::vec((key(), prop::option::of(key()), 0..12usize), 1..20),
         ) {
-            // Given a draft over a draft, and a plain map changed in the same way.
+            // Apply the same changes to two nested drafts and to a plain map.
             let mut plain: Map = base.clone();
             for (key, value) in below.iter().chain(&above) {
                 match value {

@@ -263,7 +263,7 @@ pub struct Ticket {
     pub secret_hash: [u8; 32],
     /// When it expires, on the wall clock.
     pub expires: WallTime,
-    /// A note on whom it is for.
+    /// A description of the ticket's purpose.
     pub label: Label,
     /// When it was created.
     pub created: WallTime,
@@ -283,7 +283,7 @@ pub enum Due {
         /// Its key.
         key: ObjectKey,
     },
-    /// A ticket that cannot be used any more, by the hash of its secret.
+    /// A ticket that is no longer usable, identified by the hash of its secret.
     Ticket([u8; 32]),
     /// The tombstones of a closed session.
     Session(u64),
@@ -320,11 +320,11 @@ pub struct Totals {
     pub tickets: u64,
     /// Leases.
     pub leases: u64,
-    /// The session that was opened last; sessions are numbered by the log index of their opening.
+    /// The most recently opened session. A session's number is the log index that opened it.
     pub session_last: u64,
 }
 
-/// A public object, as the catalog has it.
+/// The catalog row of a public object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
     /// Its name.

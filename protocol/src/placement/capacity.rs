@@ -1,4 +1,4 @@
-//! How much data fits on a set of peers when each block needs replicas on distinct peers and zones.
+//! Computes how much data fits on a set of peers, given replicas on distinct peers and zones.
 //!
 //! The assigned shares do not matter, because a block that a full peer refuses goes to the next one.
 

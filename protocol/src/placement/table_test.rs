@@ -113,7 +113,7 @@ fn weights_carried_in_the_topology_give_the_same_placement() {
     assert_eq!(moved(&placement, &Placement::new(&tuned)).copies_moved(), 0);
 }
 
-/// Returns by how much the fullest peer is above its fair share, in thousandths of it.
+/// Returns the fullest peer's excess over its fair share, in thousandths of that share.
 fn fullest_above_share(placement: &Placement) -> u64 {
     let above = placement.loads().into_iter().map(|load| {
         let copies = u64::from(load.copies) << 16;

@@ -19,7 +19,7 @@ const WINDOW_REQUESTS: u64 = 32;
 const WINDOW: Duration = Duration::from_secs(1);
 /// A peer that has served no client request for this long is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
-/// The window of an idle peer, which has no latency samples to wait for.
+/// The measurement window of an idle peer. It is short because there are no samples to wait for.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
 /// A window with fewer requests is ignored, since so few clients are affected.
 const WINDOW_REQUESTS_MIN: u64 = 4;

@@ -108,7 +108,7 @@ pub enum UploadOutput {
     /// Report success to the client. Emitted once after `Durable`, when all replicas are stored or
     /// the grace period for late ones ends.
     Acknowledge,
-    /// Every replica was stored or given up. This is the last output.
+    /// Every replica was stored or abandoned. This is the last output.
     Complete,
     /// A block cannot reach its write quorum. This is the last output, and never follows `Durable`.
     FailedUpload {

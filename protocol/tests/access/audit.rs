@@ -1,4 +1,4 @@
-//! The audit log.
+//! Tests of the audit log.
 
 use protocol::limits::AUDIT_LOG_ENTRIES;
 use protocol::metadata::{Access, AuditEntry, query};

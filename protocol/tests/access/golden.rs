@@ -1,4 +1,4 @@
-//! The bytes of the commands, refusals and rows that level 2 added. They must never change.
+//! Golden vectors for the commands, refusals and rows of feature level 2. They must never change.
 
 use protocol::WallTime;
 use protocol::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};

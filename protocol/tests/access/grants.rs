@@ -1,4 +1,4 @@
-//! What grants allow, and what stays hidden without one.
+//! Tests of what grants allow, and what stays hidden without one.
 
 use protocol::Kind;
 use protocol::limits::GRANTS_MAX;

@@ -1,4 +1,4 @@
-//! Restricted users, grants, token expiry and the audit log in the metadata state machine.
+//! Tests of restricted users, grants, token expiry and the audit log in the metadata state machine.
 
 mod audit;
 mod golden;

@@ -1,4 +1,4 @@
-//! Public buckets: visibility, the scan, and the catalog's limit.
+//! Tests of public buckets: visibility, the catalog scan and the catalog's size limit.
 
 use bytes::Bytes;
 use protocol::WallTime;
@@ -107,7 +107,7 @@ impl Cluster {
         assert!(!self.is_scanning());
     }
 
-    /// Makes the catalog count other entries, so that it has this much room left.
+    /// Inflates the catalog's entry count so that only `room` more entries fit.
     fn leave_room(&mut self, room: u64) {
         let catalog = Catalog { entries: CATALOG_ENTRIES_MAX - room, ..self.catalog() };
         let bytes = encode("a value", &catalog, usize::MAX).unwrap();

@@ -1,4 +1,4 @@
-//! S3 access keys.
+//! Tests of S3 access keys.
 
 use protocol::format::encode;
 use protocol::metadata::{

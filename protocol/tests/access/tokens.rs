@@ -1,4 +1,4 @@
-//! Token expiry.
+//! Tests of token expiry.
 
 use protocol::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX};
 use protocol::metadata::{Actor, Op, Refusal, query};

@@ -1,4 +1,4 @@
-//! Converting, removing and recreating users.
+//! Tests of restricting, removing and recreating users.
 
 use protocol::metadata::{Access, ListQuery, Op, Refusal, Role, query};
 

@@ -1,4 +1,4 @@
-//! The bytes of the commands, refusals and rows of user quotas. They must never change.
+//! Golden vectors for the commands, refusals and rows of user quotas. They must never change.
 
 use protocol::WallTime;
 use protocol::limits::USAGE_COUNT_STEP;

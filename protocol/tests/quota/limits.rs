@@ -1,4 +1,4 @@
-//! What a quota rejects, and what it still allows.
+//! Tests of which commands a quota rejects and which it still allows.
 
 use protocol::metadata::s3::{Origin, PutObject};
 use protocol::metadata::{Access, Op, Outcome, Precondition, Refusal, query};

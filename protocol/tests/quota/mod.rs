@@ -1,4 +1,4 @@
-//! User quotas, and the bucket quota's count of unfinished parts.
+//! Tests of user quotas, and of how bucket quotas count unfinished multipart uploads.
 
 mod golden;
 mod limits;

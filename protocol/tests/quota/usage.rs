@@ -1,4 +1,4 @@
-//! How usage follows deletion, purging, bucket modes, the upgrade and recovery.
+//! Tests of usage accounting across deletion, purging, bucket modes, upgrade and recovery.
 
 use protocol::limits::{S3_UPLOAD_IDLE_MS, USAGE_COUNT_STEP};
 use protocol::metadata::s3::S3Op;

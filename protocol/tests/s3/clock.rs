@@ -1,4 +1,4 @@
-//! No jump of the wall clock shortens a grace period, a retention period or a lifecycle age.
+//! Tests that a wall-clock jump never shortens a grace period, retention period or lifecycle age.
 
 use protocol::WallTime;
 use protocol::metadata::s3::{

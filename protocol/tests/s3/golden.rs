@@ -1,4 +1,4 @@
-//! The bytes of S3 commands, results and rows. They must never change.
+//! Golden vectors for S3 commands, results and rows. They must never change.
 
 use protocol::WallTime;
 use protocol::metadata::s3::*;

@@ -1,4 +1,4 @@
-//! Lifecycle rules: what the scan proposes, and what the state machine then removes.
+//! Tests of lifecycle rules: what the scan proposes, and what the state machine then removes.
 
 use protocol::metadata::s3::{
     BucketChange, Expiration, LifecycleRule, LifecycleScan, RuleFilter, S3Op, VersionChange, query,

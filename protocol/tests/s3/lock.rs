@@ -1,4 +1,4 @@
-//! Object lock, through S3 and native commands.
+//! Tests of object lock under S3 and native commands.
 
 use protocol::metadata::s3::{
     BucketChange, DefaultRetention, Period, Retention, RetentionMode, S3Refusal, VersionChange,

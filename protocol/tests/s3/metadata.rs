@@ -1,4 +1,4 @@
-//! Replacing user metadata.
+//! Tests of replacing an object's user metadata.
 
 use protocol::format::encode;
 use protocol::metadata::s3::{S3Op, S3Refusal, UserMetadata, VersionChange};

@@ -1,4 +1,4 @@
-//! The S3 data model in the metadata state machine.
+//! Tests of the S3 data model in the metadata state machine.
 
 mod clock;
 mod golden;

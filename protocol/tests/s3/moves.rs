@@ -1,4 +1,4 @@
-//! Moves and shared content at feature level 3.
+//! Tests of object moves and shared content at feature level 3.
 
 use protocol::metadata::s3::{Assembly, VersionChange, VersionId};
 use protocol::metadata::{ObjectName, Op, Precondition, Refusal, query};

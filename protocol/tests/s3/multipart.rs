@@ -1,4 +1,4 @@
-//! Multipart uploads: what holds their parts, and what frees them.
+//! Tests of when the parts of a multipart upload are kept and when they are freed.
 
 use protocol::limits::{S3_PART_BYTES_MIN, S3_UPLOAD_IDLE_MS};
 use protocol::metadata::s3::{

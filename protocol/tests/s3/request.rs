@@ -1,4 +1,4 @@
-//! Parsing and authentication of S3 requests. The signatures are the examples of the S3 reference.
+//! Tests of S3 request parsing and authentication, using the S3 reference's example signatures.
 
 use protocol::WallTime;
 use protocol::api::s3::{BodyDecoder, Head, Policy, Rejection, Signature, parse_date};

@@ -1,4 +1,4 @@
-//! Bucket modes, version ids, conditions, and their effect on native commands.
+//! Tests of bucket modes, version ids, conditions, and their effect on native commands.
 
 use protocol::metadata::s3::{
     Condition, EtagMatch, Origin, PageQuery, PutObject, S3Refusal, UserMetadata, VersionChange,

@@ -1,4 +1,4 @@
-//! Each check against a healthy cluster with one defect.
+//! Tests each `shoal doctor` check on an otherwise healthy cluster with one defect.
 
 use protocol::api::{Capacity, Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status};
 use protocol::topology::ReplicaCount;

@@ -72,7 +72,8 @@ impl Step<'_> {
         self.add_member(survivor)?;
         self.revoke_open_tickets()?;
 
-        // Uploads of the lost history now count as dead. Their blocks stay until the operator decides.
+        // Uploads from the lost history now count as dead. Keep their blocks until the operator
+        // resumes garbage collection.
         self.set_flag(keys::GC_PAUSED.to_vec());
         let mut totals = self.totals()?;
         totals.session_last = self.index;
@@ -98,7 +99,7 @@ impl Step<'_> {
         Ok(self.set(keys::RECOVERY.to_vec(), &recovery)?)
     }
 
-    /// The lost history may have used or revoked any of them.
+    /// Revokes all unused tickets, because the lost history may have used or revoked any of them.
     fn revoke_open_tickets(&mut self) -> Result<(), Stop> {
         let limit = usize::try_from(TICKETS_MAX).unwrap_or(usize::MAX);
         let tickets: Vec<Ticket> = table::values(&self.draft, &[keys::table::TICKET], None, limit)?;

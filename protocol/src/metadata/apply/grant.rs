@@ -46,7 +46,7 @@ impl Step<'_> {
         if *access == Access::Manage {
             return Err(invalid("only read and write access can be granted"));
         }
-        // Such a grant would suggest a limit that does not exist.
+        // A grant to an owner or administrator would wrongly suggest that their access is limited.
         if self.existing_user(user)?.role == Role::Admin || record.owner == *user {
             return Err(invalid(format!(
                 "{user} already has full access to bucket {bucket}, as its owner or an administrator"

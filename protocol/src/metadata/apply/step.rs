@@ -64,7 +64,7 @@ pub(super) struct Step<'a> {
     pub(super) clock: Option<ClusterClock>,
     pub(super) privilege: Privilege,
     pub(super) actor: Actor,
-    /// `None` for a peer itself.
+    /// `None` if a peer issued the command on its own behalf.
     principal: Option<Principal>,
 }
 

@@ -22,7 +22,7 @@ use crate::{Cid, OwnerId};
 /// When an upload dies after losing its last reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Release {
-    /// A grace period from now.
+    /// After the grace period, counted from now.
     AfterGrace,
     /// Now, unless the grace period of another reference is still running.
     Now,

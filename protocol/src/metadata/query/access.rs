@@ -1,4 +1,4 @@
-//! Grants, token expiry, pin ownership and the audit log.
+//! Queries for grants, token expiry, pin ownership and the audit log.
 
 use super::page;
 use crate::limits::{GRANTS_MAX, LIST_ROWS_MAX};

@@ -1,4 +1,5 @@
-//! Which blocks stored content needs. Every walk over stored blocks starts from these roots.
+//! Finds the root blocks of pins, object versions and uploads. Every walk over stored blocks starts
+//! from these roots.
 
 use super::content::{ContentName, NamedContent};
 use crate::OwnerId;

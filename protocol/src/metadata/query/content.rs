@@ -1,4 +1,4 @@
-//! Cluster-wide listings of everything that needs blocks: pins, object versions and uploads.
+//! Lists everything in the cluster that references blocks: pins, object versions and uploads.
 
 use core::fmt;
 use core::str::FromStr;
@@ -43,7 +43,7 @@ impl FromStr for ContentCursor {
     }
 }
 
-/// What refers to stored content.
+/// Identifies the pin or object version that references stored content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ContentName {
     /// A pin by this user.
@@ -193,7 +193,7 @@ pub fn committed_uploads(
     rows.iter().map(upload).collect()
 }
 
-/// What can still commit an upload.
+/// Whether any session or lease could still commit an upload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenUploads {
     /// An open session, which may have single-request uploads in progress.
@@ -202,7 +202,8 @@ pub struct OpenUploads {
     pub has_lease: bool,
 }
 
-/// Returns what can still commit an upload of the sessions up to `last_session`. Reads every lease.
+/// Checks for open sessions and uncommitted upload leases with a session number up to
+/// `last_session`. Reads every lease.
 ///
 /// # Errors
 /// [`SourceError`] if the state cannot be read.

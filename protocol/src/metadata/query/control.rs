@@ -1,4 +1,4 @@
-//! The feature level, the timeout preset and the state of disaster recovery.
+//! Queries for the feature level, the timeout preset and the state of disaster recovery.
 
 use crate::metadata::control::Recovery;
 use crate::metadata::keys;

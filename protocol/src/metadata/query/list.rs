@@ -77,7 +77,7 @@ struct Scan<'a> {
     query: &'a ListQuery,
     /// The key prefix of the bucket's rows in the scanned table.
     base: Vec<u8>,
-    /// Older versions were written by a removed user with the owner's name.
+    /// The log index that created the owner. Older versions belong to a removed user of that name.
     since: Option<u64>,
     page: Listing,
     rows: usize,

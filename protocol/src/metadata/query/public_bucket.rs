@@ -1,4 +1,4 @@
-//! Public buckets, their scans, and the resulting visibility of objects.
+//! Queries for public buckets, their catalog scans, and the resulting visibility of objects.
 
 use super::{catalog, object, page};
 use crate::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};

@@ -1,4 +1,4 @@
-//! S3 access keys.
+//! Queries for S3 access keys.
 
 use crate::WallTime;
 use crate::metadata::s3_key::{S3AccessKey, S3Credentials, S3SecretKey};

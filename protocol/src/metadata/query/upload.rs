@@ -29,7 +29,7 @@ pub(in crate::metadata) enum Liveness {
     Open,
     /// This replica has not seen its session open, perhaps because it lags.
     NotOpened,
-    /// Nothing refers to it, and nothing ever will.
+    /// It is unreferenced and can never be referenced again.
     Dead,
 }
 

@@ -1,4 +1,4 @@
-//! Draws the commands that change permissions.
+//! Generates random commands that change permissions.
 
 use super::Generator;
 use crate::metadata::testing::World;

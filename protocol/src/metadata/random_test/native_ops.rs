@@ -1,4 +1,4 @@
-//! Draws the commands of feature level 1.
+//! Generates random commands of feature level 1.
 
 use super::Generator;
 use crate::metadata::testing::{World, content, found, lock_name, member, root};

@@ -1,4 +1,4 @@
-//! Properties that replication and garbage collection rely on, for any sequence of commands.
+//! Tests the properties that replication and garbage collection rely on, with random commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Draws the commands of the S3 data model.
+//! Generates random commands of the S3 data model.
 
 use super::Generator;
 use super::side_tables::{multiparts, versions};

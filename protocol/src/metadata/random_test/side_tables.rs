@@ -1,4 +1,4 @@
-//! Invariants of the tables that S3 and permissions add.
+//! Checks the invariants of the S3 and permission tables.
 
 use std::collections::BTreeSet;
 

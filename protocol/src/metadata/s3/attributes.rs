@@ -1,4 +1,4 @@
-//! What S3 adds to an object version: its id, ETag, headers, user metadata and lock.
+//! The S3 attributes of an object version: its id, ETag, headers, user metadata and object lock.
 
 use core::fmt;
 use core::str::FromStr;
@@ -189,9 +189,9 @@ impl Attributes {
 /// A version together with its attributes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// What the native API sees.
+    /// The version as the native API reports it.
     pub object: ObjectVersion,
-    /// What S3 adds.
+    /// Its S3 attributes.
     pub attributes: Attributes,
 }
 

@@ -1,4 +1,4 @@
-//! Lifecycle rules, and the scan with which the leader finds what they expire.
+//! S3 lifecycle rules, and the leader's scan for the versions and uploads that they expire.
 
 use std::collections::BTreeMap;
 
@@ -138,7 +138,7 @@ fn has_elapsed(
     Ok(clock.now >= start(&clock)?.after_millis(u64::from(days) * DAY_MS))
 }
 
-/// What the scan knows about the newer versions of the key that it is at.
+/// A summary of the current key's newer versions, which the scan has already visited.
 #[derive(Clone, Debug)]
 struct History {
     key: ObjectKey,

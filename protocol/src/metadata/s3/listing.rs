@@ -1,4 +1,4 @@
-//! Pages of the tables that have several rows per key: versions and multipart uploads.
+//! Paginates the tables that have several rows per key: versions and multipart uploads.
 
 use serde::de::DeserializeOwned;
 

@@ -1,4 +1,5 @@
-//! Multipart uploads. Each part is a file of its own, and the finished object shares its leaves.
+//! The records of S3 multipart uploads. Each part is stored as a separate file DAG, and the
+//! finished object reuses the parts' leaves.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -65,7 +66,7 @@ pub struct ListedPart {
     pub checksum: Option<Checksum>,
 }
 
-/// Returns the listed ones of the `stored` parts, which are sorted by number.
+/// Selects the `listed` parts from `stored`, which must be sorted by part number.
 ///
 /// # Errors
 /// Fails if the list is not ascending, or names a part that is missing, different or too small.
@@ -88,7 +89,7 @@ pub fn select_parts(stored: &[Part], listed: &[ListedPart]) -> Result<Vec<Part>,
     }
 }
 
-/// What remains of a part after completion.
+/// The details of a part that are kept after the upload completes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartSummary {
     /// Its size in bytes.

@@ -1,4 +1,4 @@
-//! Keeps the side tables in step with versions and buckets, whichever API changes them.
+//! Keeps the S3 side tables consistent with versions and buckets, whichever API changes them.
 //!
 //! No hook writes anything for a bucket or version that has no S3 state.
 

@@ -1,4 +1,5 @@
-//! Multipart uploads: each part holds an upload of its own until the due list frees it.
+//! Applies the S3 multipart commands. Each part references its own upload, which keeps its blocks
+//! until the due list (scheduled removals) releases it.
 
 use crate::limits::{S3_PARTS_MAX, S3_UPLOAD_IDLE_MS, S3_UPLOADS_MAX};
 use crate::metadata::access::Access;

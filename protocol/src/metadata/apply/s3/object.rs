@@ -117,7 +117,8 @@ impl Step<'_> {
         }
         let is_versioned = query::config(&self.draft, bucket)?.versioning.is_configured();
         let exists = found.is_some_and(|found| !found.object.is_delete_marker());
-        // Like S3, an unconditional delete in a versioned bucket adds a marker even to nothing.
+        // As in S3, an unconditional delete in a versioned bucket adds a marker even if the key
+        // does not exist.
         if exists || (is_versioned && *condition == Condition::default()) {
             self.mark_deleted(&record, key)?;
             if is_versioned {
@@ -185,7 +186,7 @@ impl Step<'_> {
         if let VersionChange::Tags(tags) = change {
             let tagged = ObjectVersion { tags: tags.clone(), ..found.object.clone() };
             if self.current(bucket, key)?.is_some_and(|current| current.version == number) {
-                // Search, the catalog and native preconditions notice a change by its number.
+                // Search, the catalog and native preconditions detect changes by version number.
                 let tagged = ObjectVersion { version: self.index, ..tagged };
                 self.amend_version(bucket, key, &found.object, &tagged)?;
             } else {
