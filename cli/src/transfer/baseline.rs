@@ -2,7 +2,8 @@
 //! emptied source from a missing one.
 //!
 //! A baseline is a JSON file in the user's cache directory, one per pair of directory and remote
-//! folder. Without it no empty source is trusted, so losing it never causes a deletion.
+//! folder. Without a baseline, a sync treats every empty source as missing, so losing the file
+//! never causes a deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder};
@@ -23,7 +24,8 @@ pub(super) const ROOT: &str = "";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Baseline {
-    /// Distinguishes the bucket from a recreated one, and from its namesake in another cluster.
+    /// The bucket's creation time. It distinguishes the bucket from a recreated one, and from a
+    /// bucket with the same name in another cluster.
     pub(super) bucket_created: Option<String>,
     pub(super) layout: Layout,
 }
@@ -31,7 +33,7 @@ pub(super) struct Baseline {
 /// The identities of local directories at one moment.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Layout {
-    /// By relative path.
+    /// The identity of each directory, keyed by its path relative to the synced directory.
     pub(super) directories: BTreeMap<String, DirectoryId>,
     /// Mount points: relative paths within the tree, and absolute paths above it.
     pub(super) mounts: BTreeSet<String>,
@@ -41,7 +43,8 @@ pub(super) struct Layout {
 pub(super) struct DirectoryId {
     file_system: u64,
     inode: u64,
-    /// File systems reuse the inode numbers of deleted directories.
+    /// The creation time. It is needed because file systems reuse the inode numbers of deleted
+    /// directories.
     created: Option<Duration>,
 }
 
@@ -65,7 +68,8 @@ impl Baseline {
 
     fn write(&self, sync: SyncContext<'_>) -> io::Result<()> {
         let (path, bytes) = (file_path(sync)?, serde_json::to_vec(self)?);
-        // The cache may itself be synced, and must then not change on every run.
+        // Skip the write if nothing changed. The cache may be inside a synced directory, where a
+        // rewrite would show up as a change on every run.
         if fs::read(&path).is_ok_and(|stored| stored == bytes) {
             return Ok(());
         }
@@ -129,7 +133,8 @@ impl Layout {
     }
 }
 
-/// Unlike a device number, this ID survives a reboot on most file systems that have one.
+/// Returns the file system ID from `statvfs`. Unlike a device number, it survives a reboot on most
+/// file systems that have one.
 fn file_system_id(path: &Path) -> Option<u64> {
     rustix::fs::statvfs(path).ok().map(|stats| stats.f_fsid).filter(|id| *id != 0)
 }

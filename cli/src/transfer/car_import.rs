@@ -107,7 +107,7 @@ struct CarReader<'a> {
     buffer: Vec<u8>,
     decoder: CarDecoder,
     inventory: CarInventory,
-    /// Distinct blocks so far.
+    /// The number of distinct blocks read so far.
     blocks: u64,
 }
 

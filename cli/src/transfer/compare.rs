@@ -15,8 +15,9 @@ use super::source::open_regular;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
 
-/// Whether the file at `path` has the content of `remote`. An unreadable side counts as different,
-/// so that the transfer either replaces it or reports the error.
+/// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
+/// they count as different, so that the transfer either replaces the unreadable copy or reports the
+/// error.
 pub(super) async fn is_identical(
     endpoints: &Endpoints,
     path: &Path,

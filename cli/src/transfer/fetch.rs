@@ -30,7 +30,8 @@ use crate::client::origin::Origin;
 use crate::failure::io_fault;
 use crate::output::Progress;
 
-/// Pieces queued for the writer. They smooth over a slow disk and total at most 4 MiB.
+/// The most pieces that can be queued for the writer thread. The queue absorbs brief disk stalls
+/// and holds at most 4 MiB.
 const PIECES_TO_WRITE: usize = 4;
 
 /// Why a download failed.
@@ -50,8 +51,8 @@ pub(crate) struct Fetch<'a> {
     pub(crate) cid: Cid,
     /// The verified root block.
     pub(crate) root: Bytes,
-    /// The path from the downloaded directory's root to this file's parent. Empty for a single
-    /// file.
+    /// The CIDs on the path from the downloaded directory's root to this file's parent. Empty for a
+    /// single file.
     pub(crate) ancestors: &'a [Cid],
     pub(crate) range: ByteRange,
     /// The limit on bytes that are in flight or waiting to be written in order.
@@ -64,7 +65,7 @@ pub(crate) struct Fetch<'a> {
 pub(crate) struct DownloadSize {
     /// The size of the output.
     pub(crate) bytes: u64,
-    /// How much of it came from an interrupted download.
+    /// The number of output bytes that were reused from an interrupted download.
     pub(crate) bytes_resumed: u64,
 }
 
@@ -102,8 +103,8 @@ impl Fetch<'_> {
 
     /// Writes the file to `output`.
     ///
-    /// `leftover` is the number of unverified bytes already in `output`, or 0 if that is not
-    /// readable. They are truncated at the first mismatch.
+    /// `leftover` is the number of unverified bytes already in `output`, or 0 if `output` is not
+    /// readable. The output is truncated at the first leaf that does not match its CID.
     ///
     /// # Errors
     /// Fails if a block is unavailable, the DAG is inconsistent, or a write fails.
@@ -161,7 +162,7 @@ impl Fetch<'_> {
             let Some(bytes) = is_present.then(|| leaf_at(output, resumed, needed)).flatten() else {
                 return Ok((resumed, Some(needed)));
             };
-            // The leaf is not requested, so discard its path.
+            // The leaf came from the local file and needs no request, so discard its DAG path.
             paths.to(needed.cid).map_err(|error| self.malformed(&error))?;
             reader.supply(needed.cid, bytes).map_err(|error| self.malformed(&error))?;
             while let Some(bytes) = reader.next_bytes() {
@@ -199,7 +200,7 @@ impl Fetch<'_> {
                     || bytes_in_flight + reader.bytes_ready() < self.window_bytes)
             {
                 let Some(needed) = first.take().or_else(|| reader.next_wanted()) else { break };
-                // The same block in several places is fetched once.
+                // A block that occurs at several offsets in the file is fetched only once.
                 if !requested.insert(needed.cid) {
                     continue;
                 }

@@ -1,5 +1,5 @@
-//! Decides which deletions a sync may make: none for a source that looks missing, and none at all
-//! beyond `--max-delete`.
+//! Decides which deletions a sync may make. A sync deletes nothing under a source directory that
+//! looks missing, and nothing at all if the number of deletions exceeds `--max-delete`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ pub(super) fn is_within_limit(sync: SyncContext<'_>, count: usize) -> bool {
     false
 }
 
-/// Returns whether a remote folder without files was emptied, and reports a failure if it may be
-/// the wrong one instead.
+/// Returns whether an empty remote folder can be trusted to have been emptied on purpose. Reports a
+/// failure if the user may have named the wrong cluster or bucket instead.
 pub(super) async fn is_remote_emptied(sync: SyncContext<'_>) -> bool {
     let recorded = Baseline::load(sync).bucket_created;
     if sync.trust_source
@@ -43,9 +43,9 @@ pub(super) async fn is_remote_emptied(sync: SyncContext<'_>) -> bool {
 /// Why a local directory may not be the one that the remote objects came from.
 #[derive(Clone, Copy, Debug)]
 enum Suspicion<'a> {
-    /// It was on the file system with this mount point.
+    /// The directory was on the file system at this mount point, which is no longer mounted.
     Unmounted(&'a str),
-    /// It has no files, and no sync has seen files in it.
+    /// The directory has no files, and no earlier sync has seen files in it.
     Empty,
 }
 
@@ -66,8 +66,9 @@ impl SourceCheck {
         Ok(Self { baseline, before })
     }
 
-    /// Reports the directories that look missing and saves the new baseline. Of the `extraneous`
-    /// keys, which the complete `scan` lacks, returns those that were really removed.
+    /// Reports the directories that look missing and saves the new baseline. `extraneous` holds the
+    /// remote keys that are absent from `scan`, which must be complete. Returns the keys whose
+    /// local files were really deleted, omitting those under a directory that looks missing.
     pub(super) async fn finish<'k>(
         self,
         sync: SyncContext<'_>,

@@ -19,7 +19,7 @@ use crate::output;
 /// How long after its last request an interrupted upload can be resumed.
 pub(super) const RESUME_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
-/// A locked journal. Without a file it records nothing.
+/// A journal that this process has locked. If `file` is `None`, writes to the journal are ignored.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     file: Option<File>,

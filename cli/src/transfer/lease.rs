@@ -28,7 +28,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Begins an upload that expires `ttl` after its last request, or after the peer's default.
+    /// Begins an upload that expires `ttl` after its last request. If `ttl` is `None`, the peer
+    /// uses its default.
     pub(super) async fn begin(
         endpoints: &Endpoints,
         operation: &str,

@@ -29,7 +29,8 @@ use protocol::{Fault, Kind};
 
 use crate::client::endpoint::Endpoints;
 
-/// Attempts for a file of a tree that changes while it is read, or meets a peer failure.
+/// The most attempts to transfer one file of a tree. The client retries if the file changes while
+/// it is read, or if a peer fails.
 const FILE_ATTEMPTS_MAX: u32 = 3;
 
 /// The context shared by push and pull syncs.

@@ -19,7 +19,8 @@ const NAME_BYTES_MAX: usize = 143;
 /// Linux limit for the value of an extended attribute, and for the list of names.
 const XATTR_BYTES_MAX: usize = 64 << 10;
 
-/// Returns what is at `path`, without following a symlink.
+/// Returns the metadata of `path` without following a symlink, or `None` if the path does not
+/// exist.
 pub(crate) fn existing(path: &Path) -> Result<Option<Metadata>, Fault> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -65,8 +66,9 @@ pub(super) struct PartialFile {
 }
 
 impl PartialFile {
-    /// Opens or creates the partial file of `target`. `content` identifies what it will hold.
-    /// The commit applies `attributes`.
+    /// Opens or creates the partial file of `target`. `content` identifies the data being
+    /// downloaded and becomes part of the file name. [`Self::commit`] applies `attributes` to the
+    /// file.
     pub(super) fn open(
         target: &Path,
         content: &str,
@@ -83,7 +85,8 @@ impl PartialFile {
             let (target, path) = (target.display(), path.display());
             Fault::new(Kind::Conflict, format!("cannot write {target}: {path} {reason}"))
         };
-        // A file that may end up private must be private from its first byte.
+        // The final mode may be restrictive, so other users must not be able to read the partial
+        // file in the meantime.
         let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
         let mode = Mode::from_raw_mode(if is_replacement || attributes.mode().is_some() {
             0o600
@@ -124,7 +127,8 @@ impl PartialFile {
         self.file.set_len(0).map_err(|error| io_fault("cannot write", &self.path, &error))
     }
 
-    /// Syncs the file and renames it. Without `replace`, fails if the target exists by now.
+    /// Syncs the file to disk and renames it to the target. Without `replace`, fails if the target
+    /// exists at the time of the rename.
     pub(super) fn commit(self, replace: bool) -> Result<(), Fault> {
         if replace && let Some(old) = existing(&self.target)?.filter(Metadata::is_file) {
             self.inherit(&old);
@@ -158,7 +162,8 @@ impl PartialFile {
                 rustix::fs::fsetxattr(&self.file, name, &value[..length], XattrFlags::empty()).ok();
             }
         }
-        // Another group must not gain the old group's access.
+        // If the old group cannot be kept, clear the group bits, so that a different group does not
+        // gain its access.
         let mask = if fchown(&self.file, None, Some(old.gid())).is_ok() { 0o777 } else { 0o707 };
         drop(self.file.set_permissions(Permissions::from_mode(old.mode() & mask)));
         drop(fchown(&self.file, Some(old.uid()), None));

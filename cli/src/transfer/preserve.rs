@@ -36,7 +36,7 @@ pub(super) fn of_file(metadata: &Metadata) -> FileAttributes {
     FileAttributes::of_stat(metadata.mode(), metadata.mtime(), metadata.mtime_nsec())
 }
 
-/// Returns the attributes that a version of an object records.
+/// Returns the mode and modification time stored in the user metadata of an object version.
 pub(crate) async fn of_object(
     endpoints: &Endpoints,
     name: &Name,
@@ -50,7 +50,8 @@ pub(super) fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
     Fault::new(Kind::Invalid, format!("cannot download {name} with --preserve: {error}"))
 }
 
-/// Gives a file the attributes that are recorded, and leaves the others.
+/// Sets the file's modification time and mode from `attributes`. An attribute that is absent from
+/// `attributes` is left unchanged.
 pub(super) fn apply(attributes: FileAttributes, file: &File) -> io::Result<()> {
     if let Some((tv_sec, tv_nsec)) = attributes.mtime() {
         let times = Timestamps {
@@ -62,7 +63,8 @@ pub(super) fn apply(attributes: FileAttributes, file: &File) -> io::Result<()> {
     attributes.mode().map_or(Ok(()), |mode| file.set_permissions(Permissions::from_mode(mode)))
 }
 
-/// Records attributes in an object that still has the content `cid`. Keeps its other metadata.
+/// Stores `attributes` in an object's user metadata and keeps its other metadata. Fails if the
+/// object's CID is no longer `cid`.
 pub(super) async fn update_object(
     endpoints: &Endpoints,
     name: &Name,

@@ -27,7 +27,8 @@ use crate::output::Progress;
 /// Bytes in flight per file.
 const WINDOW_BYTES: u64 = 4 << 20;
 
-/// Syncs, and records a complete copy as the baseline of later syncs in either direction.
+/// Runs the sync. If the copy is complete, saves it as the baseline for later syncs in either
+/// direction.
 pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     let remote = download(sync, true).await?;
     if has_files(&remote) && sync.report.status().is_ok() {
@@ -39,8 +40,9 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Downloads the folder and returns its listing. Fails only if a side cannot be listed at all; other
-/// failures go to the report. Without `replace`, a local file with different content is a failure.
+/// Downloads the folder and returns its listing. Fails only if the folder or the local directory
+/// cannot be listed at all; other failures go to the report. Without `replace`, a local file with
+/// different content is reported as a failure.
 pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<RemoteFiles, Fault> {
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
     let mut remote = match folder.list(endpoints, sync.filter, sync.preserve).await? {
@@ -98,7 +100,7 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     Ok(remote)
 }
 
-/// Whether a listing has more than folder markers.
+/// Whether a listing contains any object that is not a folder marker.
 fn has_files(remote: &RemoteFiles) -> bool {
     remote.keys().any(|key| !key.ends_with('/'))
 }
@@ -145,8 +147,8 @@ fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSe
 
 type Deletions<'a> = Vec<(&'a str, EntryKind)>;
 
-/// Returns the local entries that the source lacks, children first: those that are in the way of a
-/// download, and all others.
+/// Returns the local entries that are absent from the remote folder, with children before their
+/// parents. The first list holds the entries that block a download, and the second holds the rest.
 fn extraneous<'a>(
     local: &'a Scan,
     remote: &RemoteFiles,
@@ -180,7 +182,7 @@ async fn delete(sync: SyncContext<'_>, entries: &Deletions<'_>) {
         let removed = match kind {
             _ if sync.dry_run => Ok(()),
             EntryKind::Directory => fs::remove_dir(&path),
-            // The next run resumes from it.
+            // After a failure, keep the partial file so that the next run can resume from it.
             EntryKind::Partial if sync.report.first_failure().is_some() => Ok(()),
             EntryKind::Partial => partial::remove_abandoned(&path),
             EntryKind::File { .. } => fs::remove_file(&path),
@@ -276,7 +278,8 @@ impl Puller<'_> {
         fetch.save(path, self.replace, attributes).await.map(drop)
     }
 
-    /// Creates the directories above a file. Returns false if a dry run left one missing.
+    /// Creates the parent directories of a file. Returns false if one is missing and this is a dry
+    /// run, which creates nothing.
     fn create_parents(&self, relative: &str, target: &Path) -> Result<bool, Fault> {
         for parent in parents(relative) {
             let path = self.sync.directory.join(parent);

@@ -16,10 +16,12 @@ use crate::args::{Labels, Match, Preconditions, Storage};
 use crate::client::metadata::read_for_update;
 use crate::client::request::ApiRequest;
 
-/// Fails only if a side cannot be listed at all. Other failures go to the report.
+/// Runs the sync. Fails only if the local directory or the remote folder cannot be listed at all.
+/// Other failures go to the report.
 pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
     let SyncContext { endpoints, directory, folder, filter, report, jobs, .. } = sync;
-    // Remote first: an object created after the local scan must not look extraneous.
+    // List the remote folder first. Otherwise an object created after the local scan would look
+    // extraneous and could be deleted.
     let remote = match folder.list(endpoints, filter, sync.preserve).await {
         // The first upload creates the bucket.
         Err(fault) if fault.kind == Kind::NotFound => None,
@@ -78,7 +80,8 @@ async fn push_file(
 ) -> Result<(), Fault> {
     let SyncContext { endpoints, report, .. } = sync;
     let (path, name) = (sync.directory.join(relative), sync.folder.name(relative)?);
-    // Read before the content, so that a newer time is never recorded for older content.
+    // Read the attributes before the content, so that a newer modification time is never recorded
+    // for older content.
     let attributes = sync.preserve.then(|| path.metadata().ok()).flatten();
     let attributes = attributes.as_ref().map(preserve::of_file);
     if let Some(listed) = listed
@@ -128,7 +131,8 @@ async fn push_file(
     Ok(())
 }
 
-/// Whether the source definitely lacks this key. False at or below a skipped path.
+/// Whether the local directory definitely has no file for this key. Returns false if the scan
+/// skipped the key's path or one of its parents.
 fn is_extraneous(local: &Scan, key: &str) -> bool {
     let kind = |path: &str| local.entries.get(path).copied();
     let is_opaque = |path: &str| {

@@ -31,7 +31,7 @@ pub(crate) struct RemoteFile {
     pub(super) attributes: Result<FileAttributes, Box<InvalidAttribute>>,
 }
 
-/// Objects by key relative to their folder.
+/// The objects of a folder, indexed by their keys relative to that folder.
 pub(crate) type RemoteFiles = BTreeMap<String, RemoteFile>;
 
 impl RemoteFile {
@@ -67,12 +67,13 @@ impl Folder {
         self.0.bucket == other.0.bucket && other.0.prefix.starts_with(&self.0.prefix)
     }
 
-    /// Returns the object at a relative key.
+    /// Returns the full name of the object with this relative key.
     pub(crate) fn name(&self, relative: &str) -> Result<Name, Fault> {
         self.0.join(relative).map_err(|reason| Fault::new(Kind::Invalid, reason))
     }
 
-    /// Returns the name of a listed object, even if no URL can hold its key.
+    /// Returns the full name of a listed object. Unlike [`Self::name`], this accepts a key that
+    /// cannot be represented in a URL.
     pub(super) fn listed_name(&self, relative: &str) -> Name {
         Name { bucket: self.0.bucket.clone(), key: format!("{}{relative}", self.0.prefix) }
     }
@@ -122,8 +123,9 @@ impl Folder {
         list_request(&self.0, false).parameter("limit", 1).execute(endpoints).await
     }
 
-    /// Runs `work` again after a transient failure; its argument is true on a retry. If the whole
-    /// cluster is unavailable, stops the command, because every other file would time out too.
+    /// Runs `work` and retries it after a transient failure. The argument of `work` is true on a
+    /// retry. If the whole cluster is unavailable, stops the command, because every other file
+    /// would time out too.
     pub(crate) async fn retrying<T>(
         &self,
         endpoints: &Endpoints,

@@ -22,7 +22,7 @@ struct Summary {
     bytes: u64,
     dry_run: bool,
     failures: Vec<String>,
-    /// The skipped objects that a download lacks.
+    /// The objects that a download skipped, which leave the local copy incomplete.
     omitted: Vec<String>,
     /// What a dry run would do.
     planned: Vec<PlannedAction>,
@@ -50,7 +50,7 @@ impl Report {
         Self { keep_going, ..Self::default() }
     }
 
-    /// Returns a report that lists transfers and deletions as planned.
+    /// Returns a report for a dry run, which lists the transfers and deletions that it would make.
     pub(crate) fn dry_run() -> Self {
         let report = Self::new(true);
         report.summary.borrow_mut().dry_run = true;
@@ -76,7 +76,8 @@ impl Report {
         }
     }
 
-    /// Prints a result. A closed pipe does not stop the work, or exit status 0 would be wrong.
+    /// Prints a result. A closed stdout pipe does not stop the command, because it would then exit
+    /// with status 0 without having finished its work.
     pub(crate) fn line(&self, line: &str) {
         if let Err(Failure::Error(fault)) = self.print(|| output::line(&output::plain(line))) {
             self.fail(fault);
@@ -171,7 +172,8 @@ impl Report {
         status.and(printed)
     }
 
-    /// Ends the command with the exit status of the first failure, or else of an omission.
+    /// Returns the command's exit status: that of the first failure, or a conflict if nothing
+    /// failed but an object was omitted.
     pub(crate) fn status(&self) -> Result<(), Failure> {
         let omission = (!self.summary.borrow().omitted.is_empty()).then_some(Kind::Conflict);
         let kind = self.first_failure.get().map(|fault| fault.kind).or(omission);

@@ -19,9 +19,9 @@ use crate::client::request::ApiRequest;
 /// Smaller files are sent in one request, which takes fewer metadata commits.
 const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
 
-/// Returns how many blocks of a file may be unacknowledged. Each spends several round trips between
-/// peers, so more of them fill a distant link better. A resumed upload sends them twice, so only
-/// large files get the maximum.
+/// Returns how many blocks of a file may be in flight without an acknowledgement. Each block takes
+/// several round trips between peers, so a larger window makes better use of a high-latency link. A
+/// resumed upload must send the unacknowledged blocks again, so only large files get the maximum.
 fn blocks_in_flight(file_bytes: u64) -> usize {
     usize::try_from(file_bytes / (16 << 20)).unwrap_or(usize::MAX).clamp(8, BLOCK_REQUESTS_MAX)
 }
@@ -31,18 +31,19 @@ fn blocks_in_flight(file_bytes: u64) -> usize {
 pub(super) struct StagedFile {
     pub(super) root: Root,
     pub(super) lease: Lease,
-    /// The lease may also hold blocks of an earlier state of the file.
+    /// Whether this run resumed an interrupted upload. If so, the lease may also hold blocks from
+    /// an earlier version of the file.
     pub(super) is_resumed: bool,
     journal: Journal,
 }
 
-/// Whether `source` is uploaded block by block. A commit brings every block to the cluster's
-/// replica count, so an upload with its own count is streamed.
+/// Whether `source` is uploaded block by block. Committing a staged upload brings every block to
+/// the cluster's replica count, so an upload that sets its own replica count is streamed instead.
 pub(super) fn applies(uploader: Uploader<'_>, source: &Source) -> bool {
     uploader.storage.replicas.is_none() && source.bytes() >= Some(RESUMABLE_BYTES_MIN)
 }
 
-/// Stores the blocks of `source` that no interrupted run has stored.
+/// Stores the blocks of `source`, skipping those that an interrupted run has already stored.
 pub(super) async fn stage(
     uploader: Uploader<'_>,
     source: &Source,
@@ -123,7 +124,8 @@ impl StagedFile {
         }
     }
 
-    /// Closes the journal file but leaves it on disk, so that a tree holds no descriptor per file.
+    /// Closes the journal file but leaves it on disk, so that a tree upload does not hold an open
+    /// file descriptor for every staged file.
     pub(super) fn close_journal(&mut self) {
         self.journal.close();
     }

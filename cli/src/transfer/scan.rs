@@ -26,7 +26,7 @@ pub(crate) enum EntryKind {
     Symlink,
     /// The partial file of an interrupted download.
     Partial,
-    /// Cannot be stored, for this reason.
+    /// An entry that cannot be uploaded, and the reason.
     Skipped(&'static str),
     Excluded,
 }
@@ -34,7 +34,7 @@ pub(crate) enum EntryKind {
 /// The contents of a directory tree.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
-    /// By path relative to the top of the tree.
+    /// The entries, keyed by path relative to the root of the tree.
     pub(crate) entries: BTreeMap<String, EntryKind>,
     /// Paths that could not be read. The listing is complete only if there are none.
     pub(crate) unreadable: Vec<Fault>,
@@ -97,7 +97,7 @@ impl Scan {
         })
     }
 
-    /// Yields the directories below the top.
+    /// Yields every directory in the tree except the root.
     pub(super) fn directories(&self) -> impl Iterator<Item = &str> {
         let directories = self.entries.iter().filter(|(_, kind)| **kind == EntryKind::Directory);
         directories.map(|(path, _)| path.as_str())

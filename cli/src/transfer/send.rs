@@ -25,8 +25,8 @@ use crate::client::response::{check_status, json_body, root_cause};
 use crate::output::Progress;
 use crate::transfer::source::{Source, SourceReader};
 
-/// Bytes that may be sent but not yet replicated: the peer's upload window, and as much again in
-/// socket buffers.
+/// The most bytes that the client can have sent and the peer not yet replicated: the peer's upload
+/// window, plus the same amount in socket buffers.
 const UNREPLICATED_BYTES_MAX: u64 = 2 * protocol::limits::UPLOAD_WINDOW_BYTES as u64;
 
 /// The fields that every response to an upload has.
@@ -102,7 +102,8 @@ impl StreamUpload<'_> {
     async fn send(&self, peer: &Endpoint) -> Result<UploadResult, EndpointError> {
         let chunker = self.chunker.unwrap_or(Chunker::Fixed);
         let SourceReader { mut blocks, failed, root } = self.source.read(chunker);
-        // The request for an empty file is complete without a body, so it has to wait for the read.
+        // Wait for the first read before sending. For an empty file the headers alone are a
+        // complete request, so the peer could otherwise commit it even though the read fails.
         let first = blocks.recv().await.transpose().map_err(EndpointError::Final)?;
         let bytes_sent = Arc::new(AtomicU64::new(0));
         let (counter, progress) = (Arc::clone(&bytes_sent), self.progress.clone());

@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use super::blocking;
 use crate::failure::io_fault;
 
-/// Bytes per read. One fixed chunk, so that fixed chunks need no copy.
+/// Bytes per read. This equals the fixed chunk size, so the fixed chunker does not have to copy.
 const PIECE_BYTES: usize = 1 << 20;
 /// Blocks read ahead of the network.
 const BLOCKS_AHEAD: usize = 2;
@@ -41,7 +41,8 @@ pub(crate) struct Source {
 enum Input {
     /// A regular file, which can be read repeatedly.
     File { file: Arc<File>, bytes: u64 },
-    /// A pipe or standard input: its first piece, and the rest unless it ended there.
+    /// A pipe or standard input. `head` is the first piece, which has already been read. `rest` is
+    /// `None` if the input ended within that piece.
     Stream { head: Bytes, rest: Option<Arc<File>> },
 }
 
@@ -50,9 +51,9 @@ enum Input {
 pub(crate) struct SourceReader {
     /// The leaves in file order, with the DAG's nodes between them. An error is the last item.
     pub(crate) blocks: mpsc::Receiver<Result<Block, Fault>>,
-    /// Set before an error is sent.
+    /// The read error, if any. The reader thread sets it before sending the error to `blocks`.
     pub(crate) failed: Arc<OnceLock<Fault>>,
-    /// `None` if the read failed or the receiver was dropped.
+    /// Resolves to the root of the DAG, or to `None` if the read failed or `blocks` was dropped.
     pub(crate) root: JoinHandle<Option<Root>>,
 }
 
@@ -193,12 +194,13 @@ impl Source {
             return Ok(None);
         }
         let root = builder.finish(&mut nodes);
-        // A receiver that sends only leaves may be gone by now.
+        // Ignore the result: a receiver that uploads only the leaves may already have closed.
         nodes.into_iter().all(emit);
         Ok(Some(root))
     }
 
-    /// Passes the input to `take` until that returns false. Returns whether it took everything.
+    /// Passes the input to `take` piece by piece, and stops if `take` returns false. Returns
+    /// whether `take` accepted the whole input.
     fn for_each_piece(&self, mut take: impl FnMut(Bytes) -> bool) -> Result<bool, Fault> {
         let failed = |error| io_fault("cannot read", &self.path, &error);
         match &self.input {
@@ -243,7 +245,8 @@ impl Source {
         let now = file.metadata().map_err(|error| io_fault("cannot read", &self.path, &error))?;
         let content = |of: &Metadata| (of.len(), of.mtime(), of.mtime_nsec());
         let ctime = |of: &Metadata| (of.ctime(), of.ctime_nsec());
-        // ctime exposes a writer that restores mtime. Unlinking also moves it, and is harmless.
+        // A changed ctime reveals a writer that restored the mtime. Unlinking the file also changes
+        // ctime but is harmless, so ignore ctime if the link count changed.
         let is_touched = ctime(before) != ctime(&now) && before.nlink() == now.nlink();
         if content(before) != content(&now) || is_touched {
             return Err(self.changed());
@@ -257,7 +260,8 @@ impl Source {
     }
 }
 
-/// Reads at an offset of its own, because a retry can overlap with an abandoned read.
+/// A reader that tracks its own offset instead of using the shared file position, because a retry
+/// can run while an abandoned read is still in progress.
 struct ReadAt<'a> {
     file: &'a File,
     offset: u64,

@@ -17,8 +17,9 @@ pub(crate) enum FileTarget {
 }
 
 impl FileTarget {
-    /// Classifies the output `path`. `is_explicit` means that the user typed the file name. A name
-    /// taken from a key is never written through a symlink or to a device.
+    /// Classifies the output `path`. `is_explicit` means that the user typed the file name. If the
+    /// name was derived from an object key instead, the download never follows a symlink or writes
+    /// to a device.
     pub(crate) fn at(path: &Path, is_explicit: bool, force: bool) -> Result<Self, Fault> {
         let conflict = |reason: &str| {
             Err(Fault::new(Kind::Conflict, format!("cannot write {}: {reason}", path.display())))

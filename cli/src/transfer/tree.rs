@@ -29,10 +29,10 @@ use crate::failure::io_fault;
 pub(crate) const TREE_DEPTH_MAX: usize = 256;
 /// The most entries in a tree that is stored as one DAG.
 pub(crate) const TREE_ENTRIES_MAX: usize = 200_000;
-/// Well below the five minutes that a lease lasts by default.
+/// How often to renew leases. This is well below the default lease duration of five minutes.
 const RENEW_INTERVAL: Duration = Duration::from_secs(90);
 
-/// The object that a tree becomes.
+/// The name, labels and preconditions of the object that a tree is stored as.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TreeObject<'a> {
     pub(crate) name: &'a Name,
@@ -40,11 +40,11 @@ pub(crate) struct TreeObject<'a> {
     pub(crate) conditions: &'a Preconditions,
 }
 
-/// The root of a stored tree, and its object unless it was pinned.
+/// The root of a stored tree, and the object that names it. A pinned tree has no object.
 type StoredTree = (Root, Option<Object>);
 
-/// Stores the scanned tree as `object`, or else pins it. Returns `None` if a reported failure stopped
-/// the upload.
+/// Stores the scanned tree as `object`, or pins it if `object` is `None`. Returns `None` if a
+/// reported failure stopped the upload.
 pub(crate) async fn upload(
     uploader: Uploader<'_>,
     path: &Path,
@@ -101,7 +101,7 @@ struct TreeUpload<'a> {
     staged: RefCell<Vec<StagedFile>>,
 }
 
-/// The finished entries of each directory, by its relative path.
+/// The entries uploaded so far in each directory, keyed by the directory's relative path.
 #[derive(Default)]
 struct Directories(BTreeMap<String, Vec<Entry>>);
 

@@ -27,15 +27,16 @@ use crate::transfer::fetch::{Fetch, FetchError};
 use crate::transfer::partial::{parent_of, rename_new, sync_parent};
 use crate::transfer::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
-/// The window of each file. The windows of all concurrent files add up to that of a single
-/// download.
+/// The most bytes in flight for each file. The windows of all concurrent files add up to the window
+/// of a single-file download.
 const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;
 
 /// An entry that has yet to be fetched.
 #[derive(Debug)]
 struct Task {
     cid: Cid,
-    /// The path from the root to its parent block, shared with its siblings in that block.
+    /// The CIDs on the path from the root to the block that links to this entry. All entries in
+    /// that block share the allocation.
     ancestors: Arc<[Cid]>,
     path: PathBuf,
     depth: usize,
@@ -133,7 +134,8 @@ impl TreeDownload<'_> {
             self.endpoints.block_with_ancestors(self.origin, &task.ancestors, task.cid).await?;
         let link = symlink::target(task.cid, &root).map_err(|error| dag_fault(task.cid, &error))?;
         if let Some(target) = link {
-            // Every entry is created exclusively, so no later entry can be written through this.
+            // Every entry is created exclusively, so no later entry can be written through this
+            // symlink.
             std::os::unix::fs::symlink(OsStr::from_bytes(&target), &task.path)
                 .map_err(|error| io_fault("cannot write", &task.path, &error))?;
             return Ok(Outcome::File(0));

@@ -21,14 +21,14 @@ use crate::node::Node;
 /// the key is too new for this peer to know it.
 const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
 
-/// The operations that an ACL can open to anonymous requests. Their handlers check it.
+/// The operations that an ACL can open to anonymous requests. Their handlers check the ACL.
 const ANONYMOUS: [&str; 5] =
     ["GetObject", "HeadObject", "HeadBucket", "ListObjects", "ListObjectsV2"];
 
 /// The user who signed a request.
 ///
-/// Before a `GET` or `HEAD` gets one, the peer has caught up with all acknowledged writes, so the
-/// operation can read with [`Freshness::Local`].
+/// For a `GET` or `HEAD`, the peer catches up with all acknowledged writes before it attaches a
+/// `Caller`, so the operation can read with [`Freshness::Local`].
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
     pub(super) principal: Principal,
@@ -36,14 +36,15 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Returns the actor for a command. The command applies only if the key is still valid then.
+    /// Returns the actor for a metadata command. The state machine applies the command only if the
+    /// access key is still valid at that point.
     pub(super) fn actor(&self) -> Actor {
         Actor::Bearer { user: self.principal.user().name.clone(), token: self.token }
     }
 }
 
-/// Verifies a signature. Reads then catch up with all revocations. Writes are checked again when
-/// they commit.
+/// Verifies a signature. For a read, the peer then repeats the key lookup as a linearizable read,
+/// so that it sees every revocation. For a write, the key is checked again at commit.
 pub(super) async fn authenticate(
     node: &Node<RealEnv>,
     head: &Head,
@@ -65,7 +66,8 @@ pub(super) fn is_read(head: &Head) -> bool {
     ["GET", "HEAD"].contains(&head.method.as_str())
 }
 
-/// Looks a valid key up with each freshness in turn, until one finds it.
+/// Looks up an access key at each freshness level in `attempts`, stopping at the first that finds
+/// it. Fails if the key is unknown or expired.
 async fn find(
     node: &Node<RealEnv>,
     access_key: &str,
@@ -93,7 +95,7 @@ async fn find(
     Err(unknown())
 }
 
-/// Explains why nothing works in a cluster that has not been upgraded.
+/// Fails with an explanatory error if the cluster's feature level is too low for the S3 API.
 async fn check_level(node: &Node<RealEnv>, freshness: Freshness) -> Result<()> {
     let level =
         node.meta().read(freshness, |state| query::level(state)).await.map_err(unavailable)?;
@@ -104,7 +106,8 @@ fn unavailable(fault: Fault) -> Error {
     error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
 }
 
-/// Screens a request once `s3s` has selected its operation.
+/// Rejects unsupported features and disallowed anonymous requests, after `s3s` has selected the
+/// operation.
 pub(super) struct Gate {
     pub(super) node: Node<RealEnv>,
 }
@@ -133,7 +136,8 @@ impl S3Access for Gate {
     }
 }
 
-/// `s3s` calls [`S3Access`] only if it also has a source of secrets. It never sees a signature.
+/// `s3s` calls [`S3Access`] only if an [`S3Auth`] provider is also configured. This one supplies no
+/// secret keys, because the listener removes the signature before `s3s` sees the request.
 #[async_trait]
 impl S3Auth for Gate {
     async fn get_secret_key(&self, _: &str) -> S3Result<SecretKey> {

@@ -36,7 +36,8 @@ pub(super) struct Call {
     pub(super) appendix: Appendix,
     /// `None` for an anonymous request.
     caller: Option<Caller>,
-    /// Authentication has already caught up for a `GET` or `HEAD`.
+    /// The freshness of metadata reads. `Local` suffices for a `GET` or `HEAD`, because the peer
+    /// has already caught up with the leader during authentication.
     freshness: Freshness,
 }
 
@@ -186,8 +187,9 @@ impl Call {
         .await
     }
 
-    /// Rejects a doomed write before its body is read. The commit checks again, so only a rejection
-    /// needs current state.
+    /// Runs a query that rejects an invalid write before its body is read. The commit checks again,
+    /// so a success on possibly stale local state is enough. A failure is confirmed with a
+    /// linearizable read.
     pub(super) async fn precheck<T: Send + 'static>(&self, query: impl Query<T>) -> Result<T> {
         match self.inspect(Freshness::Local, requiring(Access::Write, query.clone())).await {
             Ok(found) => Ok(found),
@@ -195,8 +197,9 @@ impl Call {
         }
     }
 
-    /// Returns a version with content, for a caller with read access. With `honour_acl`, any
-    /// caller may read a `public-read` version. The result has the ACL that is in effect.
+    /// Returns an object version that is not a delete marker, if the caller has read access. With
+    /// `honour_acl`, any caller may read a `public-read` version. The returned version carries its
+    /// effective ACL.
     pub(super) async fn version(
         &mut self,
         key: &str,
@@ -246,7 +249,8 @@ impl Call {
         }
     }
 
-    /// Proposes a command as the caller, and distinguishes a rejection from a failure.
+    /// Proposes a command as the caller. The inner error means that the state machine refused the
+    /// command, and the outer error that the proposal itself failed.
     pub(super) async fn propose(
         &self,
         op: Op,
@@ -270,7 +274,8 @@ impl Call {
         Ok(())
     }
 
-    /// Changes a version. Returns its id if the bucket reports ids.
+    /// Applies `change` to an object version. Returns the version id if the response should include
+    /// it.
     pub(super) async fn change_version(
         &self,
         key: &str,

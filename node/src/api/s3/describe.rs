@@ -21,8 +21,8 @@ pub(super) const CONTENT_HEADERS: [&str; 5] =
 /// Tags per object, as in S3.
 pub(super) const OBJECT_TAGS_MAX: usize = 10;
 
-/// Returns the description of a new object. `metadata` has the headers' values as `s3s` decoded
-/// them, and lacks those from a presigned query.
+/// Builds a new object's metadata from the request headers. `metadata` holds the `x-amz-meta-*`
+/// values as decoded by `s3s`. It omits any that came from the query of a presigned URL.
 pub(super) fn new_object(headers: &HeaderMap, metadata: Option<Metadata>) -> Result<NewObject> {
     let content_type = header(headers, "content-type")?.map(ContentType::new).transpose();
     let content_type = content_type.map_err(|reason| error!(InvalidArgument, "{reason}"))?;

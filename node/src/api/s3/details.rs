@@ -22,7 +22,8 @@ const CONDITIONS: [&str; 9] = [
 
 /// Returns the XML elements to add to the error that `call` failed with.
 pub(super) fn of(error: &S3Error, call: &Call) -> String {
-    // The refusal is more exact than the request, because it may be about the source of a copy.
+    // Prefer the names in the refusal to those in the request, because the error may concern the
+    // source of a copy.
     let refusal = error.source().and_then(|source| source.downcast_ref::<Refusal>());
     let optional =
         |name, text: Option<&str>| text.map_or(String::new(), |text| element(name, text));

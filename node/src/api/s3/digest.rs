@@ -76,7 +76,7 @@ pub(super) fn text_of(checksum: &Checksum) -> (Algorithm, String) {
     (checksum.algorithm, STANDARD.encode(&checksum.digest))
 }
 
-/// Text that is not Base64 gives a checksum that matches nothing.
+/// Decodes a Base64 checksum. Invalid Base64 yields an empty digest, which never matches.
 pub(super) fn parse((algorithm, text): (Algorithm, String)) -> Checksum {
     Checksum { algorithm, digest: STANDARD.decode(text).unwrap_or_default() }
 }
@@ -136,7 +136,7 @@ impl Hasher {
     }
 }
 
-/// What a client declared about a body.
+/// The MD5 and checksum that a client declared for a request body.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Declared {
     md5: Option<[u8; 16]>,

@@ -38,7 +38,8 @@ impl Error {
         Self(error)
     }
 
-    /// Translates the failure of a request body. The layers in between wrap the decoder's verdict.
+    /// Translates an error from reading a request body. The HTTP body adapters wrap the decoder's
+    /// [`Rejection`] in their own errors, so this searches the source chain for it.
     pub(super) fn of_body(cause: StdError) -> Self {
         let outermost: &(dyn std::error::Error + 'static) = cause.as_ref();
         let mut chain = successors(Some(outermost), |cause| cause.source());
@@ -48,7 +49,8 @@ impl Error {
         }
     }
 
-    /// Uses 429 like public links, so that anonymous clients cannot trigger alerts on server errors.
+    /// Returns the error for too many anonymous requests. Like the limit on public links, it uses
+    /// status 429, so that anonymous clients cannot trigger alerts on 5xx responses.
     pub(super) fn too_many_guests() -> Self {
         let mut error = error!(SlowDown, "too many anonymous requests; retry later or sign them");
         error.0.set_status_code(StatusCode::TOO_MANY_REQUESTS);
@@ -90,7 +92,8 @@ impl From<Fault> for Error {
             Kind::Precondition => Code::PreconditionFailed,
             Kind::Conflict => Code::OperationAborted,
             Kind::Busy => Code::SlowDown,
-            // A missing block is not a missing key: a client that is told so may delete its copy.
+            // Never report a missing block as a missing key. A client that sees `NoSuchKey` may
+            // delete its own copy.
             Kind::Unavailable | Kind::NotFound => Code::ServiceUnavailable,
             Kind::Corrupt | Kind::Internal => Code::InternalError,
             Kind::Full => {
@@ -140,7 +143,7 @@ impl From<Refusal> for Error {
             Refusal::BucketNotEmpty { .. } => Code::BucketNotEmpty,
             Refusal::TooMany { what: Bounded::Buckets, .. }
             | Refusal::UserBucketsExceeded { .. } => Code::TooManyBuckets,
-            // The peer lost its session. Sending the request again works.
+            // The peer's session expired, which ended its upload. The client can retry the request.
             Refusal::UploadExpired { .. } => Code::ServiceUnavailable,
             _ => return Fault::from(refusal).into(),
         };
@@ -174,7 +177,7 @@ impl ErrorDocument {
     }
 }
 
-/// Explains the errors that `s3s` raises without a message.
+/// Returns a message for an error that `s3s` raises without one.
 fn default_message(code: &str) -> &'static str {
     match code {
         "InvalidBucketName" => "S3 reserves this bucket name; choose another",

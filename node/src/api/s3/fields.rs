@@ -14,7 +14,8 @@ use time::OffsetDateTime;
 use super::digest::{self, Hasher};
 use super::error::{Result, error};
 
-/// Prefixes of the headers that SDKs move into the query of a presigned URL, and that have an effect.
+/// Prefixes of the headers that SDKs move into the query of a presigned URL. Only headers that
+/// affect an operation are listed.
 const HOISTED: [&str; 10] = [
     "x-amz-acl",
     "x-amz-bucket-",
@@ -44,7 +45,7 @@ impl Params {
         self.0.iter().find(|(each, _)| each == name).map(|(_, value)| value.as_str())
     }
 
-    /// Copies parameters that stand for headers into `headers`.
+    /// Copies the query parameters that a presigned URL uses in place of headers into `headers`.
     pub(super) fn hoist_into(&self, headers: &mut HeaderMap) -> Result<()> {
         for (name, value) in &self.0 {
             let name = name.to_ascii_lowercase();
@@ -138,7 +139,8 @@ pub(super) fn condition(headers: &HeaderMap) -> Result<Condition> {
     Ok(Condition { if_match, if_none_match, ..Condition::default() })
 }
 
-/// Earlier releases stored dates after the year 9999. They become the last date that can be shown.
+/// Converts a stored time, clamping it to the end of the year 9999. Earlier releases stored later
+/// dates, which S3's date formats cannot represent.
 fn system_time(time: WallTime) -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(time.as_unix_millis().min(TIME_MS_MAX))
 }
@@ -153,7 +155,8 @@ pub(super) fn http_date(time: WallTime) -> String {
 
 /// Converts a date that will be stored.
 ///
-/// Dates up to the Unix epoch are refused too. They are what some languages send for an unset date.
+/// Rejects dates after the year 9999, and dates at or before the Unix epoch. Some languages send
+/// the latter for an unset date.
 pub(super) fn wall_time(time: Timestamp, name: &str) -> Result<WallTime> {
     let millis = u64::try_from(OffsetDateTime::from(time).unix_timestamp_nanos() / 1_000_000);
     match millis {
@@ -165,7 +168,7 @@ pub(super) fn wall_time(time: Timestamp, name: &str) -> Result<WallTime> {
     }
 }
 
-/// Converts a date to compare with. Times before 1970 become zero.
+/// Converts a date in a precondition to Unix seconds. Times before 1970 become zero.
 pub(super) fn seconds(time: Timestamp) -> u64 {
     OffsetDateTime::from(time).unix_timestamp().try_into().unwrap_or(0)
 }

@@ -83,7 +83,8 @@ async fn read_fields(reader: &mut FormReader, pieces: &mut Pieces) -> Result<(Fo
     }
 }
 
-/// The response that a form asks for. It is validated before the file is stored.
+/// The response that a form requests for a successful upload. It is validated before the file is
+/// stored.
 enum Success {
     Redirect(String),
     Status(StatusCode),

@@ -19,7 +19,8 @@ use super::error::{Error, Result, error};
 use super::fields::insert_header;
 use super::handoff::{Received, TrailerSlot};
 
-/// The XML that all requests together may hold in memory, before the larger ones are refused.
+/// The memory budget for the XML bodies of all requests. Once it is exhausted, the peer rejects
+/// bodies larger than [`GUARANTEED_BYTES`].
 const TOTAL_BYTES_MAX: usize = 256 << 20;
 
 /// XML bytes that one request may hold even when the shared budget is exhausted.
@@ -28,7 +29,8 @@ const GUARANTEED_BYTES: usize = 256 << 10;
 /// The subresources of an object that take an XML body.
 const OBJECT_DOCUMENTS: [&str; 4] = ["acl", "tagging", "retention", "legal-hold"];
 
-/// A body as it arrives. It fails if the client stalls, and is drained if it is dropped early.
+/// The raw stream of a request body. It fails if the client stalls. If it is dropped early, the
+/// rest of the body is drained.
 pub(super) type Pieces = BoxStream<'static, std::result::Result<Bytes, Fault>>;
 
 /// A decoded body. It ends without an error only if the decoder has verified all of it.

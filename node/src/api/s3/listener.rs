@@ -52,17 +52,19 @@ pub(in crate::api) struct RequestId(pub(in crate::api) String);
 
 struct Listener {
     node: Node<RealEnv>,
-    /// Anonymous reads share its limits with public links.
+    /// Holds the limits on anonymous traffic, which anonymous S3 reads share with public links.
     services: Arc<Services>,
     service: S3Service,
     domains: Domains,
-    /// The bytes of XML that all requests hold.
+    /// The total bytes of XML that all requests currently hold in memory.
     buffered: AtomicUsize,
-    /// The uptime from which a wrong signature may be logged again.
+    /// The earliest uptime, in seconds, at which the next warning about a wrong signature may be
+    /// logged.
     next_warning_s: AtomicU64,
 }
 
-/// What a request's response needs, whether it is a success or an error.
+/// State that is collected while a request is handled and then attached to its response, whether
+/// that is a success or an error.
 #[derive(Default)]
 struct Exchange {
     cors: HeaderMap,
@@ -97,7 +99,8 @@ pub(in crate::api) fn router(
         .with_state(listener)
 }
 
-/// Slows an anonymous read to the guest rate. It splits the body, so it follows any rewriting.
+/// Throttles the response to an anonymous read to the guest rate. This splits the body into smaller
+/// frames, so it must run after any middleware that rewrites the body.
 async fn pace(State(listener): State<Arc<Listener>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     match response.extensions_mut().remove().and_then(|GuestSlot(slot)| Arc::into_inner(slot)) {
@@ -127,8 +130,9 @@ async fn serve(State(listener): State<Arc<Listener>>, request: Request) -> Respo
     }
     response.headers_mut().extend(exchange.cors);
     response.headers_mut().insert(header::VARY, HeaderValue::from_static("Origin"));
-    // In these cases the client may get no `100 Continue`. botocore then misreads the next response
-    // on the connection, and the server could take the next request for this one's body.
+    // The client may get no `100 Continue` if the body is empty or the request fails, so close the
+    // connection. Otherwise botocore misreads the next response on it, and the server could mistake
+    // the next request for this request's body.
     if expects_continue && (is_empty || !response.status().is_success()) {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
@@ -183,7 +187,8 @@ impl Listener {
         Ok(head)
     }
 
-    /// Gives an error its message and request id, and records it for the log.
+    /// Adds the message and request id to an error response, and attaches a `Fault` for the request
+    /// log.
     fn amend_error(
         &self,
         mut response: s3s::HttpResponse,
@@ -198,7 +203,7 @@ impl Listener {
         let status = response.status();
         let kind = if status.is_server_error() { Kind::Internal } else { Kind::Invalid };
         response.extensions_mut().insert(Fault::new(kind, detail));
-        // Server errors can name peers and paths.
+        // Hide the details from anonymous clients, because server errors can name peers and paths.
         if is_guest && status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
             document.message = "the cluster cannot serve this request now; retry later".to_owned();
         }
@@ -221,7 +226,8 @@ fn text_of(response: &s3s::HttpResponse) -> String {
     String::from_utf8_lossy(&response.body().bytes().unwrap_or_default()).into_owned()
 }
 
-/// Sets what the output types of `s3s` cannot express.
+/// Adjusts the status or body of a response where the output types of `s3s` cannot express what S3
+/// returns.
 fn amend(mut response: s3s::HttpResponse, operation: Option<&str>) -> Response {
     if response.status() == StatusCode::NOT_MODIFIED {
         *response.body_mut() = s3s::Body::empty();
@@ -237,8 +243,9 @@ fn amend(mut response: s3s::HttpResponse, operation: Option<&str>) -> Response {
     response.map(Body::new)
 }
 
-/// A slow completion sends its XML declaration early. `s3s` repeats it before an error, which makes
-/// the document unreadable.
+/// Removes a duplicate XML declaration. A slow `CompleteMultipartUpload` sends its declaration
+/// early. If the operation then fails, `s3s` writes another before the error, which makes the
+/// document malformed.
 fn without_second_declaration(mut frame: Bytes) -> Bytes {
     let start = frame.windows(9).position(|window| window == b"?><Error>");
     frame.split_off(start.map_or(0, |start| start + 2))

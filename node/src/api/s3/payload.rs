@@ -19,7 +19,7 @@ use crate::env::real::RealEnv;
 use crate::objects::Root;
 use crate::objects::s3::{self, Staged};
 
-/// Bytes to store, and what they are expected to be.
+/// A stream of bytes to store, with the length and checksums to verify it against.
 pub(super) struct Payload {
     pieces: BoxStream<'static, Result<Bytes>>,
     length: Option<u64>,

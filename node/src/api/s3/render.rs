@@ -14,11 +14,12 @@ use protocol::metadata::s3::is_xml_char;
 
 use super::OperationName;
 
-/// The operations whose responses must give each key exactly.
+/// The operations whose responses must reproduce each key exactly, without replacement characters.
 const LISTINGS: [&str; 5] =
     ["ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "DeleteObjects"];
 
-/// A request extension that receives XML elements for the end of the response's root element.
+/// A request extension in which a handler stores XML elements to append to the response's root
+/// element.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Appendix(Arc<OnceLock<String>>);
 
@@ -34,7 +35,8 @@ pub(super) fn element(name: &str, text: &str) -> String {
     format!("<{name}>{text}</{name}>")
 }
 
-/// The middleware. It never alters the content of an object.
+/// Middleware that adds the [`Appendix`] to an XML response and escapes it. It never alters the
+/// content of an object.
 pub(super) async fn finish(mut request: Request, next: Next) -> Response {
     let appendix = Appendix::default();
     request.extensions_mut().insert(appendix.clone());
@@ -57,7 +59,8 @@ pub(super) async fn finish(mut request: Request, next: Next) -> Response {
     let (mut head, body) = response.into_parts();
     head.headers.remove(header::CONTENT_LENGTH);
     let is_complete = body.size_hint().exact().is_some();
-    // A document is always one frame. Only a slow completion sends other frames before it.
+    // An XML document always arrives as one body frame. Only a slow `CompleteMultipartUpload` sends
+    // other frames before it.
     let frames = body.into_data_stream().map_ok(move |frame| rewrite(&frame, &elements, is_exact));
     if !is_complete {
         return Response::from_parts(head, Body::from_stream(frames));
@@ -76,8 +79,9 @@ fn rewrite(frame: &[u8], elements: &str, is_exact: bool) -> Bytes {
 
 /// Escapes CR, which a parser would read as LF, and the characters that XML 1.0 forbids.
 ///
-/// A strict parser rejects the latter even as references. Like S3, a listing uses references anyway,
-/// and the client then retries with `encoding-type=url`. Other responses use U+FFFD.
+/// A strict parser rejects the forbidden characters even as character references. Like S3, a
+/// listing uses references anyway, and the client then retries with `encoding-type=url`. Other
+/// responses replace those characters with U+FFFD.
 fn escape(document: String, is_exact: bool) -> String {
     let is_literal = |character: char| character != '\r' && is_xml_char(character);
     if document.chars().all(is_literal) {

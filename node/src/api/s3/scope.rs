@@ -20,7 +20,8 @@ const UNKNOWN_SUBRESOURCES: [&str; 2] = ["annotation", "part"];
 const INTEGERS: [&str; 4] =
     ["x-amz-if-match-size", "x-amz-mp-object-size", "x-amz-max-parts", "x-amz-part-number-marker"];
 
-/// Returns the name of the operation that takes the `s3s` type with this name.
+/// Returns the operation name for an `s3s` input type name, such as `GetObject` for
+/// `GetObjectInput`.
 pub(super) fn operation_of(input_type: &str) -> &str {
     input_type.trim_end_matches("Input")
 }
@@ -56,7 +57,8 @@ fn parameters(operation: &str) -> &'static [&'static str] {
 
 /// Checks a request for `operation`. `headers` includes those from a presigned query.
 pub(super) fn check(operation: &str, headers: &HeaderMap, params: &Params) -> Result<()> {
-    // Only a form's fields count, and its policy covers them.
+    // A browser upload uses only its form fields, which the signed policy covers. It ignores the
+    // request's headers and query.
     if operation == "PostObject" {
         return Ok(());
     }
@@ -95,7 +97,7 @@ fn check_parameter(operation: &str, is_read: bool, name: &str, value: &str) -> R
     Err(error!(NotImplemented, "{operation} does not support the {name:?} parameter"))
 }
 
-/// Returns a name without its case and punctuation.
+/// Yields the letters and digits of a name in lower case, for matching misspelt parameters.
 fn letters(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().filter(u8::is_ascii_alphanumeric).map(|byte| byte.to_ascii_lowercase())
 }
@@ -118,7 +120,8 @@ fn check_write_header(operation: &str, name: &str, value: &str) -> Result<()> {
         }
         "x-amz-copy-source-range" => operation == "UploadPartCopy",
         "x-amz-version-id" => !operation.starts_with("Delete"),
-        // The fragment would replace the whole object.
+        // `PutObject` would replace the whole object with a partial range, so accept only a range
+        // that covers all of the content.
         "content-range" => operation != "PutObject" || is_whole(value),
         "x-amz-bucket-namespace" => value == "global",
         _ => !is_selector || !name.starts_with("x-amz-"),

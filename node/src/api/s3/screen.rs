@@ -5,7 +5,7 @@ use axum::http::HeaderMap;
 use super::error::{Result, error};
 use super::fields::Params;
 
-/// Prefixes of the headers of features that do not exist.
+/// Prefixes of the headers for S3 features that Shoal does not implement.
 const UNSUPPORTED: [&str; 10] = [
     "x-amz-server-side-encryption",
     "x-amz-copy-source-server-side-encryption",
@@ -19,7 +19,7 @@ const UNSUPPORTED: [&str; 10] = [
     "x-amz-if-match-initiated-time",
 ];
 
-/// The operations that describe a new object in their headers.
+/// The operations that take a new object's metadata from their headers.
 const WRITES: [&str; 3] = ["PutObject", "CopyObject", "CreateMultipartUpload"];
 
 /// The writes that enforce `If-Match` and `If-None-Match`.
@@ -30,7 +30,7 @@ const CONDITIONAL: [&str; 4] =
 const FALLBACKS: [&str; 6] =
     ["CreateBucket", "DeleteBucket", "PutObject", "CopyObject", "DeleteObject", "ListObjects"];
 
-/// The parameters of those operations and of version 2 signatures, besides `x-*`.
+/// The query parameters of the [`FALLBACKS`] operations and of version 2 signatures, besides `x-*`.
 const PARAMETERS: [&str; 11] = [
     "versionId",
     "prefix",
@@ -54,7 +54,8 @@ pub(super) fn check_request(operation: &str, headers: &HeaderMap, params: &Param
         let lower = name.to_ascii_lowercase();
         check_field(operation, &lower, value.as_bytes())?;
         let is_known = lower.starts_with("x-") || PARAMETERS.contains(&name.as_str());
-        // A subresource has no value. Any other unknown parameter is harmless in a listing.
+        // An unknown parameter without a value may be an unsupported subresource. One with a value
+        // is harmless in a listing.
         let is_harmless = operation == "ListObjects" && !value.is_empty();
         let is_misrouted =
             (!is_known && !is_harmless) || (name == "versionId" && operation != "DeleteObject");

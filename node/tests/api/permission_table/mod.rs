@@ -22,7 +22,7 @@ struct Cell<'a> {
     actor: &'static str,
     expected: Expected,
     request: RequestBuilder,
-    /// Text that the response contains if it shows the data.
+    /// Text whose presence in the response means that the requested data was returned.
     shows: String,
 }
 
@@ -64,7 +64,8 @@ impl<'a> Cell<'a> {
     }
 }
 
-/// Runs the rows of a bucket mode, or else those that involve no bucket.
+/// Checks the rows that apply to the bucket mode `mode`. If `mode` is `None`, checks the rows that
+/// involve no bucket.
 async fn check(mode: Option<&'static str>) {
     let mut rows = table::rows();
     rows.retain(|row| mode.map_or(row.modes.is_empty(), |mode| row.modes.contains(&mode)));

@@ -26,7 +26,7 @@ pub(super) struct Template {
     pub(super) line: String,
     pub(super) headers: Vec<(&'static str, &'static str)>,
     pub(super) body: String,
-    /// Text that the response contains if it shows the data.
+    /// Text whose presence in the response means that the requested data was returned.
     pub(super) shows: &'static str,
 }
 
@@ -62,7 +62,7 @@ pub(super) fn of(row: &Row) -> Template {
     Template { is_s3: row.is_s3(), ..template }
 }
 
-/// Returns the object that a variant is about.
+/// Returns the `bucket/key` template of the object that a row's variant targets.
 fn object(variant: &str) -> &'static str {
     match variant {
         "public-read" | "out of the bucket, public-read" => "{bucket}/{acl}",
@@ -196,7 +196,7 @@ fn native(row: &Row) -> Template {
     let (method, path) = row.operation.split_once(' ').unwrap();
     let route = format!("{method} {}", path.trim_start_matches("/api/v1/"));
     let area = route.split([' ', '/']).filter(|word| !word.is_empty()).nth(1).unwrap_or_default();
-    // Builds the request with the path's first parameter replaced, and the text after the path.
+    // Builds the request with `value` in place of the path's first parameter and `suffix` appended.
     let with = |value: &str, suffix: &str| {
         let (head, rest) = row.operation.split_once('{').unwrap();
         send(format!("{head}{value}{}{suffix}", rest.split_once('}').unwrap().1))
@@ -215,7 +215,8 @@ fn native(row: &Row) -> Template {
     if method == "HEAD" { template.shows("etag") } else { template }
 }
 
-/// Chooses the request for a native route. `None` means the route as it is, without a body.
+/// Builds the request for a native route. A method returns `None` if the route should be sent
+/// exactly as the table gives it, without a body.
 struct Native<'a> {
     row: &'a Row,
     /// The operation without `/api/v1/`.

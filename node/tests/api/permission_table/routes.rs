@@ -15,8 +15,8 @@ pub(super) async fn served(daemon: &Daemon) -> BTreeSet<String> {
         served.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
     }
 
-    // A route that is added with `.route` is not in the document. The router lists its methods
-    // when it rejects another one.
+    // A route that is added with `.route` is not in the OpenAPI document. To find its methods, send
+    // an unsupported one and read the `Allow` header of the 405 response.
     for path in sources("").iter().flat_map(|source| undocumented_paths(source)) {
         let example = path.replace(['{', '*', '}'], "");
         let rejected = daemon.admin(&format!("TRACE {example}")).expect(405).await;
@@ -29,7 +29,8 @@ pub(super) async fn served(daemon: &Daemon) -> BTreeSet<String> {
     let words = backend.split(|c: char| !c.is_ascii_alphanumeric());
     let operations = words.filter_map(|word| word.strip_suffix("Input"));
     served.extend(operations.filter(|name| !name.is_empty()).map(str::to_owned));
-    // The S3 listener answers this before it looks for an operation.
+    // The S3 listener handles CORS preflights before it selects an operation, so the backend does
+    // not list them.
     served.insert("Preflight".to_owned());
     served
 }

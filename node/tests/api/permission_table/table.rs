@@ -20,7 +20,7 @@ pub(super) struct Row {
     /// The name of an S3 operation, or "METHOD /path".
     pub(super) operation: &'static str,
     pub(super) variant: &'static str,
-    /// Empty if the request involves no bucket.
+    /// The bucket modes that the row applies to. Empty if the request involves no bucket.
     pub(super) modes: Vec<&'static str>,
     pub(super) cells: Vec<Expected>,
 }

@@ -1,4 +1,5 @@
-//! A daemon with the table's users, and the fixtures that requests name.
+//! Starts a daemon with the table's users, and creates the fixtures that request templates refer
+//! to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -19,21 +20,24 @@ use crate::api::s3_client::S3;
 /// All stored content starts with this.
 pub(super) const CONTENT_MARKER: &str = "plankton";
 
-/// The fixtures that no request uses up, or that only the last rows do.
+/// The fixtures that `forget_fixtures` keeps. They can be reused because no request destroys them,
+/// except in the last rows of the table.
 const LASTING: [&str; 6] = ["bucket", "own", "indexed", "remote", "peer", "draining"];
 
-/// Tables that the peers change by themselves: cached responses, sessions, counters, addresses and
-/// topologies. The audit log shows any change to a member.
+/// Key prefixes of the metadata tables that peers update in the background: cached responses,
+/// sessions, counters, addresses and topologies. `World::state` ignores them. A change to a cluster
+/// member is still detected, because it appears in the audit log.
 const BACKGROUND_TABLES: &[u8] = b"qQsSnmeE";
 
-/// A fixture's values, by the suffix of their placeholder.
+/// A fixture's values, keyed by the `field` in `{fixture.field}`. The empty key holds the value of
+/// `{fixture}`.
 type Fixture = BTreeMap<&'static str, String>;
 
 pub(super) struct World {
     daemon: Daemon,
     mode: Option<&'static str>,
     users: BTreeMap<&'static str, (String, S3)>,
-    /// By name and by the user who made them.
+    /// The fixtures created so far, keyed by fixture name and by the user who created the fixture.
     fixtures: BTreeMap<(String, &'static str), Fixture>,
     others: Vec<Daemon>,
     names: u32,
@@ -71,12 +75,14 @@ impl World {
         Self { daemon, mode, users, fixtures: BTreeMap::new(), others: Vec::new(), names: 0 }
     }
 
-    /// Makes later requests get new fixtures.
+    /// Forgets all fixtures except those in `LASTING`, so that later requests create new ones.
     pub(super) fn forget_fixtures(&mut self) {
         self.fixtures.retain(|(name, _), _| LASTING.contains(&name.as_str()));
     }
 
-    /// Returns the rows of the metadata, and the number of stored blocks unless peers move them.
+    /// Returns a snapshot for detecting changes: the metadata rows and the number of stored blocks.
+    /// The block count is omitted once other daemons run, because peers move blocks in the
+    /// background.
     pub(super) async fn state(&self) -> BTreeSet<String> {
         let backup = eventually("a backup", async || {
             let response = self.daemon.admin("GET /api/v1/cluster/backup").send().await.ok()?;
@@ -87,10 +93,11 @@ impl World {
         decoder.finish().unwrap();
         let describe = |(key, value): &(bytes::Bytes, bytes::Bytes)| match key[..] {
             [table, ..] if BACKGROUND_TABLES.contains(&table) => None,
-            // Session leases and cluster time.
+            // Ignore session leases and cluster time, which change in the background.
             [b'l', 0, ..] => None,
             [b'@', section, ..] if section != b'v' => None,
-            // A rejected commit renews the sender's own upload.
+            // Compare only the key of an upload lease, because even a rejected commit renews the
+            // sender's own lease.
             [b'l', 1, ..] => Some(key.escape_ascii().to_string()),
             _ => Some(format!("{} = {}", key.escape_ascii(), value.escape_ascii())),
         };
@@ -212,7 +219,7 @@ impl World {
         &self.users[user].1
     }
 
-    /// Creates a bucket in this world's mode, with a grant for the reader and for the writer.
+    /// Creates a bucket in the mode under test, with a grant for the reader and one for the writer.
     async fn bucket(&self, fixture: &str, name: &str) {
         let (s3, create) = (self.s3("owner"), format!("PUT /{name}"));
         let configure = |section: &str, body: String| {
@@ -386,7 +393,8 @@ impl World {
         [("", text("number")), ("cid", text("subject"))].into()
     }
 
-    /// Alters the stored block that consists of `word`.
+    /// Corrupts the stored block that consists of repetitions of `word`, by overwriting a byte on
+    /// disk.
     fn corrupt(&self, word: &str) {
         for entry in fs::read_dir(self.daemon.data_dir().join("segments")).unwrap() {
             let file = File::options().read(true).write(true).open(entry.unwrap().path()).unwrap();

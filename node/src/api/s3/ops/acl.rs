@@ -27,7 +27,8 @@ fn grants(owner: &UserName, public_read: bool) -> Vec<Grant> {
     public_read.then_some(everyone).into_iter().chain([owner]).collect()
 }
 
-/// Returns whether a request asks for `public-read`. A document must equal one of the two ACLs.
+/// Returns whether a request asks for `public-read`. An ACL document in the body must be equivalent
+/// to either `private` or `public-read`.
 async fn is_public(call: &Call, policy: Option<AccessControlPolicy>) -> Result<bool> {
     let policy = match (describe::canned_acl(&call.headers)?, policy) {
         (Some(public_read), None) => return Ok(public_read),

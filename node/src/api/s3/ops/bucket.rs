@@ -18,8 +18,9 @@ use crate::node::Node;
 /// The highest `max-buckets`, as in S3.
 const BUCKETS_PER_PAGE_MAX: usize = 10_000;
 
-/// Returns a bucket's location, or nothing if it is not a region. Clients sign requests for the
-/// location, and earlier releases stored any text.
+/// Returns a bucket's location, or an empty string if it is not a valid region name. Earlier
+/// releases stored arbitrary text, but clients use the location as the region when they sign
+/// requests.
 fn reported_location(location: &Label) -> &str {
     let text = location.as_str();
     if text == "EU" || text.parse::<Region>().is_ok() { text } else { "" }
@@ -104,8 +105,8 @@ pub(in crate::api::s3) async fn create(
     match call.propose(Op::S3(op), None).await? {
         Ok(_) => {}
         Err(refusal @ Refusal::BucketExists { .. }) => {
-            // Many clients create their bucket before every upload. As in S3's default region,
-            // that succeeds, unless the bucket is not what the request asks for.
+            // Many clients create their bucket before every upload. As in S3's default region, the
+            // request succeeds unless the existing bucket has different settings.
             let Ok(Opened { config, .. }) = call.open(Access::Write).await else {
                 return Err(refusal.into());
             };

@@ -25,8 +25,9 @@ use crate::api::s3::fields;
 use crate::env::Env;
 use crate::objects::s3::assemble;
 
-/// After this long, the response starts and is padded with whitespace, so that the client does not
-/// time out. It then lacks the version id, which is a header.
+/// If a completion takes longer than this, the peer starts the response and pads it with
+/// whitespace, so that the client does not time out. Such a response has no version id, because the
+/// headers have already been sent.
 const KEEP_ALIVE_AFTER: Duration = Duration::from_secs(20);
 
 pub(in crate::api::s3) async fn complete(call: &Call, input: Input) -> Result<Output> {
@@ -131,7 +132,7 @@ fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
     Ok(ListedPart { number, etag: etag.value().to_owned(), checksum })
 }
 
-/// Returns the MD5 of the listed MD5s, or `None` if an ETag is not one.
+/// Returns the MD5 of the listed parts' MD5 digests, or `None` if a part's ETag is not an MD5.
 fn md5_of_parts(listed: &[ListedPart]) -> Option<[u8; 16]> {
     let mut hasher = Hasher::new(None);
     for part in listed {

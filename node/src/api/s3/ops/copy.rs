@@ -16,10 +16,10 @@ use crate::api::s3::payload::Payload;
 use crate::api::s3::{describe, fields};
 use crate::env::Env;
 
-/// How often a copy starts over because its source was replaced.
+/// The most attempts for one copy. A copy is retried if its source is replaced before it commits.
 const ATTEMPTS_MAX: usize = 4;
 
-/// What a request copies from.
+/// The source object of a copy, and the preconditions on it.
 #[derive(Clone)]
 struct CopyFrom {
     name: ObjectName,

@@ -10,7 +10,8 @@ use crate::api::s3::call::Call;
 use crate::api::s3::error::{Result, error};
 use crate::api::s3::fields;
 
-/// Concurrent proposals of one batch. Raft commits them together.
+/// The most concurrent Raft proposals for one `DeleteObjects` request. Raft commits them in
+/// batches.
 const PROPOSALS_MAX: usize = 64;
 
 pub(in crate::api::s3) async fn one(

@@ -29,7 +29,8 @@ pub(super) fn of_upload(
     found.map(|(time, id)| (fields::timestamp(time), id)).unzip()
 }
 
-/// Returns the first deadline, and the ID of its rule in a form that is safe in a header.
+/// Returns the earliest deadline among `rules`, and that rule's ID, percent-encoded for use in a
+/// header.
 fn earliest(
     rules: &[LifecycleRule],
     deadline: impl Fn(&LifecycleRule) -> Option<WallTime>,

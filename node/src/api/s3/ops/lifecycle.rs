@@ -58,7 +58,8 @@ pub(in crate::api::s3) async fn set(
     })
 }
 
-/// Returns S3's default for a setting that affects only transitions. Clients read it back.
+/// Returns S3's default minimum object size for transitions. Shoal has no transitions, but clients
+/// read the setting back.
 fn minimum_size() -> TransitionDefaultMinimumObjectSize {
     TransitionDefaultMinimumObjectSize::from_static(
         TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K,
@@ -73,7 +74,8 @@ pub(in crate::api::s3) async fn clear(
     Ok(DeleteBucketLifecycleOutput::default())
 }
 
-/// The schema check has already refused transitions and actions without their number of days.
+/// Converts a rule from its S3 form. The schema check has already rejected transitions, and any
+/// action that lacks its number of days.
 fn parse_rule(id: String, rule: LifecycleRule) -> Result<s3::LifecycleRule> {
     let enabled = match rule.status.as_str() {
         ExpirationStatus::ENABLED => true,
@@ -170,7 +172,8 @@ fn format_rule(rule: s3::LifecycleRule) -> LifecycleRule {
         }
         formatted
     });
-    // This is the only valid form of a rule that does nothing, so a client can send it back.
+    // A rule with no action is returned with `ExpiredObjectDeleteMarker` set to false. That is the
+    // only valid form of such a rule, so the client can submit it again unchanged.
     let is_idle = rule.noncurrent_days.is_none() && rule.abort_days.is_none();
     let idle =
         LifecycleExpiration { expired_object_delete_marker: Some(false), ..Default::default() };

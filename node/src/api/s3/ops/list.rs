@@ -156,7 +156,8 @@ pub(in crate::api::s3) async fn versions(
         Ok(s3_query::versions(state, &opened.bucket.name, &wanted, id)?)
     };
     let page = call.read(Access::Read, read).await?;
-    // Clients rely on the order of versions and delete markers, but `s3s` has a list for each.
+    // Clients expect versions and delete markers interleaved in order, but `s3s` keeps them in
+    // separate lists, so serialize them here.
     let mut entries = Vec::new();
     for (key, (version, is_newest)) in &page.rows {
         write_version(&mut entries, listing.encode(key.as_str()), version, *is_newest)

@@ -70,7 +70,7 @@ fn default_retention(retention: DefaultRetention) -> Result<s3::DefaultRetention
     Ok(s3::DefaultRetention { mode: parse_mode(retention.mode)?, period })
 }
 
-/// Returns the attributes of a version in a bucket with object lock.
+/// Returns the attributes of an object version. Fails unless the bucket has object lock enabled.
 async fn lockable(call: &mut Call, key: &str, id: Option<&str>) -> Result<Attributes> {
     let (version, opened) = call.version(key, id, false).await?;
     match opened.config.object_lock {

@@ -1,4 +1,4 @@
-//! Starts, fills, lists and aborts multipart uploads.
+//! Creates and aborts multipart uploads, and stores and lists their parts.
 
 use protocol::WallTime;
 use protocol::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
@@ -78,7 +78,7 @@ pub(super) fn initiator(upload: &Multipart) -> Initiator {
     Initiator { id, display_name }
 }
 
-/// A part number in an upload that exists.
+/// The destination of a part: an existing multipart upload and a valid part number.
 pub(super) struct Slot {
     name: ObjectName,
     id: u64,

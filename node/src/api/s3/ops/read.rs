@@ -16,10 +16,10 @@ use crate::api::s3::error::{Result, error};
 use crate::api::s3::{describe, fields, payload};
 use crate::objects::s3::manifest;
 
-/// What `GetObjectAttributes` can ask for.
+/// The attribute names that `GetObjectAttributes` accepts.
 const ATTRIBUTES: [&str; 5] = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"];
 
-/// What `GetObject` and `HeadObject` ask for.
+/// The request parameters that `GetObject` and `HeadObject` share.
 #[derive(Default)]
 struct Wanted {
     key: String,
@@ -67,7 +67,8 @@ pub(in crate::api::s3) async fn get(
     input: GetObjectInput,
 ) -> Result<GetObjectOutput> {
     let (version, root, range) = select(call, wanted!(input)).await?;
-    // An error must not carry the object's headers.
+    // Set the object's headers aside while the download starts, so that an error response does not
+    // carry them.
     let reply = std::mem::take(&mut call.reply);
     let body = payload::content(call, root, range).await?;
     call.reply = reply;
@@ -83,8 +84,8 @@ pub(in crate::api::s3) async fn head(
     Ok(described!(HeadObjectOutput, version.attributes))
 }
 
-/// Returns the headers that say when a version expires under `rules`, or that describe a delete
-/// marker which was requested by `id`.
+/// Returns the `x-amz-expiration` header if one of `rules` expires the version. For a delete marker
+/// that was requested by `id`, returns `Last-Modified` and `Allow` instead.
 pub(in crate::api::s3) fn status(
     version: &Version,
     key: &ObjectKey,
@@ -187,7 +188,8 @@ async fn select(call: &mut Call, wanted: Wanted) -> Result<(Version, Cid, std::o
     Ok((version, content.root, range))
 }
 
-/// Sets the validators and evaluates the preconditions. Returns whether `If-Range` allows a range.
+/// Sets the `ETag` and `Last-Modified` headers and evaluates the preconditions. Returns whether
+/// `If-Range` allows a range.
 fn check_conditions(
     call: &mut Call,
     wanted: &Wanted,

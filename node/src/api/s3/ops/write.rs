@@ -26,7 +26,8 @@ pub(in crate::api::s3) async fn post(
     input: PostObjectInput,
 ) -> Result<PostObjectOutput> {
     let form = call.form.take().ok_or_else(|| error!(MalformedPOSTRequest, "invalid form"))?;
-    // The policy covers the form's fields. The request's own headers and query are not signed.
+    // Replace the request's headers with the form's fields. The signed policy covers only the
+    // fields, not the request's own headers and query.
     call.headers = HeaderMap::new();
     for (name, value) in &form.fields {
         let name = if name == "acl" { "x-amz-acl" } else { name };
