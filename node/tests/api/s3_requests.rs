@@ -54,6 +54,20 @@ async fn a_signed_upload_cannot_become_a_public_copy() {
 }
 
 #[tokio::test]
+async fn metadata_that_only_resembles_encoded_words_is_stored_whole() {
+    let (daemon, s3) = start(&[]).await;
+    for (sent, stored) in [
+        ("=?UTF-8?Q?a?= =?UTF-8?Q?b?=", Some("ab")),
+        ("=?=\u{202f}?B?x?= =?UTF-8?B?YQ==?=", None),
+        ("=?UTF-8?Q?a\u{202f}b?= =?UTF-8?Q?c?= =?UTF-8?Q?d?=", None),
+    ] {
+        s3.with("PUT /box/a", &[("x-amz-meta-note", sent)]).expect(200).await;
+        let object = daemon.admin("GET /api/v1/objects/box/a?meta").expect(200).await.json();
+        assert_eq!(object["metadata"]["note"], stored.unwrap_or(sent));
+    }
+}
+
+#[tokio::test]
 async fn content_headers_are_stored_as_sent_and_unusable_read_headers_are_ignored() {
     let (_daemon, s3) = start(&[]).await;
     let headers = [

@@ -28,7 +28,7 @@ pub struct Users {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateUser {
-    /// User name: 1 to 63 letters, digits, `.`, `_` or `-`.
+    /// User name: 1 to 64 letters, digits, `.`, `_` or `-`.
     pub name: String,
     /// Whether the user is an administrator.
     #[serde(default)]

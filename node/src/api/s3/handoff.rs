@@ -108,10 +108,11 @@ fn normalize<'a>(name: &str, value: &'a str, is_read: bool) -> Option<Cow<'a, st
 }
 
 /// Returns whether a value consists of RFC 2047 words, which `s3s` decodes. It would reject or
-/// shorten a value that only resembles them.
+/// shorten a value that only resembles them, and it ends a word at any whitespace.
 fn is_encoded(value: &str) -> bool {
     value.split(' ').all(|word| {
         let parts: Vec<&str> = word.split('?').collect();
         matches!(parts[..], ["=", _, "B" | "b" | "Q" | "q", _, "="])
+            && !word.contains(char::is_whitespace)
     })
 }
