@@ -40,6 +40,22 @@ async fn a_misspelt_or_empty_selector_does_not_address_the_current_version() {
 }
 
 #[tokio::test]
+async fn an_incomplete_request_does_not_replace_or_delete_the_object() {
+    let (_daemon, s3) = start(&[]).await;
+    s3.request("PUT /box/a?x-id=PutObject").body("old").expect(200).await;
+    for line in [
+        "DELETE /box/a?x-id=AbortMultipartUpload",
+        "DELETE /box/a?x-id=DeleteObjectTagging",
+        "PUT /box/a?x-id=CopyObject",
+        "PUT /box/a?x-id=UploadPart",
+    ] {
+        fails(s3.request(line), 400, "InvalidArgument").await;
+    }
+    assert_eq!(s3.get("box/a").await, "old");
+    s3.request("DELETE /box/a?x-id=DeleteObject").expect(204).await;
+}
+
+#[tokio::test]
 async fn a_write_is_refused_if_a_header_would_be_ignored() {
     let (_daemon, s3) = start(&[]).await;
     s3.put("box/a", "old").await;

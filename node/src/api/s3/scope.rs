@@ -79,6 +79,14 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, params: &Params) -> Re
 }
 
 fn check_parameter(operation: &str, is_read: bool, name: &str, value: &str) -> Result<()> {
+    // SDKs name the intended operation in `x-id`. Routing falls back to these two when a request
+    // lacks the parameter or header that selects it.
+    if name == "x-id" && matches!(operation, "PutObject" | "DeleteObject") && value != operation {
+        return Err(error!(
+            InvalidArgument,
+            "x-id names {value:?}, but the request is a {operation}"
+        ));
+    }
     let known = parameters(operation);
     if known.contains(&name) || COMMON.contains(&name) {
         return Ok(());
