@@ -57,7 +57,7 @@ impl Index {
     /// each word that allows typos.
     ///
     /// # Errors
-    /// [`Kind::Internal`] when it cannot be read.
+    /// [`protocol::Kind::Internal`] if the index cannot be read.
     pub fn search(&self, query: &Query, page: Page, now: WallTime) -> Result<SearchResults, Fault> {
         let compiled = query::of(query, &self.0.fields);
         let searcher = self.searcher();
@@ -163,7 +163,7 @@ impl Index {
     /// Cost: one scan of the root's entries per page of 64.
     ///
     /// # Errors
-    /// [`Kind::Internal`] when it cannot be read.
+    /// [`protocol::Kind::Internal`] if the index cannot be read.
     pub fn listed(&self, root: &Cid, clusters: usize) -> Result<Vec<Document>, Fault> {
         let fields = &self.0.fields;
         let is = |field: Field, text: String| -> Box<dyn TantivyQuery> {

@@ -1,4 +1,4 @@
-//! S3's entry points to the [write path](super::staged), and the assembly of multipart objects.
+//! S3's entry points to the shared write path, and the assembly of multipart objects.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
