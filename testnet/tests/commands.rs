@@ -38,11 +38,15 @@ fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
 #[test]
 fn compare_measures_shoal_and_skips_missing_rivals() {
     let dir = tempfile::tempdir().unwrap();
-    let arguments = "bench compare --sizes 4KiB --clients 2 --rounds 1 --seconds 0.1 --dir data --out out --json";
+    let arguments = "bench compare --operations put,signed-put,first-get,get,list,delete --sizes 4KiB --clients 2 --rounds 1 --seconds 0.1 --dir data --out out --json";
     let json: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
     let results = &json["compare"];
-    assert_eq!(results["skipped"], serde_json::json!(["seaweedfs", "garage", "minio"]));
-    for (index, operation) in ["put", "get"].into_iter().enumerate() {
+    assert_eq!(
+        results["skipped"],
+        serde_json::json!(["seaweedfs", "seaweedfs-fsync", "garage", "minio"])
+    );
+    let operations = ["put", "signed-put", "first-get", "get", "list", "delete"];
+    for (index, operation) in operations.into_iter().enumerate() {
         let row = &results["rows"][index];
         assert_eq!(row["operation"], operation);
         let sample = &row["systems"]["shoal"]["rounds"][0];

@@ -1,7 +1,7 @@
 //! Runs the `shoal` CLI as a child process and measures its time, CPU use and peak memory.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::harness::tokens;
+use crate::harness::{program, tokens};
 use crate::process;
 
 /// Memory sampling interval. The kernel discards the peak at exit, so only growth after the last
@@ -29,21 +29,9 @@ pub(super) struct Run {
     pub(super) stdout: Bytes,
 }
 
-/// Locates `shoal` next to the current executable, where Cargo builds it.
-fn program() -> anyhow::Result<PathBuf> {
-    let own = std::env::current_exe().context("cannot locate the testnet executable")?;
-    let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join("shoal"));
-    beside.into_iter().find(|path| path.is_file()).with_context(|| {
-        format!(
-            "shoal not found next to {}; build it with: cargo build --release --workspace",
-            own.display()
-        )
-    })
-}
-
 /// Runs the CLI against the peer at `url`. A failure includes its standard error.
 pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
-    let mut command = Command::new(program()?);
+    let mut command = Command::new(program("shoal")?);
     command.args(arguments).args(["--endpoint", url]).env_remove("SHOAL_TOKEN");
     if let Some(token) = tokens::of(url) {
         command.env("SHOAL_TOKEN", token);

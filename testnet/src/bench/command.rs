@@ -25,7 +25,7 @@ use super::spread::{self, Spread};
 use super::survival::{self, Survival};
 use super::throughput::{self, Throughput};
 use super::wan::{self, Wan};
-use crate::harness::cables;
+use crate::harness::{cables, use_daemon};
 
 /// The available benchmarks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -96,6 +96,9 @@ pub struct BenchArgs {
     /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// The daemon to measure (default: the `shoald` next to this program).
+    #[arg(long, value_name = "FILE")]
+    shoald: Option<PathBuf>,
     /// Print one JSON document instead of tables.
     #[arg(long)]
     json: bool,
@@ -163,6 +166,9 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     let wants = |bench| args.wants(bench);
     if args.name.or(args.only) == Some(Bench::Compare) && args.size.is_some() {
         anyhow::bail!("compare does not use --size; select object sizes with --sizes");
+    }
+    if let Some(path) = &args.shoald {
+        use_daemon(path)?;
     }
     let scratch = Scratch::make(args.dir.as_deref())?;
     let cores = std::thread::available_parallelism()?.get();

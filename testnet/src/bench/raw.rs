@@ -1,15 +1,16 @@
-//! Measures the machine's baseline rates: loopback TCP, single-core hashing and disk writes.
+//! Measures the machine's baseline rates: loopback TCP, single-core hashing, and disk writes and reads.
 #![expect(clippy::disallowed_methods, reason = "speed is measured in real time")]
 
 use std::fs::File;
 use std::hint::black_box;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use md5::{Digest, Md5};
 use protocol::{Cid, Codec};
+use rustix::fs::{Mode, OFlags};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -17,6 +18,10 @@ use crate::content::Content;
 
 /// The chunk size.
 const PIECE_BYTES: usize = 1 << 20;
+
+/// Bytes per direct read, and the alignment of its buffer.
+const READ_BYTES: usize = 8 << 20;
+const READ_ALIGNMENT: usize = 4_096;
 
 /// Baseline rates, in bytes per second.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,6 +32,8 @@ pub(super) struct Raw {
     pub(super) sha256: f64,
     /// Sequential writes to one file, with a final sync.
     pub(super) disk: f64,
+    /// Sequential direct reads of that file; `None` if the file system does not support them.
+    pub(super) disk_read: Option<f64>,
 }
 
 /// Measures each rate over `size` bytes. `dir` must be on the file system that the daemons use.
@@ -36,14 +43,16 @@ pub(super) async fn measure(dir: &Path, size: u64) -> anyhow::Result<Raw> {
     let rate = |elapsed: Duration| (pieces * PIECE_BYTES as u64) as f64 / elapsed.as_secs_f64();
     let loopback = rate(loopback(&piece, pieces).await?);
     let path = dir.join("raw");
-    let (sha256, disk) = tokio::task::spawn_blocking(move || {
+    let (sha256, disk, disk_read) = tokio::task::spawn_blocking(move || {
         let hashed = hash(pieces, || Cid::of(Codec::Raw, black_box(&piece)));
         let written = disk(&path, &piece, pieces)
             .with_context(|| format!("cannot write {}", path.display()))?;
-        anyhow::Ok((hashed, written))
+        let read = read_direct(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        std::fs::remove_file(&path)?;
+        anyhow::Ok((hashed, written, read))
     })
     .await??;
-    Ok(Raw { loopback, sha256: rate(sha256), disk: rate(disk) })
+    Ok(Raw { loopback, sha256: rate(sha256), disk: rate(disk), disk_read: disk_read.map(rate) })
 }
 
 /// Returns the rate of MD5 on one core over `size` bytes, in bytes per second.
@@ -93,9 +102,21 @@ fn disk(path: &Path, piece: &[u8], pieces: u64) -> std::io::Result<Duration> {
         file.write_all(piece)?;
     }
     file.sync_all()?;
-    let elapsed = begin.elapsed();
-    std::fs::remove_file(path)?;
-    Ok(elapsed)
+    Ok(begin.elapsed())
+}
+
+fn read_direct(path: &Path) -> std::io::Result<Option<Duration>> {
+    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+    let mut file = match rustix::fs::open(path, flags, Mode::empty()) {
+        Err(rustix::io::Errno::INVAL) => return Ok(None),
+        opened => File::from(opened?),
+    };
+    // Not zeros, so that the pages are mapped before the clock starts.
+    let mut buffer = vec![1_u8; READ_BYTES + READ_ALIGNMENT];
+    let start = buffer.as_ptr().align_offset(READ_ALIGNMENT);
+    let begin = Instant::now();
+    while file.read(&mut buffer[start..start + READ_BYTES])? > 0 {}
+    Ok(Some(begin.elapsed()))
 }
 
 #[cfg(test)]
@@ -107,7 +128,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         let raw = runtime.block_on(measure(dir.path(), 3 << 20)).unwrap();
-        for rate in [raw.loopback, raw.sha256, raw.disk] {
+        for rate in [raw.loopback, raw.sha256, raw.disk].into_iter().chain(raw.disk_read) {
             assert!(rate.is_finite() && rate > 1e5, "{raw:?}");
         }
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);

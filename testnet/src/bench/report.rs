@@ -1,4 +1,4 @@
-//! Plain-text result tables, and the median.
+//! Plain-text result tables, progress lines and the median.
 
 use std::fmt;
 
@@ -47,6 +47,11 @@ impl fmt::Display for Table {
         }
         self.remarks.iter().try_for_each(|remark| writeln!(f, "  {remark}"))
     }
+}
+
+#[expect(clippy::print_stderr, reason = "standard output is reserved for the results")]
+pub(super) fn progress(line: &str) {
+    eprintln!("{line}");
 }
 
 /// Returns the median, or 0 if there are no values.

@@ -6,6 +6,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -25,11 +26,26 @@ const POLL: Duration = Duration::from_millis(20);
 /// How much of a log to include in an error.
 const LOG_TAIL_BYTES: u64 = 4096;
 
+/// Replaces the workspace's `shoald`, if set.
+static DAEMON: OnceLock<PathBuf> = OnceLock::new();
+
+/// Makes this process start the daemon at `path` from now on.
+#[cfg(feature = "benchmarks")]
+pub(crate) fn use_daemon(path: &Path) -> anyhow::Result<()> {
+    let path = path.canonicalize().with_context(|| format!("cannot find {}", path.display()))?;
+    let chosen = DAEMON.get_or_init(|| path.clone());
+    anyhow::ensure!(*chosen == path, "this process already uses {}", chosen.display());
+    Ok(())
+}
+
 /// Locates a workspace binary next to the current executable, where Cargo builds it.
 ///
 /// # Errors
 /// The binary does not exist.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
+    if let Some(path) = DAEMON.get().filter(|_| name == "shoald") {
+        return Ok(path.clone());
+    }
     let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join(name));
     beside.into_iter().find(|path| path.is_file()).with_context(|| {

@@ -16,6 +16,8 @@ pub mod tokens;
 mod wan;
 
 pub use connections::Connection;
+#[cfg(feature = "benchmarks")]
+pub(crate) use daemon::use_daemon;
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
 #[cfg(feature = "benchmarks")]

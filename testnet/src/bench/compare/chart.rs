@@ -1,16 +1,23 @@
 //! Charts a comparison's throughput, with one panel per operation and size.
 
-use super::plan::System;
+use super::plan::{Operation, System};
 use super::results::{Comparison, Row};
 use crate::plot::figure::{Colour, Figure, Panel, Point, Series, Shape, XAxis};
 
 pub(super) fn figure(comparison: &Comparison) -> Figure {
     let mut rows: Vec<&Row> = comparison.rows.iter().collect();
+    // These run at every size, so they form a grid. The other operations appear only if they ran alone.
+    let in_grid = |row: &&Row| {
+        matches!(row.cell.operation, Operation::Put | Operation::FirstGet | Operation::Get)
+    };
+    if rows.iter().any(in_grid) {
+        rows.retain(in_grid);
+    }
     rows.sort_by_key(|row| (row.cell.operation, row.cell.size));
     let workloads = rows.chunk_by(|a, b| a.cell.workload() == b.cell.workload());
     let mut caption = format!("Higher is better. {}", comparison.conditions());
     for (system, note) in [
-        (System::Seaweedfs, " SeaweedFS does not sync writes."),
+        (System::Seaweedfs, " By default, SeaweedFS does not sync writes."),
         (System::Minio, " MinIO is a single process and writes half the bytes."),
     ] {
         if comparison.systems.contains_key(&system) {
@@ -39,6 +46,7 @@ fn panel(comparison: &Comparison, rows: &[&Row]) -> Panel {
         let colour = match system {
             System::Shoal => Colour::Blue,
             System::Seaweedfs => Colour::Green,
+            System::SeaweedfsFsync => Colour::Sky,
             System::Garage => Colour::Orange,
             System::Minio => Colour::Purple,
         };

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
-use super::sigv4::{Credentials, hex};
+use crate::bench::s3::{self, Credentials, hex};
 use crate::harness::{Testnet, UpOptions, log_tail};
 use crate::process;
 
@@ -60,15 +60,8 @@ impl Cluster {
         };
         let net = Testnet::up(&self.dir().join("net"), &options).await?;
         let net = self.shoal.insert(net);
-        net.create_s3_keys().await?;
-        let state = net.state().clusters.first().context("the network has no cluster")?;
-        let keys = state.access_key.clone().zip(state.secret_key.clone());
-        let (access_key, secret_key) = keys.context("the cluster has no S3 key")?;
-        self.credentials = Credentials { access_key, secret_key };
-        for node in &state.nodes {
-            let endpoint = node.s3.as_deref().and_then(|url| url.strip_prefix("http://"));
-            let endpoint = endpoint.context("the benchmark assigns S3 ports; remove --s3")?;
-            self.endpoints.push(endpoint.to_owned());
+        (self.credentials, self.endpoints) = s3::enable(net).await?;
+        for node in net.state().clusters.iter().flat_map(|cluster| &cluster.nodes) {
             let name = node.name.clone();
             self.servers.push(Server { name, pid: node.pid, log: node.log.clone() });
         }

@@ -1,80 +1,109 @@
-//! Runs benchmark workloads (cells) against one cluster. Each client keeps one request in flight.
+//! Prepares and times benchmark workloads (cells) against one cluster.
 #![expect(clippy::disallowed_methods, reason = "speed is measured in real time")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
-use tokio::task::JoinSet;
+use anyhow::Context;
 
-use super::client::Client;
 use super::cluster::Cluster;
-use super::payload::{Object, Payloads};
 use super::plan::{Cell, Operation};
 use super::results::Sample;
 use super::systems::retry;
+use crate::bench::s3::{Batch, Object, PAGE_KEYS, Payloads, Request, Target};
 use crate::process;
 
 /// Clients for requests that are not timed.
-const SETUP_CLIENTS: u16 = 8;
+const SETUP_CLIENTS: u16 = 16;
 
 /// The size of the objects written before the first cell. No cell has this size, so the keys do not collide.
 const WARM_UP_BYTES: usize = 5_000;
 const WARM_UP_OBJECTS: usize = 48;
+
+/// Distinct keys after which listing pages start.
+const LIST_STARTS: usize = 500;
 
 /// Servers are idle when they use less than `IDLE_CPU_S` during `IDLE_WINDOW`.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
 const IDLE_CPU_S: f64 = 0.025;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The outcome of a batch of requests.
-#[derive(Debug, Default)]
-struct Batch {
-    /// The object id and latency of each successful request.
-    completed: Vec<(usize, Duration)>,
-    failed: usize,
-    /// Exceeds every sequence number that was used.
-    issued: usize,
-    first_error: Option<String>,
-    elapsed: Duration,
-}
-
 /// Tracks the objects of one size.
 #[derive(Debug, Default)]
 struct Objects {
     next_id: usize,
-    /// The members of the working set that have been written.
-    stored: BTreeSet<usize>,
+    /// The ids of those that exist.
+    stored: Vec<usize>,
+    /// No object from this position in `stored` onwards has been read.
+    unread_from: usize,
     is_warm: bool,
+}
+
+impl Objects {
+    fn record_writes(&mut self, batch: &Batch) {
+        self.next_id += batch.issued;
+        self.stored.extend(batch.completed.iter().map(|(id, _)| *id));
+    }
+}
+
+/// The requests of one cell.
+#[derive(Debug)]
+enum Workload {
+    /// Writes of new objects, starting with this id, until the time is up.
+    Writes(usize),
+    /// These requests in a cycle, until the time is up.
+    Cycle(Vec<Request>),
+    /// Each request once, unless the time is up first.
+    AtMostOnce(Vec<Request>),
+    /// Each request once, however long that takes.
+    Once(Vec<Request>),
+}
+
+impl Workload {
+    /// Returns the request with this sequence number, or `None` if the cell has ended.
+    fn request(&self, size: usize, sequence: usize, has_time: bool) -> Option<Request> {
+        match self {
+            Self::Once(requests) => requests.get(sequence).copied(),
+            Self::Writes(_) | Self::Cycle(_) | Self::AtMostOnce(_) if !has_time => None,
+            Self::Writes(first) => Some(Request::Put(Object { size, id: first + sequence })),
+            Self::Cycle(requests) => requests.get(sequence % requests.len()).copied(),
+            Self::AtMostOnce(requests) => requests.get(sequence).copied(),
+        }
+    }
+}
+
+fn requests(kind: fn(Object) -> Request, size: usize, ids: &[usize]) -> Vec<Request> {
+    ids.iter().map(|&id| kind(Object { size, id })).collect()
 }
 
 #[derive(Debug)]
 pub(super) struct Load<'a> {
     cluster: &'a Cluster,
-    payloads: &'a Payloads,
+    target: Target,
     by_size: BTreeMap<usize, Objects>,
 }
 
 impl<'a> Load<'a> {
     /// Creates the bucket, waits until every endpoint serves writes and reads, and warms the servers up.
-    pub(super) async fn new(cluster: &'a Cluster, payloads: &'a Payloads) -> anyhow::Result<Self> {
-        let client = Client::new(&cluster.credentials, payloads)?;
+    pub(super) async fn new(cluster: &'a Cluster, payloads: &Payloads) -> anyhow::Result<Self> {
+        let target = Target {
+            credentials: cluster.credentials.clone(),
+            endpoints: cluster.endpoints.clone(),
+            payloads: payloads.clone(),
+        };
+        let client = target.client()?;
         retry(cluster, || client.create_bucket(&cluster.endpoints[0])).await?;
         for (id, endpoint) in cluster.endpoints.iter().enumerate() {
-            for operation in [Operation::Put, Operation::Get] {
-                let probe = Object { size: WARM_UP_BYTES, id };
-                retry(cluster, || client.perform(operation, endpoint, probe)).await?;
+            let probe = Object { size: WARM_UP_BYTES, id };
+            for request in [Request::Put(probe), Request::Get(probe)] {
+                retry(cluster, || client.perform(endpoint, request)).await?;
             }
         }
-        let load = Self { cluster, payloads, by_size: BTreeMap::new() };
-        for operation in [Operation::Put, Operation::Get] {
-            let cell = Cell { size: WARM_UP_BYTES, operation, clients: SETUP_CLIENTS };
-            let ids = (cluster.endpoints.len()..).take(WARM_UP_OBJECTS).collect();
-            load.run_untimed(cell, &cluster.endpoints, ids).await?;
-        }
+        let ids: Vec<usize> = (cluster.endpoints.len()..).take(WARM_UP_OBJECTS).collect();
+        run_untimed(&target, requests(Request::Put, WARM_UP_BYTES, &ids)).await?;
+        run_untimed(&target, requests(Request::Get, WARM_UP_BYTES, &ids)).await?;
+        let load = Self { cluster, target, by_size: BTreeMap::new() };
         load.wait_until_idle().await;
         Ok(load)
     }
@@ -85,34 +114,29 @@ impl<'a> Load<'a> {
         duration: Duration,
     ) -> anyhow::Result<Sample> {
         let mut objects = self.by_size.remove(&cell.size).unwrap_or_default();
-        let is_put = cell.operation == Operation::Put;
-        if !is_put && !objects.is_warm {
-            self.prepare_working_set(cell, &objects.stored).await?;
-            objects.is_warm = true;
-        }
+        let workload = self.prepare(cell, duration, &mut objects).await?;
         self.flush().await?;
 
         let own_cpu_s = || process::cpu_s(std::process::id()).unwrap_or(0.0);
         let (server_before, client_before) = (self.cluster.cpu_s(), own_cpu_s());
-        let (first_id, working_set) = (objects.next_id, cell.working_set());
-        let clients = usize::from(cell.clients);
         let next = move |sequence: usize, elapsed: Duration| {
-            let id = if is_put { first_id + sequence } else { sequence % working_set };
-            (sequence < clients || elapsed < duration).then_some(id)
+            let has_time = sequence < usize::from(cell.clients) || elapsed < duration;
+            workload.request(cell.size, sequence, has_time)
         };
-        let batch = self.run(cell, &self.cluster.endpoints, next).await?;
+        let batch = self.target.run(cell.clients, next).await?;
         let client_cpu_s = own_cpu_s() - client_before;
+        let is_put = matches!(cell.operation, Operation::Put | Operation::SignedPut);
         if is_put {
+            objects.record_writes(&batch);
+        }
+        if is_put || cell.operation == Operation::Delete {
             // Deferred work, such as a late replica, belongs to this cell and not to the next.
             self.wait_until_idle().await;
-            objects.next_id += batch.issued;
-            let ids = batch.completed.iter().map(|(id, _)| *id);
-            objects.stored.extend(ids.filter(|id| *id < working_set));
         }
         self.by_size.insert(cell.size, objects);
         self.cluster.check_running()?;
         Ok(Sample {
-            failed: batch.failed,
+            failed: batch.failed.len(),
             first_error: batch.first_error,
             ..Sample::new(
                 batch.completed.iter().map(|(_, latency)| *latency).collect(),
@@ -123,85 +147,72 @@ impl<'a> Load<'a> {
         })
     }
 
-    /// Writes the objects that the PUT cells did not reach, then reads all once through each endpoint.
-    async fn prepare_working_set(
+    /// Does the untimed work that a cell needs, and returns its requests.
+    async fn prepare(
         &self,
         cell: Cell,
-        stored: &BTreeSet<usize>,
-    ) -> anyhow::Result<()> {
-        let all = 0..cell.working_set();
-        let endpoints = &self.cluster.endpoints;
-        let missing = all.clone().filter(|id| !stored.contains(id)).collect();
-        self.run_untimed(Cell { operation: Operation::Put, ..cell }, endpoints, missing).await?;
-        for endpoint in endpoints.chunks(1) {
-            self.run_untimed(cell, endpoint, all.clone().collect()).await?;
-        }
-        self.wait_until_idle().await;
-        Ok(())
-    }
-
-    async fn run_untimed(
-        &self,
-        cell: Cell,
-        endpoints: &[String],
-        ids: Vec<usize>,
-    ) -> anyhow::Result<()> {
-        let next = move |sequence: usize, _: Duration| ids.get(sequence).copied();
-        let batch = self.run(Cell { clients: SETUP_CLIENTS, ..cell }, endpoints, next).await?;
-        if let Some(error) = batch.first_error {
-            bail!("{} requests failed during setup: {error}", batch.failed);
-        }
-        Ok(())
-    }
-
-    /// Runs the cell's clients until `next` returns no object id. It receives the request's sequence number, counted
-    /// over all clients, and the time since the start.
-    async fn run(
-        &self,
-        cell: Cell,
-        endpoints: &[String],
-        next: impl Fn(usize, Duration) -> Option<usize> + Send + Sync + 'static,
-    ) -> anyhow::Result<Batch> {
-        let clients =
-            (0..cell.clients).map(|_| Client::new(&self.cluster.credentials, self.payloads));
-        let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
-        let shared = Arc::new((next, AtomicUsize::new(0), endpoints.to_vec()));
-        let mut tasks = JoinSet::new();
-        let start = Instant::now();
-        for (index, client) in clients.into_iter().enumerate() {
-            let shared = Arc::clone(&shared);
-            tasks.spawn(async move {
-                let (next, sequence, endpoints) = &*shared;
-                let mut batch = Batch::default();
-                // Rotating keeps a single client from always using the Raft leader.
-                for endpoint in endpoints.iter().cycle().skip(index) {
-                    let sent = start.elapsed();
-                    let Some(id) = next(sequence.fetch_add(1, Ordering::Relaxed), sent) else {
-                        break;
-                    };
-                    let object = Object { size: cell.size, id };
-                    match client.perform(cell.operation, endpoint, object).await {
-                        Ok(()) => batch.completed.push((id, start.elapsed().saturating_sub(sent))),
-                        Err(error) => {
-                            batch.failed += 1;
-                            batch.first_error.get_or_insert_with(|| format!("{error:#}"));
-                        }
+        duration: Duration,
+        objects: &mut Objects,
+    ) -> anyhow::Result<Workload> {
+        let (size, count) = (cell.size, cell.single_use_objects(duration));
+        Ok(match cell.operation {
+            Operation::Put => Workload::Writes(objects.next_id),
+            Operation::SignedPut => {
+                let signed = (objects.next_id..).take(count).map(|id| {
+                    let object = Object { size, id };
+                    Request::SignedPut(object, self.target.payloads.sha256(object))
+                });
+                Workload::AtMostOnce(signed.collect())
+            }
+            Operation::FirstGet => {
+                let unread = objects.unread_from..objects.unread_from + count;
+                self.top_up(size, unread.end, objects).await?;
+                objects.unread_from = unread.end;
+                Workload::Once(requests(Request::Get, size, &objects.stored[unread]))
+            }
+            Operation::Get => {
+                let working_set = cell.working_set();
+                self.top_up(size, working_set, objects).await?;
+                objects.unread_from = objects.unread_from.max(working_set);
+                let reads = requests(Request::Get, size, &objects.stored[..working_set]);
+                if !objects.is_warm {
+                    for endpoint in &self.target.endpoints {
+                        run_untimed(&self.target.through(endpoint), reads.clone()).await?;
                     }
+                    self.wait_until_idle().await;
+                    objects.is_warm = true;
                 }
-                batch.elapsed = start.elapsed();
-                batch
-            });
+                Workload::Cycle(reads)
+            }
+            Operation::List => {
+                self.top_up(size, LIST_STARTS + PAGE_KEYS, objects).await?;
+                let mut in_key_order = objects.stored.clone();
+                in_key_order.sort_by_cached_key(|&id| Object { size, id }.key());
+                Workload::Cycle(requests(Request::List, size, &in_key_order[..LIST_STARTS]))
+            }
+            Operation::Delete => {
+                self.top_up(size, count, objects).await?;
+                let ids = objects.stored.split_off(objects.stored.len() - count);
+                Workload::AtMostOnce(requests(Request::Delete, size, &ids))
+            }
+        })
+    }
+
+    /// Writes objects until there are `wanted`, if earlier cells left fewer.
+    async fn top_up(
+        &self,
+        size: usize,
+        wanted: usize,
+        objects: &mut Objects,
+    ) -> anyhow::Result<()> {
+        let missing = wanted.saturating_sub(objects.stored.len());
+        if missing > 0 {
+            let ids: Vec<usize> = (objects.next_id..).take(missing).collect();
+            let batch = run_untimed(&self.target, requests(Request::Put, size, &ids)).await?;
+            objects.record_writes(&batch);
+            self.wait_until_idle().await;
         }
-        let mut total = Batch::default();
-        while let Some(batch) = tasks.join_next().await {
-            let batch = batch?;
-            total.completed.extend(batch.completed);
-            total.failed += batch.failed;
-            total.first_error = total.first_error.or(batch.first_error);
-            total.elapsed = total.elapsed.max(batch.elapsed);
-        }
-        total.issued = shared.1.load(Ordering::Relaxed);
-        Ok(total)
+        Ok(())
     }
 
     async fn wait_until_idle(&self) {
@@ -219,5 +230,31 @@ impl<'a> Load<'a> {
     async fn flush(&self) -> anyhow::Result<()> {
         let dir = File::open(self.cluster.dir())?;
         Ok(tokio::task::spawn_blocking(move || rustix::fs::syncfs(dir)).await??)
+    }
+}
+
+async fn run_untimed(target: &Target, requests: Vec<Request>) -> anyhow::Result<Batch> {
+    target.run_all(SETUP_CLIENTS, requests).await?.checked().context("the setup failed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Request, Workload, requests};
+
+    #[test]
+    fn a_workload_ends_with_its_time_or_its_requests() {
+        let ids = |workload: Workload, has_time: bool| -> Vec<usize> {
+            let sent = (0..4).map_while(|sequence| workload.request(1, sequence, has_time));
+            sent.map(|request| request.object().id).collect()
+        };
+        let reads = || requests(Request::Get, 1, &[7, 9]);
+        assert_eq!(ids(Workload::Writes(5), true), [5, 6, 7, 8]);
+        assert_eq!(ids(Workload::Cycle(reads()), true), [7, 9, 7, 9]);
+        assert_eq!(ids(Workload::AtMostOnce(reads()), true), [7, 9]);
+        assert_eq!(ids(Workload::Once(reads()), false), [7, 9]);
+        for timed in [Workload::Writes(5), Workload::Cycle(reads()), Workload::AtMostOnce(reads())]
+        {
+            assert!(ids(timed, false).is_empty());
+        }
     }
 }

@@ -31,12 +31,14 @@ impl Comparison {
     /// Describes the run and the machine.
     pub(super) fn conditions(&self) -> String {
         format!(
-            "Medians; rounds: {}, seconds per cell: {}, cores: {}. In the same run, the disk wrote {} MB/s, loopback \
-             carried {} MB/s, and one core hashed {} MB/s with SHA-256 and {} MB/s with MD5.",
+            "Medians; rounds: {}, seconds per cell: {}, cores: {}. In the same run, the disk wrote {} MB/s and read \
+             {} MB/s with direct I/O, loopback carried {} MB/s, and one core hashed {} MB/s with SHA-256 and \
+             {} MB/s with MD5.",
             self.rounds,
             self.seconds_per_cell,
             self.cores,
             rounded(self.raw.disk_mb_per_s),
+            self.raw.disk_read_mb_per_s.map_or(MISSING.to_owned(), rounded),
             rounded(self.raw.loopback_mb_per_s),
             rounded(self.raw.sha256_mb_per_s),
             rounded(self.raw.md5_mb_per_s),
@@ -44,14 +46,15 @@ impl Comparison {
     }
 
     fn throughput_table(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let has_ratio = self.rows.iter().any(|row| row.ratio.is_some());
+        let has_ratio = self.rows.iter().any(|row| row.seaweedfs_ratio.is_some());
         let mut headings = self.headings("Throughput");
-        headings.extend(has_ratio.then_some("Shoal / better of SeaweedFS and Garage"));
+        headings.extend(has_ratio.then_some("Shoal / SeaweedFS"));
         let rows = self.rows.iter().map(|row| {
             let (unit, factor) = row.cell.unit();
             let label = format!("{}, {unit}", row.cell.workload());
             let mut cells = self.cells(row, label, |metrics| rounded(metrics.ops_per_s * factor));
-            let ratio = row.ratio.map_or(MISSING.to_owned(), |ratio| format!("{ratio:.2}"));
+            let ratio =
+                row.seaweedfs_ratio.map_or(MISSING.to_owned(), |ratio| format!("{ratio:.2}"));
             cells.extend(has_ratio.then_some(ratio));
             cells
         });
@@ -137,7 +140,7 @@ mod tests {
         };
         let mut small = Row::new(Cell { size: 4 << 10, operation: Operation::Put, clients: 16 });
         small.record(System::Shoal, sample(2_000));
-        small.record(System::Garage, Sample { failed: 3, ..sample(2_500) });
+        small.record(System::Seaweedfs, Sample { failed: 3, ..sample(2_500) });
         let mut large = Row::new(Cell { size: 64 << 20, operation: Operation::Get, clients: 1 });
         large.record(System::Shoal, sample(10));
         let deployment = |system| {
@@ -145,22 +148,22 @@ mod tests {
             (system, Deployment { version, settings, peak_memory: Memory::default() })
         };
         let comparison = Comparison {
-            systems: [System::Shoal, System::Garage].map(deployment).into(),
-            skipped: vec![System::Seaweedfs],
+            systems: [System::Shoal, System::Seaweedfs].map(deployment).into(),
+            skipped: vec![System::Garage],
             rows: vec![small, large],
-            failures: vec!["Garage:\nstatus 503".to_owned()],
+            failures: vec!["SeaweedFS:\nstatus 503".to_owned()],
             ..Comparison::default()
         };
         let text = comparison.to_string();
         for expected in [
-            "| Throughput | Clients | Shoal | Garage | Shoal / better of SeaweedFS and Garage |",
+            "| Throughput | Clients | Shoal | SeaweedFS | Shoal / SeaweedFS |",
             "|---|---|---|---|---|",
             "| PUT 4 KiB, ops/s | 16 | 2,000 | 2,500 (3 failed) | 0.80 |",
-            "| GET 64 MiB, MB/s | 1 | 671 | n/a | n/a |",
+            "| Repeated GET 64 MiB, MB/s | 1 | 671 | n/a | n/a |",
             "| PUT 4 KiB | 16 | 20.0 / 0.50 | 20.0 / 0.40 (3 failed) |",
-            "| Garage | 1.0 | n/a | fsync |",
-            "Skipped SeaweedFS: `weed` is not on PATH.",
-            "FAILED: Garage: status 503",
+            "| SeaweedFS | 1.0 | n/a | fsync |",
+            "Skipped Garage: `garage` is not on PATH.",
+            "FAILED: SeaweedFS: status 503",
         ] {
             assert!(text.lines().any(|line| line == expected), "{expected} is not in:\n{text}");
         }

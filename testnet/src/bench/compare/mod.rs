@@ -4,29 +4,26 @@
 //! system pays for another's background work. `docs/internals/benchmarks.md` describes the method.
 
 mod chart;
-mod client;
 mod cluster;
 mod load;
 mod markdown;
-mod payload;
 mod plan;
 mod results;
-mod sigv4;
 mod systems;
 
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, bail, ensure};
-use tokio::signal::unix::{SignalKind, signal};
+use anyhow::{Context, ensure};
 
+use super::interrupt::Interrupts;
 use super::raw;
-use super::report::median;
+use super::report::{median, progress};
+use super::s3::Payloads;
 use super::scratch::Scratch;
 use crate::{plot, process};
 use cluster::Cluster;
 use load::Load;
-use payload::Payloads;
 pub(super) use plan::CompareArgs;
 use plan::System;
 pub(super) use results::Comparison;
@@ -53,8 +50,7 @@ pub(super) async fn run(
         ..Comparison::default()
     };
     let mut installed = find_systems(args, &mut comparison)?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupts = Interrupts::new()?;
     let payloads = Payloads::new();
     let (mut raws, mut md5_rates) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
@@ -67,21 +63,17 @@ pub(super) async fn run(
             let measured = async {
                 measure(one.system, &started?, &payloads, args, &label, &mut comparison).await
             };
-            let outcome = tokio::select! {
-                biased;
-                _ = interrupt.recv() => bail!("interrupted"),
-                _ = terminate.recv() => bail!("interrupted"),
-                outcome = Box::pin(measured) => outcome,
-            };
-            if let Err(error) = outcome {
+            if let Err(error) = interrupts.guard(Box::pin(measured)).await? {
                 progress(&format!("{label}: failed"));
                 comparison.failures.push(format!("{label}: {error:#}"));
             }
         }
         installed.rotate_left(1);
     }
+    let disk_reads: Option<Vec<f64>> = raws.iter().map(|raw| raw.disk_read).collect();
     comparison.raw = RawRates {
         disk_mb_per_s: median(raws.iter().map(|raw| raw.disk)) / 1e6,
+        disk_read_mb_per_s: disk_reads.map(|rates| median(rates) / 1e6),
         loopback_mb_per_s: median(raws.iter().map(|raw| raw.loopback)) / 1e6,
         sha256_mb_per_s: median(raws.iter().map(|raw| raw.sha256)) / 1e6,
         md5_mb_per_s: median(md5_rates) / 1e6,
@@ -151,9 +143,4 @@ fn save(comparison: &Comparison, dir: &Path) -> anyhow::Result<()> {
     fs::write(dir.join("compare.json"), serde_json::to_vec_pretty(comparison)?)?;
     plot::save(&chart::figure(comparison), dir)?;
     Ok(())
-}
-
-#[expect(clippy::print_stderr, reason = "standard output is reserved for the results")]
-fn progress(line: &str) {
-    eprintln!("{line}");
 }

@@ -68,11 +68,13 @@ pub(super) struct Row {
     pub(super) systems: BTreeMap<System, Summary>,
     /// Shoal's throughput divided by the higher of SeaweedFS's and Garage's.
     pub(super) ratio: Option<f64>,
+    /// Shoal's throughput divided by that of SeaweedFS without fsync. The tables show this one.
+    pub(super) seaweedfs_ratio: Option<f64>,
 }
 
 impl Row {
     pub(super) const fn new(cell: Cell) -> Self {
-        Self { cell, systems: BTreeMap::new(), ratio: None }
+        Self { cell, systems: BTreeMap::new(), ratio: None, seaweedfs_ratio: None }
     }
 
     pub(super) fn median(&self, system: System) -> Option<Metrics> {
@@ -91,8 +93,10 @@ impl Row {
             client_cpu_ms_per_op: of(|metrics| metrics.client_cpu_ms_per_op),
         });
         let rate = |system| self.median(system).map(|metrics| metrics.ops_per_s);
+        let over = |other: Option<f64>| Some(rate(System::Shoal)? / other?);
         let rivals = [System::Seaweedfs, System::Garage].into_iter().filter_map(rate);
-        self.ratio = rate(System::Shoal).zip(rivals.reduce(f64::max)).map(|(own, best)| own / best);
+        let ratios = (over(rivals.reduce(f64::max)), over(rate(System::Seaweedfs)));
+        (self.ratio, self.seaweedfs_ratio) = ratios;
     }
 }
 
@@ -127,6 +131,8 @@ pub(super) struct Deployment {
 #[derive(Debug, Default, Serialize)]
 pub(super) struct RawRates {
     pub(super) disk_mb_per_s: f64,
+    /// With direct I/O; `None` if the file system does not support it.
+    pub(super) disk_read_mb_per_s: Option<f64>,
     pub(super) loopback_mb_per_s: f64,
     pub(super) sha256_mb_per_s: f64,
     pub(super) md5_mb_per_s: f64,
@@ -189,9 +195,10 @@ mod tests {
         row.record(System::Garage, sample(0));
         assert_eq!((row.ratio, row.median(System::Garage)), (None, None));
         row.record(System::Garage, sample(100));
-        assert_eq!(row.ratio, Some(3.0));
+        assert_eq!((row.ratio, row.seaweedfs_ratio), (Some(3.0), None));
         row.record(System::Seaweedfs, sample(600));
-        assert_eq!(row.ratio, Some(0.5));
+        row.record(System::SeaweedfsFsync, sample(1_000));
+        assert_eq!((row.ratio, row.seaweedfs_ratio), (Some(0.5), Some(0.5)));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use protocol::api::S3_REGION;
+use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 
 use super::cluster::{Cluster, NODES, random_hex};
 use super::plan::System;
@@ -24,7 +25,7 @@ impl System {
     pub(super) const fn program_name(self) -> &'static str {
         match self {
             Self::Shoal => "shoald",
-            Self::Seaweedfs => "weed",
+            Self::Seaweedfs | Self::SeaweedfsFsync => "weed",
             Self::Garage => "garage",
             Self::Minio => "minio",
         }
@@ -38,6 +39,9 @@ impl System {
             }
             Self::Seaweedfs => {
                 "Master, three volume servers and one filer; replication `002`. No fsync, and one copy of the metadata"
+            }
+            Self::SeaweedfsFsync => {
+                "As SeaweedFS, with every write to a volume file synced (`chattr +S`). The metadata is not synced"
             }
             Self::Garage => {
                 "Three nodes, `replication_factor = 3`, with `data_fsync` and `metadata_fsync` on"
@@ -62,7 +66,9 @@ impl Installed {
         let name = system.program_name();
         let found = match system {
             System::Shoal => Some(harness::program(name)?),
-            System::Seaweedfs | System::Garage | System::Minio => find_on_path(name),
+            System::Seaweedfs | System::SeaweedfsFsync | System::Garage | System::Minio => {
+                find_on_path(name)
+            }
         };
         let Some(program) = found else { return Ok(None) };
         Ok(Some(Self { system, program: std::path::absolute(program)? }))
@@ -70,7 +76,7 @@ impl Installed {
 
     /// Returns the version that the executable reports.
     pub(super) fn version(&self) -> anyhow::Result<String> {
-        let argument = if self.system == System::Seaweedfs { "version" } else { "--version" };
+        let argument = if self.system.program_name() == "weed" { "version" } else { "--version" };
         let text = output(Command::new(&self.program).arg(argument))?;
         // The first word names the program. SeaweedFS and MinIO put one more before the version.
         let skipped = if matches!(self.system, System::Shoal | System::Garage) { 1 } else { 2 };
@@ -83,7 +89,8 @@ impl Installed {
         let mut cluster = Cluster::new(parent)?;
         match self.system {
             System::Shoal => cluster.start_shoal(flags).await?,
-            System::Seaweedfs => start_seaweedfs(&mut cluster, &self.program).await?,
+            System::Seaweedfs => start_seaweedfs(&mut cluster, &self.program, false).await?,
+            System::SeaweedfsFsync => start_seaweedfs(&mut cluster, &self.program, true).await?,
             System::Garage => start_garage(&mut cluster, &self.program).await?,
             System::Minio => start_minio(&mut cluster, &self.program)?,
         }
@@ -106,7 +113,7 @@ pub(super) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     }
 }
 
-async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path) -> anyhow::Result<()> {
+async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path, syncs: bool) -> anyhow::Result<()> {
     let server = |cluster: &Cluster, role: &str, (http, grpc): (u16, u16)| {
         let mut command = cluster.command(weed);
         command.args([role, "-ip=127.0.0.1"]);
@@ -128,6 +135,13 @@ async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path) -> anyhow::Result<(
         let name = format!("volume{node}");
         fs::create_dir(cluster.dir().join(&name))?;
         let mut command = server(cluster, "volume", seaweedfs_ports()?);
+        if syncs {
+            make_synchronous(&cluster.dir().join(&name))?;
+            // SeaweedFS's own fsync option covers only the volume file, and not its index.
+            let index = format!("index{node}");
+            fs::create_dir(cluster.dir().join(&index))?;
+            command.arg(format!("-dir.idx={index}"));
+        }
         cluster.spawn(&name, command.arg(&master).arg(format!("-dir={name}")).arg("-max=64"))?;
     }
 
@@ -142,6 +156,16 @@ async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path) -> anyhow::Result<(
     cluster.spawn("filer", &mut command)?;
     warm_up.await;
     Ok(())
+}
+
+/// Makes the file system sync every write to the files that are created in `dir`.
+///
+/// The S3 gateway of SeaweedFS 4.18 ignores `fs.configure -fsync`: its uploads then cause no sync at all.
+fn make_synchronous(dir: &Path) -> anyhow::Result<()> {
+    let file = fs::File::open(dir)?;
+    ioctl_getflags(&file)
+        .and_then(|flags| ioctl_setflags(&file, flags | IFlags::SYNC))
+        .context("the file system does not support `chattr +S`; choose another with --dir")
 }
 
 /// Returns free HTTP and gRPC ports. The S3 gateway assumes that they are 10,000 apart.

@@ -6,6 +6,7 @@
 use anyhow::ensure;
 use bytes::Bytes;
 use protocol::Prng;
+use sha2::{Digest, Sha256};
 
 /// The block size of both Shoal and Garage.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -16,19 +17,25 @@ const STAMP_BYTES: usize = 24;
 
 /// Identifies an object and determines its content.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Object {
-    pub(super) size: usize,
-    pub(super) id: usize,
+pub(crate) struct Object {
+    pub(crate) size: usize,
+    pub(crate) id: usize,
+}
+
+impl Object {
+    pub(crate) fn key(self) -> String {
+        format!("{}-{}", self.size, self.id)
+    }
 }
 
 /// Generates and checks contents. Clones share the pool.
 #[derive(Clone, Debug)]
-pub(super) struct Payloads {
+pub(crate) struct Payloads {
     pool: Bytes,
 }
 
 impl Payloads {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut prng = Prng::new(1);
         let mut pool = Vec::with_capacity(POOL_BYTES);
         while pool.len() < POOL_BYTES {
@@ -38,10 +45,18 @@ impl Payloads {
     }
 
     /// Returns an object's content in pieces, without copying the pool.
-    pub(super) fn pieces(&self, object: Object) -> Vec<Bytes> {
+    pub(crate) fn pieces(&self, object: Object) -> Vec<Bytes> {
         let starts = (0..object.size).step_by(CHUNK_BYTES);
         let pieces = starts.flat_map(|start| self.chunk(object, start));
         pieces.filter(|piece| !piece.is_empty()).collect()
+    }
+
+    pub(crate) fn sha256(&self, object: Object) -> [u8; 32] {
+        let mut hasher = Sha256::new();
+        for piece in self.pieces(object) {
+            hasher.update(&piece);
+        }
+        hasher.finalize().into()
     }
 
     /// Returns the stamp and the remainder of the chunk at offset `start`.
@@ -56,7 +71,7 @@ impl Payloads {
     }
 
     /// Checks bytes received at `position`, where they overlap the first or last 24 bytes of a chunk.
-    pub(super) fn check(
+    pub(crate) fn check(
         &self,
         object: Object,
         position: usize,

@@ -1,4 +1,4 @@
-//! AWS Signature Version 4, for requests that have no query and whose path needs no escaping.
+//! AWS Signature Version 4, for requests whose path and query need no escaping.
 
 use hmac::{Hmac, KeyInit, Mac};
 use protocol::api::S3_REGION;
@@ -6,14 +6,14 @@ use sha2::{Digest, Sha256};
 
 /// An S3 key pair.
 #[derive(Clone, Debug)]
-pub(super) struct Credentials {
-    pub(super) access_key: String,
-    pub(super) secret_key: String,
+pub(crate) struct Credentials {
+    pub(crate) access_key: String,
+    pub(crate) secret_key: String,
 }
 
 /// Signs requests with a fixed timestamp, which servers accept for 15 minutes.
 #[derive(Clone, Debug)]
-pub(super) struct Signer {
+pub(crate) struct Signer {
     access_key: String,
     timestamp: String,
     scope: String,
@@ -21,7 +21,7 @@ pub(super) struct Signer {
 }
 
 impl Signer {
-    pub(super) fn new(credentials: &Credentials, unix_s: u64) -> anyhow::Result<Self> {
+    pub(crate) fn new(credentials: &Credentials, unix_s: u64) -> anyhow::Result<Self> {
         let (date, time) = utc(unix_s);
         let scope = format!("{date}/{S3_REGION}/s3/aws4_request");
         let secret = format!("AWS4{}", credentials.secret_key);
@@ -38,12 +38,13 @@ impl Signer {
     }
 
     /// Returns the value of the `x-amz-date` header.
-    pub(super) fn timestamp(&self) -> &str {
+    pub(crate) fn timestamp(&self) -> &str {
         &self.timestamp
     }
 
-    /// Returns the `Authorization` header. `headers` must be sorted by their lowercase names.
-    pub(super) fn authorization(
+    /// Returns the `Authorization` header. `headers` must be sorted by their lowercase names. If `path` has a
+    /// query, its parameters must be sorted too, and each must have an equals sign.
+    pub(crate) fn authorization(
         &self,
         method: &str,
         path: &str,
@@ -52,7 +53,8 @@ impl Signer {
     ) -> String {
         let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
         let lines: String = headers.iter().flat_map(|&(name, v)| [name, ":", v, "\n"]).collect();
-        let request = format!("{method}\n{path}\n\n{lines}\n{names}\n{payload_hash}");
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        let request = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{payload_hash}");
         let Self { access_key, timestamp, scope, signing_key } = self;
         let digest = hex(&Sha256::digest(request));
         let text = format!("AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{digest}");
@@ -63,7 +65,7 @@ impl Signer {
     }
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
 }
@@ -96,7 +98,7 @@ fn utc(unix_s: u64) -> (String, String) {
 mod tests {
     use super::{Credentials, Signer, utc};
 
-    /// The "GET Object" example of the Amazon S3 API reference.
+    /// The "GET Object" and "Get Bucket (List Objects)" examples of the Amazon S3 API reference.
     #[test]
     fn the_signature_matches_the_aws_example() {
         let credentials = Credentials {
@@ -117,6 +119,10 @@ mod tests {
              SignedHeaders=host;range;x-amz-content-sha256;x-amz-date,\
              Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
         );
+        let headers = [headers[0], headers[2], headers[3]];
+        let listing = signer.authorization("GET", "/?max-keys=2&prefix=J", &headers, empty);
+        let signature = "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7";
+        assert!(listing.ends_with(signature), "{listing}");
     }
 
     #[test]

@@ -1,0 +1,159 @@
+//! The S3 client that drives every system. It never retries.
+#![expect(clippy::disallowed_methods, reason = "signatures carry the real time")]
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, bail, ensure};
+use reqwest::{Body, Method, RequestBuilder, Response};
+
+use super::payload::{Object, Payloads};
+use super::sigv4::{Credentials, Signer, hex};
+
+const BUCKET: &str = "bench";
+const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
+
+/// Long enough for a large upload that shares a slow disk with many others.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(240);
+
+/// Keys in a listing page.
+pub(crate) const PAGE_KEYS: usize = 1_000;
+
+/// An operation on one object.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Request {
+    Put(Object),
+    /// A PUT whose signature covers this SHA-256 of the content.
+    SignedPut(Object, [u8; 32]),
+    /// Downloads the object and checks it.
+    Get(Object),
+    /// Lists the objects of the same size that follow this one. There must be a full page of them.
+    List(Object),
+    Delete(Object),
+}
+
+impl Request {
+    pub(crate) const fn object(self) -> Object {
+        match self {
+            Self::Put(object)
+            | Self::SignedPut(object, _)
+            | Self::Get(object)
+            | Self::List(object)
+            | Self::Delete(object) => object,
+        }
+    }
+}
+
+/// Sends one request at a time, over one persistent connection per endpoint.
+#[derive(Debug)]
+pub(crate) struct Client {
+    http: reqwest::Client,
+    signer: Signer,
+    payloads: Payloads,
+}
+
+impl Client {
+    pub(crate) fn new(credentials: &Credentials, payloads: &Payloads) -> anyhow::Result<Self> {
+        let builder = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT);
+        let http = builder.redirect(reqwest::redirect::Policy::none()).build()?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+        Ok(Self { http, signer: Signer::new(credentials, now)?, payloads: payloads.clone() })
+    }
+
+    pub(crate) async fn create_bucket(&self, endpoint: &str) -> anyhow::Result<()> {
+        let request = self.request(Method::PUT, endpoint, &format!("/{BUCKET}"), UNSIGNED_PAYLOAD);
+        send(request.header("content-length", 0)).await.context("cannot create the bucket")?;
+        Ok(())
+    }
+
+    /// `endpoint` is `HOST:PORT`.
+    pub(crate) async fn perform(&self, endpoint: &str, request: Request) -> anyhow::Result<()> {
+        let path = format!("/{BUCKET}/{}", request.object().key());
+        let (name, outcome) = match request {
+            Request::Put(object) => {
+                ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await)
+            }
+            Request::SignedPut(object, hash) => {
+                ("PUT", self.put(endpoint, &path, object, &hex(&hash)).await)
+            }
+            Request::Get(object) => ("GET", self.get(endpoint, &path, object).await),
+            Request::List(after) => ("LIST after", self.list(endpoint, after).await),
+            Request::Delete(_) => {
+                ("DELETE", self.text(Method::DELETE, endpoint, &path).await.map(drop))
+            }
+        };
+        outcome.with_context(|| format!("{name} {path}"))
+    }
+
+    async fn put(
+        &self,
+        endpoint: &str,
+        path: &str,
+        object: Object,
+        payload_hash: &str,
+    ) -> anyhow::Result<()> {
+        let pieces = self.payloads.pieces(object).into_iter().map(Ok::<_, std::io::Error>);
+        let request = self
+            .request(Method::PUT, endpoint, path, payload_hash)
+            .header("content-length", object.size)
+            .body(Body::wrap_stream(futures::stream::iter(pieces)));
+        send(request).await?.bytes().await?;
+        Ok(())
+    }
+
+    async fn get(&self, endpoint: &str, path: &str, object: Object) -> anyhow::Result<()> {
+        let request = self.request(Method::GET, endpoint, path, UNSIGNED_PAYLOAD);
+        let mut response = send(request).await?;
+        let mut position = 0;
+        while let Some(piece) = response.chunk().await? {
+            self.payloads.check(object, position, &piece)?;
+            position += piece.len();
+        }
+        ensure!(position == object.size, "the body has {position} of {} bytes", object.size);
+        Ok(())
+    }
+
+    async fn list(&self, endpoint: &str, after: Object) -> anyhow::Result<()> {
+        let (size, key) = (after.size, after.key());
+        let path =
+            format!("/{BUCKET}?list-type=2&max-keys={PAGE_KEYS}&prefix={size}-&start-after={key}");
+        let page = self.text(Method::GET, endpoint, &path).await?;
+        let is_full = page.contains(&format!("<KeyCount>{PAGE_KEYS}</KeyCount>"));
+        ensure!(is_full, "the page does not have {PAGE_KEYS} keys: {page:.300}");
+        Ok(())
+    }
+
+    /// Sends a request that has no body, and returns the body of the response.
+    async fn text(&self, method: Method, endpoint: &str, path: &str) -> anyhow::Result<String> {
+        let response = send(self.request(method, endpoint, path, UNSIGNED_PAYLOAD)).await?;
+        Ok(response.text().await?)
+    }
+
+    fn request(
+        &self,
+        method: Method,
+        endpoint: &str,
+        path: &str,
+        payload_hash: &str,
+    ) -> RequestBuilder {
+        let headers = [
+            ("host", endpoint),
+            ("x-amz-content-sha256", payload_hash),
+            ("x-amz-date", self.signer.timestamp()),
+        ];
+        let signature = self.signer.authorization(method.as_str(), path, &headers, payload_hash);
+        let mut request = self.http.request(method, format!("http://{endpoint}{path}"));
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        request.header("authorization", signature)
+    }
+}
+
+async fn send(request: RequestBuilder) -> anyhow::Result<Response> {
+    let response = request.send().await?;
+    let status = response.status();
+    if !status.is_success() {
+        bail!("status {status}: {:.300}", response.text().await.unwrap_or_default());
+    }
+    Ok(response)
+}
