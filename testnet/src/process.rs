@@ -24,6 +24,12 @@ pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
     bytes_of("VmRSS:", &std::fs::read_to_string(file(pid, "status")).ok()?)
 }
 
+/// Returns the resident memory of a running process without its mapped files, in bytes.
+#[cfg(feature = "benchmarks")]
+pub(crate) fn anonymous_bytes(pid: u32) -> Option<u64> {
+    bytes_of("RssAnon:", &std::fs::read_to_string(file(pid, "status")).ok()?)
+}
+
 /// Returns a counter of `/proc/PID/io`, such as `read_bytes:`.
 #[cfg(feature = "benchmarks")]
 pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {

@@ -18,7 +18,7 @@ pub(super) enum Suite {
     Chaos(Chaos),
     /// Run benchmarks.
     #[cfg(feature = "benchmarks")]
-    Bench(BenchArgs),
+    Bench(Box<BenchArgs>),
     /// Measure and plot failover, cluster growth, repair and work stealing.
     #[cfg(feature = "benchmarks")]
     Plot(PlotArgs),

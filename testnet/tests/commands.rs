@@ -57,3 +57,12 @@ fn compare_measures_shoal_and_skips_missing_rivals() {
     assert!(dir.path().join("out/compare.png").is_file());
     assert_eq!(std::fs::read_dir(dir.path().join("data")).unwrap().count(), 0);
 }
+
+#[cfg(feature = "benchmarks")]
+#[test]
+fn multipart_reports_every_daemon() {
+    let dir = tempfile::tempdir().unwrap();
+    let out = testnet(dir.path(), "bench multipart --size 9000000 --dir data --json");
+    let json: serde_json::Value = serde_json::from_str(&out).unwrap();
+    assert_eq!(json["multipart"]["daemons"].as_array().unwrap().len(), 3);
+}

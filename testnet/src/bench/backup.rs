@@ -26,17 +26,18 @@ use tokio::process::Command;
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::chaos::wait::{TIMEOUT, pause, until};
-use crate::harness::{free_ports, program};
+use crate::harness::{free_ports, program, tokens};
 use crate::http::Http;
 use crate::process::peak_bytes;
 
 const TOKEN: &str = "benchmark";
+const SAVED: &str = "saved";
 const PAGE_ROWS: usize = 4_096;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Cost {
-    seconds: f64,
-    peak_bytes: u64,
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Cost {
+    pub(super) seconds: f64,
+    pub(super) peak_bytes: u64,
 }
 
 /// The results.
@@ -74,27 +75,43 @@ impl Backup {
 pub(super) async fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Backup> {
     let dir = tempfile::tempdir_in(scratch.path())?;
     generate(&dir.path().join("generated"), objects)?;
-    let command = |name: &str, arguments: &[&str]| {
-        let mut command = Command::new(program(name)?);
-        command.env_clear().current_dir(dir.path()).args(arguments);
-        command.stdout(Stdio::null()).kill_on_drop(true);
-        anyhow::Ok(command)
-    };
-    let restore = ["recover", "--data-dir=data", "--from=generated", "--yes"];
-    let restore = measure(command("shoald", &restore)?).await?;
+    let restore = restore(dir.path(), "generated").await?;
 
     let address = format!("127.0.0.1:{}", free_ports(1)?[0]);
     let flags =
         ["--data-dir=data", "--listen=/ip4/127.0.0.1/tcp/0", "--log=error", "--http", &address];
-    let mut daemon = command("shoald", &flags)?.spawn()?;
+    let mut daemon = command(dir.path(), "shoald", &flags)?.spawn()?;
     let (http, url) = (Http::new()?, format!("http://{address}"));
     until(TIMEOUT, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
-    let backup = ["cluster", "backup", "saved", "--endpoint", &url, "--token", TOKEN];
-    let client = measure(command("shoal", &backup)?).await?;
+    let client = save(dir.path(), &url, TOKEN).await?;
     let daemon_peak_bytes = daemon.id().and_then(peak_bytes).context("the daemon exited")?;
     daemon.kill().await?;
-    let file_bytes = fs::metadata(dir.path().join("saved"))?.len();
+    let file_bytes = fs::metadata(dir.path().join(SAVED))?.len();
     Ok(Backup { objects, file_bytes, restore, client, daemon_peak_bytes })
+}
+
+/// Backs up a running cluster through the peer at `url`, and restores that in `dir`. Returns both costs.
+pub(super) async fn round_trip(dir: &Path, url: &str) -> anyhow::Result<(Cost, Cost)> {
+    let token = tokens::of(url).context("the peer has no admin token")?;
+    Ok((save(dir, url, &token).await?, restore(dir, SAVED).await?))
+}
+
+async fn save(dir: &Path, url: &str, token: &str) -> anyhow::Result<Cost> {
+    let mut command = command(dir, "shoal", &["cluster", "backup", SAVED, "--endpoint", url])?;
+    command.env("SHOAL_TOKEN", token);
+    measure(command).await
+}
+
+/// Restores `file` into the new data directory `data`. Both are in `dir`.
+async fn restore(dir: &Path, file: &str) -> anyhow::Result<Cost> {
+    measure(command(dir, "shoald", &["recover", "--data-dir=data", "--from", file, "--yes"])?).await
+}
+
+fn command(dir: &Path, name: &str, arguments: &[&str]) -> anyhow::Result<Command> {
+    let mut command = Command::new(program(name)?);
+    command.env_clear().current_dir(dir).args(arguments);
+    command.stdout(Stdio::null()).kill_on_drop(true);
+    Ok(command)
 }
 
 async fn measure(mut command: Command) -> anyhow::Result<Cost> {
@@ -102,7 +119,8 @@ async fn measure(mut command: Command) -> anyhow::Result<Cost> {
     loop {
         peak = child.id().and_then(peak_bytes).unwrap_or(peak);
         if let Some(status) = child.try_wait()? {
-            ensure!(status.success(), "{command:?} failed: {status}");
+            let arguments: Vec<_> = command.as_std().get_args().collect();
+            ensure!(status.success(), "{arguments:?} failed: {status}");
             return Ok(Cost { seconds: started.elapsed().as_secs_f64(), peak_bytes: peak });
         }
         pause(Duration::from_millis(10)).await;

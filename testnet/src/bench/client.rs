@@ -31,7 +31,19 @@ pub(super) struct Run {
 
 /// Runs the CLI against the peer at `url`. A failure includes its standard error.
 pub(super) async fn run(url: &str, arguments: &[&str]) -> anyhow::Result<Run> {
+    run_with_cache(url, arguments, None).await
+}
+
+/// Like [`run`]. The CLI keeps its records in `cache`, if given, instead of the user's cache directory.
+pub(super) async fn run_with_cache(
+    url: &str,
+    arguments: &[&str],
+    cache: Option<&Path>,
+) -> anyhow::Result<Run> {
     let mut command = Command::new(program("shoal")?);
+    if let Some(cache) = cache {
+        command.env("XDG_CACHE_HOME", std::path::absolute(cache)?);
+    }
     command.args(arguments).args(["--endpoint", url]).env_remove("SHOAL_TOKEN");
     if let Some(token) = tokens::of(url) {
         command.env("SHOAL_TOKEN", token);

@@ -11,9 +11,12 @@ use super::cache::{self, Rates};
 use super::car::{self, Car};
 use super::catalogs::{self, Catalogs};
 use super::compare::{self, CompareArgs, Comparison};
+use super::folders::{self, Folders};
+use super::growth::{self, Growth, GrowthArgs};
 use super::idle::{self, Idle, IdleArgs};
 use super::meta::{self, Metadata};
 use super::moves::{self, Moves};
+use super::multipart::{self, Multipart};
 use super::permissions::{self, Permissions};
 use super::repair::{self, Repair};
 use super::repair_rate::{self, RepairRate};
@@ -62,6 +65,12 @@ enum Bench {
     Meta,
     /// Small-read throughput of a restricted user, compared with an unrestricted one.
     Permissions,
+    /// Time to sync many unchanged files, and to load the console's folder pages among them.
+    Folders,
+    /// Peak daemon memory during a large S3 multipart upload.
+    Multipart,
+    /// Speed, memory, disk, restart and join time as a cluster grows to millions of objects. Runs only when named.
+    Growth,
     /// S3 throughput, latency, CPU and memory, compared with SeaweedFS, Garage and MinIO.
     Compare,
 }
@@ -82,10 +91,13 @@ pub struct BenchArgs {
     /// Blocks of 4 KiB in the repair-rate benchmark.
     #[arg(long, value_name = "N", default_value_t = repair_rate::SMALL_BLOCKS_DEFAULT, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     small_blocks: u32,
+    /// Files in the folders benchmark.
+    #[arg(long, value_name = "N", default_value_t = folders::FILES_DEFAULT, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]
+    files: u32,
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow; 320 MiB for wan).
+    /// Total data size (default: 1 GiB for throughput, spread and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow; 320 MiB for wan; 5 GiB for multipart).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta and compare; the report shows medians.
@@ -103,6 +115,8 @@ pub struct BenchArgs {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    growth: GrowthArgs,
+    #[command(flatten)]
     compare: CompareArgs,
 }
 
@@ -119,7 +133,7 @@ pub fn needs_cables(args: &BenchArgs) -> bool {
 }
 
 /// The `--json` output.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Results {
     cores: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -155,6 +169,12 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     permissions: Option<Permissions>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    folders: Option<Folders>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    multipart: Option<Multipart>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    growth: Option<Growth>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     compare: Option<Comparison>,
 }
 
@@ -167,31 +187,15 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     if args.name.or(args.only) == Some(Bench::Compare) && args.size.is_some() {
         anyhow::bail!("compare does not use --size; select object sizes with --sizes");
     }
+    if args.name.or(args.only) == Some(Bench::Growth) && args.size.is_some() {
+        anyhow::bail!("growth does not use --size; select object counts with --growth-sizes");
+    }
     if let Some(path) = &args.shoald {
         use_daemon(path)?;
     }
     let scratch = Scratch::make(args.dir.as_deref())?;
     let cores = std::thread::available_parallelism()?.get();
-    let mut results = Results {
-        cores,
-        throughput: None,
-        survival: None,
-        spread: None,
-        repair: None,
-        repair_rate: None,
-        moves: None,
-        slow: None,
-        wan: None,
-        metadata: None,
-        backup: None,
-        idle: None,
-        car: None,
-        cache: None,
-        search: None,
-        catalogs: None,
-        permissions: None,
-        compare: None,
-    };
+    let mut results = Results { cores, ..Results::default() };
     if !args.json {
         writeln!(out, "{cores} cores; files and daemons in {}", scratch.path().display())?;
     }
@@ -265,6 +269,22 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.permissions = Some(measured);
     }
+    if wants(Bench::Folders) {
+        let measured = Box::pin(folders::run(&scratch, args.files)).await?;
+        show(args, out, &measured.tables())?;
+        results.folders = Some(measured);
+    }
+    if wants(Bench::Multipart) {
+        let size = args.size.unwrap_or(multipart::SIZE_DEFAULT);
+        let measured = Box::pin(multipart::run(&scratch, size, &args.compare.flags)).await?;
+        show(args, out, &measured.tables())?;
+        results.multipart = Some(measured);
+    }
+    if args.name.or(args.only) == Some(Bench::Growth) {
+        let measured = Box::pin(growth::run(&scratch, &args.growth, &args.compare.flags)).await?;
+        show(args, out, &[measured.table()])?;
+        results.growth = Some(measured);
+    }
     if wants(Bench::Cache) {
         let measured = cache::run();
         show(args, out, &measured.tables())?;
@@ -299,6 +319,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.wan.is_none_or(|wan| wan.holds())
         && results.car.is_none_or(|car| car.holds())
         && results.cache.is_none_or(|cache| cache.holds())
+        && results.growth.is_none_or(|growth| growth.holds())
         && results.compare.is_none_or(|compare| compare.holds())
         && results.moves.is_none_or(|moves| moves.holds()))
 }

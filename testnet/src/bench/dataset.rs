@@ -18,6 +18,10 @@ pub(crate) const REPLICAS: u8 = 3;
 /// Concurrent requests during untimed setup and verification.
 const CONCURRENCY: usize = 8;
 
+/// Uploads below this size share syncs and Raft round trips, so they load faster with more concurrency.
+const SMALL_BYTES: u64 = 64 << 10;
+const SMALL_CONCURRENCY: usize = 64;
+
 /// A root CID and its content.
 pub(crate) type StoredObject = (String, Content);
 
@@ -35,7 +39,7 @@ pub(crate) async fn fill(
             let stored = http.upload(url, content).await;
             anyhow::Ok((stored.with_context(|| format!("object {seed}"))?.cid, content))
         })
-        .buffer_unordered(CONCURRENCY)
+        .buffer_unordered(if size < SMALL_BYTES { SMALL_CONCURRENCY } else { CONCURRENCY })
         .try_collect()
         .await
 }

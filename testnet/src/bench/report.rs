@@ -1,6 +1,7 @@
-//! Plain-text result tables, progress lines and the median.
+//! Plain-text result tables, progress lines and statistics.
 
 use std::fmt;
+use std::time::Duration;
 
 /// A table with a title, aligned columns and footnotes.
 #[derive(Clone, Debug, Default)]
@@ -16,8 +17,8 @@ impl Table {
         Self { title: title.into(), rows: vec![headings], remarks: Vec::new() }
     }
 
-    pub(super) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.into());
+    pub(super) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+        self.rows.push(cells.into_iter().collect());
     }
 
     /// Adds a footnote.
@@ -66,6 +67,13 @@ pub(super) fn median(figures: impl IntoIterator<Item = f64>) -> f64 {
         (Some(only), _) => *only,
         (None, _) => 0.0,
     }
+}
+
+/// Returns the nearest-rank 99th percentile, or 0 if there are no values.
+pub(super) fn p99(mut latencies: Vec<Duration>) -> Duration {
+    latencies.sort_unstable();
+    let rank = (latencies.len() * 99).div_ceil(100);
+    latencies.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }
 
 #[cfg(test)]

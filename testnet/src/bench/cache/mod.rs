@@ -9,3 +9,4 @@ mod rates;
 mod trace;
 
 pub(super) use rates::{Rates, run};
+pub(super) use trace::{Popularity, rank};

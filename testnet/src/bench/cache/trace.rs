@@ -43,7 +43,7 @@ const SCAN: usize = 1_000;
 
 /// The distribution of requests over ranks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Popularity {
+pub(in crate::bench) enum Popularity {
     TwoClasses,
     Nested,
 }
@@ -80,18 +80,19 @@ pub(super) fn draw(popularity: Popularity, drift: Drift, mut prng: Prng) -> Vec<
         }
         requests.push(match scan.next() {
             Some(scanned) => scanned % OBJECTS,
-            None => by_rank[rank(popularity, &mut prng)],
+            None => by_rank[rank(popularity, OBJECTS, &mut prng)],
         });
     }
     requests
 }
 
-fn rank(popularity: Popularity, prng: &mut Prng) -> usize {
+/// Draws a rank below `objects`.
+pub(in crate::bench) fn rank(popularity: Popularity, objects: usize, prng: &mut Prng) -> usize {
     let last_class = match popularity {
-        Popularity::TwoClasses => OBJECTS / POPULAR_PART,
+        Popularity::TwoClasses => objects / POPULAR_PART,
         Popularity::Nested => CORE,
     };
-    let mut class = OBJECTS;
+    let mut class = objects;
     while class > last_class {
         let popular = class / POPULAR_PART;
         if !prng.chance(4, 5) {

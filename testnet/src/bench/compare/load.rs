@@ -93,7 +93,7 @@ impl<'a> Load<'a> {
             payloads: payloads.clone(),
         };
         let client = target.client()?;
-        retry(cluster, || client.create_bucket(&cluster.endpoints[0])).await?;
+        retry(cluster, || target.create_bucket()).await?;
         for (id, endpoint) in cluster.endpoints.iter().enumerate() {
             let probe = Object { size: WARM_UP_BYTES, id };
             for request in [Request::Put(probe), Request::Get(probe)] {

@@ -104,9 +104,9 @@ pub(in crate::bench) struct CompareArgs {
     /// Also write the chart, the tables and the JSON results to this directory.
     #[arg(long, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
-    /// Extra flags for every Shoal daemon, after `--`.
+    /// Extra flags for every Shoal daemon, after `--`. Growth and multipart use them too.
     #[arg(last = true)]
-    pub(super) flags: Vec<String>,
+    pub(in crate::bench) flags: Vec<String>,
 }
 
 impl CompareArgs {

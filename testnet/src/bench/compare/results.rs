@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::plan::{Cell, System};
-use crate::bench::report::median;
+use crate::bench::report::{median, p99};
 
 /// The headline figures of one round, or their medians over all rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -30,7 +30,7 @@ pub(super) struct Sample {
 
 impl Sample {
     pub(super) fn new(
-        mut latencies: Vec<Duration>,
+        latencies: Vec<Duration>,
         elapsed: Duration,
         server_cpu_s: f64,
         client_cpu_s: f64,
@@ -39,13 +39,10 @@ impl Sample {
         if completed == 0 {
             return Self::default();
         }
-        latencies.sort_unstable();
-        // The nearest-rank percentile.
-        let p99 = latencies[(completed * 99).div_ceil(100) - 1];
         let count = completed as f64;
         let metrics = Metrics {
             ops_per_s: count / elapsed.as_secs_f64(),
-            p99_ms: p99.as_secs_f64() * 1e3,
+            p99_ms: p99(latencies).as_secs_f64() * 1e3,
             server_cpu_ms_per_op: server_cpu_s * 1e3 / count,
             client_cpu_ms_per_op: client_cpu_s * 1e3 / count,
         };

@@ -48,6 +48,10 @@ impl Target {
         Client::new(&self.credentials, &self.payloads)
     }
 
+    pub(crate) async fn create_bucket(&self) -> anyhow::Result<()> {
+        self.client()?.create_bucket(&self.endpoints[0]).await
+    }
+
     /// Returns the same target with only this endpoint.
     pub(crate) fn through(&self, endpoint: &str) -> Self {
         Self { endpoints: vec![endpoint.to_owned()], ..self.clone() }

@@ -4,6 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
+use reqwest::header::HeaderValue;
 use reqwest::{Body, Method, RequestBuilder, Response};
 
 use super::payload::{Object, Payloads};
@@ -43,6 +44,13 @@ impl Request {
     }
 }
 
+/// A multipart upload in progress. Its id must need no escaping, which holds for Shoal.
+#[derive(Debug)]
+pub(crate) struct Upload {
+    path: String,
+    id: String,
+}
+
 /// Sends one request at a time, over one persistent connection per endpoint.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -70,10 +78,10 @@ impl Client {
         let path = format!("/{BUCKET}/{}", request.object().key());
         let (name, outcome) = match request {
             Request::Put(object) => {
-                ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await)
+                ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await.map(drop))
             }
             Request::SignedPut(object, hash) => {
-                ("PUT", self.put(endpoint, &path, object, &hex(&hash)).await)
+                ("PUT", self.put(endpoint, &path, object, &hex(&hash)).await.map(drop))
             }
             Request::Get(object) => ("GET", self.get(endpoint, &path, object).await),
             Request::List(after) => ("LIST after", self.list(endpoint, after).await),
@@ -84,20 +92,75 @@ impl Client {
         outcome.with_context(|| format!("{name} {path}"))
     }
 
+    pub(crate) async fn begin_multipart(
+        &self,
+        endpoint: &str,
+        key: &str,
+    ) -> anyhow::Result<Upload> {
+        let body = self.text(Method::POST, endpoint, &format!("/{BUCKET}/{key}?uploads=")).await?;
+        let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once('<'));
+        let (id, _) = id.with_context(|| format!("the response has no upload id: {body:.300}"))?;
+        Ok(Upload { path: format!("/{BUCKET}/{key}"), id: id.to_owned() })
+    }
+
+    /// Uploads the part whose number is the object's id, and returns its ETag.
+    pub(crate) async fn put_part(
+        &self,
+        endpoint: &str,
+        upload: &Upload,
+        part: Object,
+    ) -> anyhow::Result<String> {
+        let path = format!("{}?partNumber={}&uploadId={}", upload.path, part.id, upload.id);
+        let etag = self.put(endpoint, &path, part, UNSIGNED_PAYLOAD).await;
+        let etag = etag.with_context(|| format!("PUT {path}"))?;
+        Ok(etag.context("the part has no ETag")?.to_str()?.to_owned())
+    }
+
+    /// `parts` has each part's number and ETag, in order.
+    pub(crate) async fn complete_multipart(
+        &self,
+        endpoint: &str,
+        upload: &Upload,
+        parts: &[(usize, String)],
+    ) -> anyhow::Result<()> {
+        let parts = parts.iter().map(|(number, etag)| {
+            format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>")
+        });
+        let parts = parts.collect::<Vec<_>>().concat();
+        let path = format!("{}?uploadId={}", upload.path, upload.id);
+        let request = self
+            .request(Method::POST, endpoint, &path, UNSIGNED_PAYLOAD)
+            .body(format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"));
+        // A slow completion reports its error in the body of a 200 response.
+        let body = send(request).await?.text().await?;
+        ensure!(!body.contains("<Error>"), "cannot complete the upload: {:.300}", body.trim());
+        Ok(())
+    }
+
+    pub(crate) async fn size_of(&self, endpoint: &str, key: &str) -> anyhow::Result<usize> {
+        let path = format!("/{BUCKET}/{key}");
+        let response = send(self.request(Method::HEAD, endpoint, &path, UNSIGNED_PAYLOAD)).await?;
+        let length = response.headers().get("content-length").context("no Content-Length")?;
+        Ok(length.to_str()?.parse()?)
+    }
+
+    /// Returns the ETag.
     async fn put(
         &self,
         endpoint: &str,
         path: &str,
         object: Object,
         payload_hash: &str,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Option<HeaderValue>> {
         let pieces = self.payloads.pieces(object).into_iter().map(Ok::<_, std::io::Error>);
         let request = self
             .request(Method::PUT, endpoint, path, payload_hash)
             .header("content-length", object.size)
             .body(Body::wrap_stream(futures::stream::iter(pieces)));
-        send(request).await?.bytes().await?;
-        Ok(())
+        let mut response = send(request).await?;
+        let etag = response.headers_mut().remove("etag");
+        response.bytes().await?;
+        Ok(etag)
     }
 
     async fn get(&self, endpoint: &str, path: &str, object: Object) -> anyhow::Result<()> {

@@ -1,0 +1,72 @@
+//! The memory and disk space that a daemon uses.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use anyhow::Context;
+use serde::Serialize;
+
+use crate::harness::Testnet;
+use crate::process;
+
+/// Each figure is the largest among the daemons, in bytes.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Footprint {
+    pub(super) resident_bytes: u64,
+    /// Resident memory without mapped files, which the kernel can evict.
+    pub(super) anonymous_bytes: u64,
+    /// Peak resident memory since the daemon started.
+    pub(super) peak_bytes: u64,
+    pub(super) metadata_bytes: u64,
+    /// The block index, which contains small blocks, and the segments.
+    pub(super) blocks_bytes: u64,
+    pub(super) search_bytes: u64,
+    pub(super) snapshots_bytes: u64,
+}
+
+impl Footprint {
+    pub(super) fn largest(net: &Testnet) -> anyhow::Result<Self> {
+        let nodes = || net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
+        let memory = |read: fn(u32) -> Option<u64>| {
+            let largest = nodes().try_fold(0, |largest, node| Some(read(node.pid)?.max(largest)));
+            largest.context("cannot read a daemon's memory use")
+        };
+        let disk = |names: &[&str]| {
+            let of = |dir: &Path| names.iter().map(|name| allocated(&dir.join(name))).sum::<u64>();
+            nodes().map(|node| of(&node.data_dir)).max().unwrap_or(0)
+        };
+        Ok(Self {
+            resident_bytes: memory(process::resident_bytes)?,
+            anonymous_bytes: memory(process::anonymous_bytes)?,
+            peak_bytes: memory(process::peak_bytes)?,
+            metadata_bytes: disk(&["metadata"]),
+            blocks_bytes: disk(&["index", "segments"]),
+            search_bytes: disk(&["names"]),
+            snapshots_bytes: disk(&["snapshots"]),
+        })
+    }
+}
+
+/// Returns the space that a tree occupies, as `du` does. A file that a compaction has just deleted counts as 0.
+fn allocated(path: &Path) -> u64 {
+    let Ok(metadata) = path.symlink_metadata() else { return 0 };
+    let entries = metadata.is_dir().then(|| path.read_dir().ok()).flatten();
+    let below = entries.into_iter().flatten().flatten().map(|entry| allocated(&entry.path()));
+    metadata.blocks() * 512 + below.sum::<u64>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::allocated;
+    use crate::content::Content;
+
+    #[test]
+    fn nested_files_count_and_missing_ones_do_not() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("a")).unwrap();
+        let content = Content { seed: 1, size: 1 << 20 };
+        std::fs::write(dir.path().join("a/b"), content.slice(0, content.size)).unwrap();
+        assert!((1 << 20..2 << 20).contains(&allocated(dir.path())));
+        assert_eq!(allocated(&dir.path().join("missing")), 0);
+    }
+}

@@ -1,0 +1,167 @@
+//! The results of the growth benchmark, and their table. This is also the `--json` format.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::footprint::Footprint;
+use crate::bench::backup::Cost;
+use crate::bench::report::Table;
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Rate {
+    pub(super) ops_per_s: f64,
+    pub(super) p99_ms: f64,
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.0}/s, p99 {:.1} ms", self.ops_per_s, self.p99_ms)
+    }
+}
+
+/// Seconds from the start of a daemon.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Startup {
+    /// Until it serves the newest object.
+    pub(super) reads_s: f64,
+    /// Until its search index has every object.
+    pub(super) search_s: f64,
+}
+
+impl fmt::Display for Startup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.1} s to reads, {:.1} s to search", self.reads_s, self.search_s)
+    }
+}
+
+/// The start of an empty peer.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Join {
+    #[serde(flatten)]
+    pub(super) startup: Startup,
+    /// Seconds from its start until it stores every block.
+    pub(super) blocks_s: f64,
+    pub(super) peak_bytes: u64,
+}
+
+/// The figures at one size.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Row {
+    pub(super) objects: usize,
+    pub(super) fill_per_s: f64,
+    pub(super) put: Rate,
+    pub(super) get: Rate,
+    /// Throughput divided by that at the first size.
+    pub(super) put_ratio: f64,
+    pub(super) get_ratio: f64,
+    pub(super) cache_hit_ratio: f64,
+    pub(super) list_ms: f64,
+    #[serde(flatten)]
+    pub(super) footprint: Footprint,
+    pub(super) backup: Cost,
+    pub(super) restore: Cost,
+    pub(super) restart: Startup,
+    pub(super) join: Option<Join>,
+    pub(super) fill_retries: usize,
+    pub(super) failed_requests: usize,
+}
+
+/// A table row: its label, its decimal places and its figure, if that was measured.
+type Measure = (&'static str, usize, fn(&Row) -> Option<f64>);
+
+const MEASURES: &[Measure] = &[
+    ("PUT/s, 16 clients", 0, |row| Some(row.put.ops_per_s)),
+    ("  over the first size", 2, |row| Some(row.put_ratio)),
+    ("  p99, ms", 1, |row| Some(row.put.p99_ms)),
+    ("GET/s, 16 clients, skewed", 0, |row| Some(row.get.ops_per_s)),
+    ("  over the first size", 2, |row| Some(row.get_ratio)),
+    ("  p99, ms", 1, |row| Some(row.get.p99_ms)),
+    ("  block cache hits, %", 0, |row| Some(row.cache_hit_ratio * 100.0)),
+    ("listing page of 1,000, ms", 1, |row| Some(row.list_ms)),
+    ("memory, MiB: resident", 0, |row| Some(mib(row.footprint.resident_bytes))),
+    ("  without mapped files", 0, |row| Some(mib(row.footprint.anonymous_bytes))),
+    ("  peak resident", 0, |row| Some(mib(row.footprint.peak_bytes))),
+    ("disk, MiB: metadata", 0, |row| Some(mib(row.footprint.metadata_bytes))),
+    ("  blocks", 0, |row| Some(mib(row.footprint.blocks_bytes))),
+    ("  search index", 0, |row| Some(mib(row.footprint.search_bytes))),
+    ("  snapshots", 0, |row| Some(mib(row.footprint.snapshots_bytes))),
+    ("metadata backup, s", 1, |row| Some(row.backup.seconds)),
+    ("metadata restore, s", 1, |row| Some(row.restore.seconds)),
+    ("  peak MiB", 0, |row| Some(mib(row.restore.peak_bytes))),
+    ("restart, s: serves reads", 1, |row| Some(row.restart.reads_s)),
+    ("  search is current", 1, |row| Some(row.restart.search_s)),
+    ("empty peer, s: serves reads", 1, |row| Some(row.join?.startup.reads_s)),
+    ("  search is current", 1, |row| Some(row.join?.startup.search_s)),
+    ("  has every block", 1, |row| Some(row.join?.blocks_s)),
+    ("  peak MiB", 0, |row| Some(mib(row.join?.peak_bytes))),
+    ("fill, PUT/s", 0, |row| Some(row.fill_per_s)),
+    ("  retried", 0, |row| Some(row.fill_retries as f64)),
+    ("failed requests", 0, |row| Some(row.failed_requests as f64)),
+];
+
+fn mib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
+}
+
+/// The results of `testnet bench growth`.
+#[derive(Debug, Default, Serialize)]
+pub(in crate::bench) struct Growth {
+    sizes: Vec<Row>,
+}
+
+impl Growth {
+    /// Adds the next size and sets its ratios.
+    pub(super) fn push(&mut self, mut row: Row) {
+        let (put, get) = self.sizes.first().map_or((row.put, row.get), |one| (one.put, one.get));
+        row.put_ratio = row.put.ops_per_s / put.ops_per_s;
+        row.get_ratio = row.get.ops_per_s / get.ops_per_s;
+        self.sizes.push(row);
+    }
+
+    /// Returns whether every measured request succeeded.
+    pub(in crate::bench) fn holds(&self) -> bool {
+        self.sizes.iter().all(|row| row.failed_requests == 0)
+    }
+
+    pub(in crate::bench) fn table(&self) -> Table {
+        let counts: Vec<String> = self.sizes.iter().map(|row| row.objects.to_string()).collect();
+        let headings: Vec<&str> =
+            ["objects"].into_iter().chain(counts.iter().map(String::as_str)).collect();
+        let mut table = Table::new("growth: three peers, objects of 1 KiB, through S3", &headings);
+        for &(label, places, figure) in MEASURES {
+            let cells = self.sizes.iter().map(|row| {
+                figure(row).map_or_else(|| "-".to_owned(), |value| format!("{value:.places$}"))
+            });
+            table.row([label.to_owned()].into_iter().chain(cells));
+        }
+        table.remark("memory and disk are those of the largest daemon");
+        table
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Growth, Rate, Row};
+
+    #[test]
+    fn ratios_are_to_the_first_size() {
+        let mut growth = Growth::default();
+        for (objects, put, get) in [(10, 400.0, 100.0), (20, 300.0, 90.0), (30, 200.0, 80.0)] {
+            let [put, get] = [put, get].map(|ops_per_s| Rate { ops_per_s, p99_ms: 1.0 });
+            growth.push(Row { objects, put, get, ..Row::default() });
+        }
+        let text = growth.table().to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        for expected in [
+            "objects 10 20 30",
+            "400 300 200 over the first size 1.00 0.75 0.50",
+            "100 90 80 over the first size 1.00 0.90 0.80",
+            "has every block - - -",
+        ] {
+            assert!(text.contains(expected), "{expected} is not in: {text}");
+        }
+        assert!(growth.holds());
+        growth.push(Row { failed_requests: 1, ..Row::default() });
+        assert!(!growth.holds());
+    }
+}
