@@ -388,7 +388,11 @@ impl<E: Env> DownloadTask<E> {
         let context = self.context.clone();
         self.repairs.push(Box::pin(async move {
             let outcome = if peer == context.peers.view().own() {
-                context.store.put(cid, bytes, OwnerId::REPAIR, false).await.map_err(Fault::from)
+                context
+                    .store
+                    .put_verified(cid, bytes, OwnerId::REPAIR, false)
+                    .await
+                    .map_err(Fault::from)
             } else {
                 let put = Request::PutBlock { cid, owner: OwnerId::REPAIR, root: false, bytes };
                 let call = context.rpc.call(peer, Class::Background, put, BLOCK_REQUEST_TIMEOUT);

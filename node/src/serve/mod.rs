@@ -66,7 +66,7 @@ impl<E: Env> Handler for PeerHandler<E> {
                         format!("the bytes do not hash to {cid}"),
                     ));
                 }
-                Ok(Reply::Put(store.put(cid, bytes, owner, root).await?))
+                Ok(Reply::Put(store.put_verified(cid, bytes, owner, root).await?))
             }
             Request::Claim { cids, owner, root } => {
                 let claimed = store.claim(cids, owner, root).await?;

@@ -59,7 +59,7 @@ impl<E: Env> Store<E> {
         for block in self.shared.env.compute(verify).await {
             puts.push(async move {
                 let OwnedBlock { cid, owner, bytes } = block?;
-                self.put(cid, bytes, owner, false).await.ok()
+                self.put_verified(cid, bytes, owner, false).await.ok()
             });
         }
         join_all(puts).await

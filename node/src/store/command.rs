@@ -21,6 +21,7 @@ pub(super) enum Command {
     DeleteRanges { wanted: Vec<ConfirmedRange>, guard: DeletionGuard, reply: ReplyTo<DeletionStep> },
     SetAccepting { is_open: bool, reply: ReplyTo<()> },
     MarkCorrupt { cid: Cid, seen: Option<BlockLocation>, reply: ReplyTo<()> },
+    NoteVerified { cid: Cid, location: BlockLocation, checksum: u64 },
     Stop { reply: oneshot::Sender<()> },
 }
 
@@ -30,6 +31,8 @@ pub(super) struct Put {
     pub(super) bytes: Bytes,
     pub(super) owner: OwnerId,
     pub(super) root: bool,
+    /// Whether this peer hashed `bytes` and they matched `cid`.
+    pub(super) is_verified: bool,
     pub(super) reply: ReplyTo<BlockOutcome>,
     pub(super) room: OwnedSemaphorePermit,
 }

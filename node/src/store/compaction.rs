@@ -51,6 +51,8 @@ struct Candidate {
     key: Bytes,
     cid: Cid,
     offset: u64,
+    /// The block's verified checksum, if the index has it.
+    verified: Option<u64>,
 }
 
 impl<E: Env> Writer<E> {
@@ -175,7 +177,7 @@ impl<E: Env> Writer<E> {
         let found = found.map_err(|error| self.shared.disk_error(error))?;
         let candidates = found.into_iter().filter_map(|(key, value)| {
             let (cid, offset) = (block_in(&value)?, index::offset_in(&key)?);
-            Some(Candidate { key, cid, offset })
+            Some(Candidate { key, cid, offset, verified: index::verified_checksum(&value, &cid) })
         });
         Ok(candidates.collect())
     }
@@ -193,7 +195,7 @@ impl<E: Env> Writer<E> {
         let start = self.table.segment(number).indexed;
         let mut update = IndexUpdate::new(&self.table);
         let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
-        for Candidate { key, cid, offset } in candidates {
+        for Candidate { key, cid, offset, verified } in candidates {
             let location = self.shared.lookup(&cid).await?;
             let Some(location @ BlockLocation::Segment { bytes, .. }) =
                 location.filter(|location| {
@@ -219,7 +221,11 @@ impl<E: Env> Writer<E> {
                     parts.push(Bytes::copy_from_slice(&header.encode()));
                     parts.push(payload);
                     let offset = start + moved_bytes;
-                    update.set_location(&cid, BlockLocation::Segment { number, offset, bytes });
+                    let moved = BlockLocation::Segment { number, offset, bytes };
+                    update.set_location(&cid, moved);
+                    if let Some(checksum) = verified {
+                        update.set_verified(&cid, moved, checksum);
+                    }
                     moved_bytes += taken;
                 }
                 ReadResult::Intact(None, _) | ReadResult::Corrupt => {

@@ -334,6 +334,9 @@ impl<E: Env> Writer<E> {
             }
         };
         update.set_location(&put.cid, location);
+        if put.is_verified {
+            update.set_verified(&put.cid, location, header.payload_checksum);
+        }
         if !is_repair {
             update.add_reference(&put.cid, &put.owner, put.root);
         }

@@ -100,7 +100,7 @@ impl<E: Env> Shared<E> {
 /// A handle to the block store. Clones share it.
 pub struct Store<E: Env> {
     pub(super) shared: Arc<Shared<E>>,
-    commands: mpsc::Sender<Command>,
+    pub(super) commands: mpsc::Sender<Command>,
     /// Limits the block bytes in the writer's queue.
     room: Arc<Semaphore>,
 }
@@ -187,13 +187,39 @@ impl<E: Env> Store<E> {
         owner: OwnerId,
         root: bool,
     ) -> Result<BlockOutcome, StoreError> {
+        self.submit_put(cid, bytes, owner, root, false).await
+    }
+
+    /// Like [`Self::put`], for a buffer that this peer found to match `cid`. Downloads then compare
+    /// its checksum instead of hashing it, so a wrong block passed here would be served.
+    pub(crate) async fn put_verified(
+        &self,
+        cid: Cid,
+        bytes: Bytes,
+        owner: OwnerId,
+        root: bool,
+    ) -> Result<BlockOutcome, StoreError> {
+        self.submit_put(cid, bytes, owner, root, true).await
+    }
+
+    async fn submit_put(
+        &self,
+        cid: Cid,
+        bytes: Bytes,
+        owner: OwnerId,
+        root: bool,
+        is_verified: bool,
+    ) -> Result<BlockOutcome, StoreError> {
         self.shared.check()?;
         let too_large = StoreError::TooLarge { bytes: bytes.len() as u64 };
         let size = u32::try_from(bytes.len()).ok().filter(|size| *size <= BLOCK_BYTES_MAX);
         let size = size.ok_or(too_large)?;
         let room = Arc::clone(&self.room).acquire_many_owned(size.max(1)).await;
         let room = room.map_err(|_| StoreError::Stopped)?;
-        self.call_writer(|reply| Command::Put(Put { cid, bytes, owner, root, reply, room })).await
+        self.call_writer(|reply| {
+            Command::Put(Put { cid, bytes, owner, root, is_verified, reply, room })
+        })
+        .await
     }
 
     /// Durably adds a reference from `owner` to each of `cids` that is stored. Returns their

@@ -46,6 +46,9 @@ mod task;
 #[cfg(test)]
 pub(crate) mod testing;
 mod update;
+mod verified;
+#[cfg(test)]
+mod verified_test;
 
 pub use crate::compat::names::store::*;
 pub use crate::compat::planted::StorePlanted as Planted;

@@ -17,7 +17,7 @@ const MOVES_MAX: usize = 8;
 
 /// How a segment is read.
 #[derive(Clone, Copy, Debug)]
-enum PageCache {
+pub(super) enum PageCache {
     Use,
     Bypass,
 }
@@ -31,6 +31,14 @@ pub(super) enum ReadResult {
     Corrupt,
 }
 
+/// A block whose checksum is intact.
+pub(super) struct LoadedBlock {
+    pub(super) location: BlockLocation,
+    /// `None` for a small block.
+    pub(super) header: Option<RecordHeader>,
+    pub(super) bytes: Bytes,
+}
+
 impl<E: Env> Store<E> {
     /// Returns a block, or `None` if it is not stored. A checksum detects disk corruption with high
     /// probability, but verifying the CID is left to the caller.
@@ -39,12 +47,12 @@ impl<E: Env> Store<E> {
     /// [`StoreError::Corrupt`] until the block is rewritten, [`StoreError::Disk`] or
     /// [`StoreError::Stopped`].
     pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.load(cid, PageCache::Use).await?.map(|(_, bytes)| bytes))
+        Ok(self.load(cid, PageCache::Use).await?.map(|block| block.bytes))
     }
 
     /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
     pub(crate) async fn get_uncached(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.load(cid, PageCache::Bypass).await?.map(|(_, bytes)| bytes))
+        Ok(self.load(cid, PageCache::Bypass).await?.map(|block| block.bytes))
     }
 
     /// Like [`Self::get`], but returns a block that was just written from memory.
@@ -56,31 +64,12 @@ impl<E: Env> Store<E> {
         self.get(cid).await
     }
 
-    /// Like [`Self::get`], but the bytes are known to match `cid`. A block that does not match is
-    /// marked corrupt.
-    pub(crate) async fn get_verified(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        let Some((header, bytes)) = self.load(cid, PageCache::Use).await? else { return Ok(None) };
-        let checksum = header.map(|header| header.payload_checksum);
-        if checksum.is_some_and(|checksum| self.shared.recent().is_verified(&cid, checksum)) {
-            return Ok(Some(bytes));
-        }
-        let hashed = bytes.clone();
-        if !self.shared.env.hash(bytes.len(), move || cid.matches(&hashed)).await {
-            self.mark_corrupt(cid).await;
-            return Err(StoreError::Corrupt { cid });
-        }
-        if let Some(checksum) = checksum {
-            self.shared.recent().note_verified(cid, checksum);
-        }
-        Ok(Some(bytes))
-    }
-
-    /// Returns a block whose checksum is intact, with its record header unless it is small.
-    async fn load(
+    /// Returns a block whose checksum is intact.
+    pub(super) async fn load(
         &self,
         cid: Cid,
         cache: PageCache,
-    ) -> Result<Option<(Option<RecordHeader>, Bytes)>, StoreError> {
+    ) -> Result<Option<LoadedBlock>, StoreError> {
         self.shared.check()?;
         let mut seen = None;
         for _ in 0..MOVES_MAX {
@@ -92,7 +81,7 @@ impl<E: Env> Store<E> {
                 self.shared.read(&cid, location, cache).await?
             {
                 self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
-                return Ok(Some((header, bytes)));
+                return Ok(Some(LoadedBlock { location, header, bytes }));
             }
             // The block may have been moved or freed since the lookup, or the read error may be
             // transient. Treat it as corrupt only after two failures at the same location.
@@ -116,7 +105,7 @@ impl<E: Env> Shared<E> {
         Ok(value.and_then(|value| BlockLocation::decode(&value)))
     }
 
-    async fn read(
+    pub(super) async fn read(
         &self,
         cid: &Cid,
         location: BlockLocation,

@@ -95,6 +95,10 @@ impl<E: Env> Writer<E> {
                 Command::MarkCorrupt { cid, seen, reply } => {
                     reply.send(self.mark_corrupt(&cid, seen).await).ok();
                 }
+                Command::NoteVerified { cid, location, checksum } => {
+                    // After an error, the next read hashes the block again.
+                    self.note_verified(&cid, location, checksum).await.ok();
+                }
                 Command::Stop { reply } => {
                     self.stop(Some(reply)).await;
                     return;
@@ -168,6 +172,7 @@ impl<E: Env> Writer<E> {
                     | Command::DeleteRanges { .. }
                     | Command::SetAccepting { .. }
                     | Command::MarkCorrupt { .. }
+                    | Command::NoteVerified { .. }
                     | Command::Stop { .. }),
                 ) => {
                     next = Some(other);

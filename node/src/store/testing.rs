@@ -23,11 +23,17 @@ use crate::env::{
 pub(crate) struct TestEnv<D: Disk> {
     disk: D,
     tasks: Arc<Mutex<Vec<JoinHandle<()>>>>,
+    computations: Arc<Mutex<usize>>,
 }
 
 impl<D: Disk> TestEnv<D> {
     pub(crate) fn new(disk: D) -> Self {
-        Self { disk, tasks: Arc::default() }
+        Self { disk, tasks: Arc::default(), computations: Arc::default() }
+    }
+
+    /// Returns the calls of [`Env::compute`] since the last call of this method.
+    pub(crate) fn take_computations(&self) -> usize {
+        std::mem::take(&mut *self.computations.lock().unwrap())
     }
 
     /// Aborts all tasks, as a process kill would.
@@ -71,6 +77,7 @@ impl<D: Disk> Env for TestEnv<D> {
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        *self.computations.lock().unwrap() += 1;
         work()
     }
 

@@ -57,6 +57,15 @@ impl<'a> IndexUpdate<'a> {
         self.totals.blocks += 1;
     }
 
+    /// Records the checksum of bytes that matched `cid`, for the record at `location`. Call it after
+    /// [`Self::set_location`].
+    pub(super) fn set_verified(&mut self, cid: &Cid, location: BlockLocation, checksum: u64) {
+        if let BlockLocation::Segment { number, offset, .. } = location {
+            let value = index::verified_record(cid, checksum);
+            self.batch.put(Map::Segments, record_key(number, offset), value);
+        }
+    }
+
     /// Stores the bytes of a small block.
     pub(super) fn put_small(&mut self, cid: &Cid, bytes: Bytes) {
         self.batch.put(Map::Small, block_key(cid), bytes);

@@ -9,6 +9,16 @@ use crate::repair::RowKey;
 use crate::{Cid, OwnerId};
 
 #[test]
+fn verified_record_matches_its_golden_vector_and_only_its_block() {
+    let cid = Cid::from_digest(Codec::Raw, [1; 32]);
+    let value = verified_record(&cid, 6);
+    assert_eq!(value, [&[1, 0, 0, 0, 0, 0, 0, 0, 6][..], &[1; 32], &[0x55]].concat());
+    assert_eq!((block_in(&value), verified_checksum(&value, &cid)), (Some(cid), Some(6)));
+    assert_eq!(verified_checksum(&value, &Cid::from_digest(Codec::Raw, [2; 32])), None);
+    assert_eq!(verified_checksum(&block_key(&cid), &cid), None);
+}
+
+#[test]
 fn values_match_golden_vectors() {
     // These bytes are stored on disk, so changing them needs a new format version.
     let small = BlockLocation::Small { bytes: 5, checksum: 6 };

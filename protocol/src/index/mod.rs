@@ -10,7 +10,7 @@
 //! | `References` | `c` block owner, and `o` owner block | Empty; a reference |
 //! | `References` | `r` block owner, and `s` owner block | Empty; a reference to a root |
 //! | `Segments` | `s` number | [`Segment`] |
-//! | `Segments` | `p` number offset | The block in that record |
+//! | `Segments` | `p` number offset | The block in that record, or a [`verified_record`] |
 //! | `Segments` | `t` | [`Totals`] |
 //! | `Segments` | `v` | The scrub cursor |
 //! | `Segments` | `l` root | A lost block of that root |
@@ -29,7 +29,7 @@ pub use key::{
     reference_in, reference_keys, references_from, references_of, references_within, root_keys,
     rooted_by, roots_of, segment_in, segment_key,
 };
-pub use value::{BlockLocation, Segment, Totals, footprint};
+pub use value::{BlockLocation, Segment, Totals, footprint, verified_checksum, verified_record};
 
 #[cfg(test)]
 #[path = "index_test.rs"]

@@ -4,6 +4,8 @@
 
 use bytes::Bytes;
 
+use super::key::block_key;
+use crate::Cid;
 use crate::record::RECORD_HEADER_BYTES;
 
 /// Format version of all values.
@@ -83,6 +85,20 @@ impl BlockLocation {
 #[must_use]
 pub const fn footprint(block_bytes: u64) -> u64 {
     RECORD_HEADER_BYTES as u64 + block_bytes
+}
+
+/// Returns the value of a record key for a block whose verified bytes have this checksum. Like the
+/// plain value it ends with the block, which is all that earlier releases read.
+#[must_use]
+pub fn verified_record(cid: &Cid, checksum: u64) -> Bytes {
+    [&[VALUE_VERSION][..], &checksum.to_be_bytes(), &block_key(cid)].concat().into()
+}
+
+/// Returns the checksum in a value that [`verified_record`] made for `cid`.
+#[must_use]
+pub fn verified_checksum(value: &[u8], cid: &Cid) -> Option<u64> {
+    let (checksum, block) = value.strip_prefix(&[VALUE_VERSION])?.split_first_chunk()?;
+    (block_key(cid) == block).then_some(u64::from_be_bytes(*checksum))
 }
 
 /// Totals for the whole store, updated in every write batch.

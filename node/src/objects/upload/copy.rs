@@ -40,7 +40,7 @@ pub(crate) struct ReplicaWrite<E: Env> {
     pub(crate) context: ObjectContext<E>,
     pub(crate) cid: Cid,
     /// `None` if the cluster already stores the block. It is then fetched only if the target lacks
-    /// it.
+    /// it. For a local target, this peer must have verified the bytes.
     pub(crate) bytes: Option<Bytes>,
     pub(crate) owner: OwnerId,
     /// The traffic class.
@@ -66,7 +66,7 @@ impl<E: Env> ReplicaWrite<E> {
     pub(crate) async fn send(&self, peer: PeerId, bytes: Bytes) -> Result<BlockOutcome, Fault> {
         let Self { context, cid, owner, class, .. } = self;
         if peer == context.peers.view().own() {
-            return Ok(context.store.put(*cid, bytes, *owner, false).await?);
+            return Ok(context.store.put_verified(*cid, bytes, *owner, false).await?);
         }
         let put = Request::PutBlock { cid: *cid, owner: *owner, root: false, bytes };
         let reply = context.rpc.call(peer, *class, put, BLOCK_REQUEST_TIMEOUT).await?;

@@ -249,7 +249,9 @@ async fn run_background<E: Env>(
 /// Runs a relay job, which an upload is waiting for.
 async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
     let (cid, ForwardJob { owner, target }) = ForwardJob::of(spec).ok_or_else(|| unknown(spec))?;
-    let bytes = match context.store.get_recent(cid).await? {
+    // A remote target verifies the bytes, but the local store takes them as verified.
+    let is_remote = target != context.objects.peers.view().own();
+    let bytes = match context.store.get_recent(cid).await?.filter(|_| is_remote) {
         Some(bytes) => bytes,
         // The upload was abandoned and its blocks freed while this peer was offline.
         None if !gc::dead_owners(context, vec![owner]).await?.is_empty() => return Ok(()),
