@@ -19,6 +19,8 @@ use crate::env::{Database, Disk, DiskError, Durability, Env, Map, MapReader};
 /// What the index holds for a block.
 enum IndexEntry {
     Absent,
+    /// The bytes of a small block, not checked yet.
+    Small(Bytes),
     /// A record and its verified checksum.
     Verified(BlockLocation, u64),
     /// Anything else, including a row that cannot be read.
@@ -28,6 +30,11 @@ enum IndexEntry {
 impl IndexEntry {
     fn read(index: &dyn MapReader, cid: &Cid) -> Result<Self, DiskError> {
         let key = block_key(cid);
+        // A small block's bytes are written and deleted together with its location, and hashing them
+        // costs less than a second lookup.
+        if let Some(bytes) = index.get(Map::Small, &key)? {
+            return Ok(Self::Small(bytes));
+        }
         let location = index.get(Map::Blocks, &key)?;
         let Some(location) = location.and_then(|value| BlockLocation::decode(&value)) else {
             return Ok(Self::Absent);
@@ -53,6 +60,7 @@ impl<E: Env> Store<E> {
         };
         let verified = match entry {
             IndexEntry::Absent => return Ok(None),
+            IndexEntry::Small(bytes) => self.matches(cid, bytes.clone()).await.then_some(bytes),
             IndexEntry::Verified(location, checksum) => {
                 match self.shared.read(&cid, location, PageCache::Use).await? {
                     ReadResult::Intact(Some(header), bytes) => {

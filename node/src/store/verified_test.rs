@@ -137,3 +137,18 @@ async fn detects_a_location_that_points_at_another_verified_record() {
     fixture.set_row(Map::Blocks, &record(2).0, first.encode()).await;
     fixture.assert_corrupt(record(2).0).await;
 }
+
+#[tokio::test]
+async fn small_block_is_read_until_it_is_corrupt_or_released() {
+    let fixture = Fixture::with_records(&[]).await;
+    let [altered, released] =
+        ["one", "two"].map(|text| (Cid::of(Codec::Raw, text.as_bytes()), text));
+    for ((cid, text), owner) in [(altered, A), (released, B)] {
+        fixture.store.put_verified(cid, text.into(), owner, false).await.unwrap();
+        assert_eq!(fixture.store.get_verified(cid).await.unwrap().unwrap(), text);
+    }
+    fixture.set_row(Map::Small, &altered.0, released.1.into()).await;
+    fixture.assert_corrupt(altered.0).await;
+    fixture.store.release(B).await.unwrap();
+    assert_eq!(fixture.store.get_verified(released.0).await.unwrap(), None);
+}
