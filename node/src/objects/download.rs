@@ -9,9 +9,9 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use protocol::dag::ByteRange;
 use protocol::limits::{BLOCK_REQUEST_TIMEOUT, UNREAD_MAX};
 use protocol::transfer::{Download as Machine, DownloadConfig, DownloadInput, DownloadOutput};
@@ -179,7 +179,12 @@ async fn start<E: Env>(
         flow.run(out, failed).await;
         drop(permit);
     };
-    context.env.spawn("download", task.in_current_span());
+    // One block that is in memory needs no task. Anything that waits gets one, so that it does not
+    // hold request credits while the caller is not polling.
+    let mut task = Box::pin(task);
+    if task.as_mut().now_or_never().is_none() {
+        context.env.spawn("download", task.in_current_span());
+    }
     let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
     let size = is_open.await.map_err(stopping)??;
     Ok(Download { size, pieces, end })
