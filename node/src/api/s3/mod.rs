@@ -21,6 +21,7 @@ mod payload;
 mod render;
 mod scope;
 mod screen;
+mod speculation;
 
 use s3s::service::{S3Service, S3ServiceBuilder};
 
