@@ -10,8 +10,8 @@ use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::limits::{
-    CHUNK_BYTES, HEDGE_AFTER_MAX, HEDGE_AFTER_MIN, HEDGE_PRICE, HEDGES_SAVED_MAX, PACE_HALF_LIFE,
-    PACE_HOLDERS_MAX,
+    CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, HEDGE_AFTER_MAX, HEDGE_AFTER_MIN, HEDGE_PRICE,
+    HEDGES_SAVED_MAX, PACE_HALF_LIFE, PACE_HOLDERS_MAX,
 };
 use crate::{Instant, PeerId, Prng};
 
@@ -26,6 +26,9 @@ const LATENCY_MICROS_UNKNOWN: u64 = 1_000;
 /// A local read may be this many times slower than a remote one and still be preferred, because it
 /// saves network traffic.
 const LOCAL_SLOWDOWN_MAX: u64 = 4;
+
+/// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
+const QUEUED_WINDOWS_MAX: u64 = 4;
 
 /// The estimates for one remote or local replica holder.
 #[derive(Clone, Copy, Debug, Default)]
@@ -170,8 +173,11 @@ impl LatencyTracker {
     ) -> bool {
         let latency = |peer| self.holders.get(&peer).copied().unwrap_or_default().latency_at(now);
         let own = latency(peer);
-        // Lower latencies may just be scheduling jitter.
-        let is_slow = u128::from(own) > HEDGE_AFTER_MIN.as_micros();
+        // Lower latencies may just be scheduling jitter, or the wait behind other downloads'
+        // read-ahead on a disk that keeps up.
+        let queued = self.holders.get(&peer).map_or(0, |holder| holder.bytes_in_flight);
+        let windows = queued.div_ceil(DOWNLOAD_WINDOW_BYTES.into()).clamp(1, QUEUED_WINDOWS_MAX);
+        let is_slow = u128::from(own / windows) > HEDGE_AFTER_MIN.as_micros();
         is_slow && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
     }
 

@@ -245,3 +245,16 @@ fn prefers_the_local_replica_unless_its_disk_is_slow() {
         assert_eq!(read.asked.first(), Some(&A));
     }
 }
+
+#[test]
+fn a_queue_of_read_ahead_does_not_make_the_local_disk_slow() {
+    let is_slow = |queued_mib: u64, latency_ms| {
+        let mut pace = LatencyTracker::default();
+        pace.asked(A, queued_mib << 20, false);
+        pace.read(ms(0), A, core::time::Duration::from_millis(latency_ms));
+        pace.is_much_slower(ms(0), A, [B].into_iter())
+    };
+    assert!(is_slow(16, 100));
+    assert!(!is_slow(64, 100));
+    assert!(is_slow(1024, 400));
+}
