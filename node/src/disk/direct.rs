@@ -12,11 +12,15 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 
 use bytes::Bytes;
+use rustix::buffer::spare_capacity;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 /// A multiple of every common sector and page size, so no page is both buffered and direct.
 const ALIGNMENT: usize = 64 << 10;
+
+/// Reads need only the device's alignment. A device with larger sectors refuses them.
+const READ_ALIGNMENT: usize = 4 << 10;
 
 /// Below this size, the extra device request costs more than the page cache.
 const WRITE_BYTES_MIN: u64 = 256 << 10;
@@ -45,7 +49,7 @@ impl DirectFile {
     /// system refused, in which case the caller must write all of them again.
     pub(super) fn write(&self, offset: u64, parts: &[Bytes]) -> io::Result<bool> {
         let written = STAGING.with_borrow_mut(|buffer| {
-            let start = padding(buffer);
+            let start = padding(buffer.as_ptr(), ALIGNMENT);
             let staging = &mut buffer[start..start + STAGING_BYTES];
             let (mut offset, mut filled) = (offset, 0);
             for part in parts {
@@ -68,15 +72,19 @@ impl DirectFile {
     /// Reads `len` bytes, or fewer at the end of the file. Returns `None` if the file system
     /// refused.
     pub(super) fn read(&self, offset: u64, len: usize) -> io::Result<Option<Bytes>> {
-        let skip = usize::try_from(offset % ALIGNMENT as u64).unwrap_or_default();
-        let span = (skip + len).next_multiple_of(ALIGNMENT);
-        let mut buffer = vec![0; span + ALIGNMENT];
-        let start = padding(&buffer);
+        let skip = usize::try_from(offset % READ_ALIGNMENT as u64).unwrap_or_default();
+        let span = (skip + len).next_multiple_of(READ_ALIGNMENT);
+        let mut buffer = Vec::with_capacity(span + READ_ALIGNMENT);
+        let start = padding(buffer.as_ptr(), READ_ALIGNMENT);
+        buffer.resize(start, 0);
+        // Reading into spare capacity avoids zeroing it, but its length must be aligned too. If
+        // shrinking moves the buffer to an unaligned address, the kernel refuses the read.
+        buffer.shrink_to(start + span);
         let (from, mut done) = (offset - skip as u64, 0);
         // Only the end of the file makes a read end unaligned.
-        while done < span && done.is_multiple_of(ALIGNMENT) {
-            let target = &mut buffer[start + done..start + span];
-            match unless_refused(self.0.read_at(target, from + done as u64)) {
+        while done < span && done.is_multiple_of(READ_ALIGNMENT) {
+            let read = rustix::io::pread(&self.0, spare_capacity(&mut buffer), from + done as u64);
+            match unless_refused(read.map_err(io::Error::from)) {
                 Ok(Some(0)) => break,
                 Ok(Some(read)) => done += read,
                 Ok(None) => return Ok(None),
@@ -97,9 +105,8 @@ pub(super) fn aligned_middle(write: &Range<u64>) -> Option<Range<u64>> {
 }
 
 /// Returns the number of bytes before the first aligned address of a buffer.
-fn padding(buffer: &[u8]) -> usize {
-    let address = buffer.as_ptr().addr();
-    address.next_multiple_of(ALIGNMENT) - address
+fn padding(buffer: *const u8, alignment: usize) -> usize {
+    buffer.addr().next_multiple_of(alignment) - buffer.addr()
 }
 
 /// Some file systems accept the flag at open and reject the request.

@@ -46,3 +46,16 @@ fn unaligned_appends_read_back_with_and_without_direct_io() {
         assert_eq!(read_uncached(&file, 100, 7, open).unwrap(), &b"changed"[..]);
     }
 }
+
+#[test]
+fn a_file_system_that_accepts_direct_writes_accepts_direct_reads() {
+    let file = tempfile::tempfile().unwrap();
+    let bytes = random(&mut Prng::new(2), 2 << 20);
+    let Some(direct) = DirectFile::reopen(&file) else { return };
+    if direct.write(0, std::slice::from_ref(&bytes)).unwrap() {
+        for (offset, len) in [(0, 80), (4_095, 70_000), (81, 1 << 20)] {
+            let read = direct.read(offset as u64, len).unwrap();
+            assert!(read == Some(bytes.slice(offset..offset + len)), "{len} bytes at {offset}");
+        }
+    }
+}
