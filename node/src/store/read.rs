@@ -15,10 +15,15 @@ use crate::env::{Disk, DiskError, DiskFile, Env, Map};
 /// Read attempts before a block that keeps moving is reported as corrupt.
 const MOVES_MAX: usize = 8;
 
+/// Smaller records are mostly written through the page cache, so they may still be in it.
+const DIRECT_BYTES_MIN: u32 = 512 << 10;
+
 /// How a segment is read.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PageCache {
-    Use,
+    /// Only for a record that is small or was read recently. Filling the page cache costs more CPU
+    /// than the read itself, and a restore or a repair reads each block once.
+    IfRepeated,
     Bypass,
 }
 
@@ -47,7 +52,7 @@ impl<E: Env> Store<E> {
     /// [`StoreError::Corrupt`] until the block is rewritten, [`StoreError::Disk`] or
     /// [`StoreError::Stopped`].
     pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.load(cid, PageCache::Use).await?.map(|block| block.bytes))
+        Ok(self.load(cid, PageCache::IfRepeated).await?.map(|block| block.bytes))
     }
 
     /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
@@ -133,8 +138,8 @@ impl<E: Env> Shared<E> {
         cid: &Cid,
         location: BlockLocation,
     ) -> Result<ReadResult, StoreError> {
-        match self.read(cid, location, PageCache::Use).await? {
-            ReadResult::Corrupt => self.read(cid, location, PageCache::Use).await,
+        match self.read(cid, location, PageCache::IfRepeated).await? {
+            ReadResult::Corrupt => self.read(cid, location, PageCache::IfRepeated).await,
             whole @ ReadResult::Intact(..) => Ok(whole),
         }
     }
@@ -156,9 +161,14 @@ impl<E: Env> Shared<E> {
     ) -> Result<ReadResult, DiskError> {
         let file = self.segment_file(number).await?;
         let len = RECORD_HEADER_BYTES + bytes as usize;
-        let record = match cache {
-            PageCache::Use => file.read_at(offset, len).await?,
-            PageCache::Bypass => file.read_uncached_at(offset, len).await?,
+        let is_buffered = match cache {
+            PageCache::IfRepeated => bytes < DIRECT_BYTES_MIN || self.recent().note_read(*cid),
+            PageCache::Bypass => false,
+        };
+        let record = if is_buffered {
+            file.read_at(offset, len).await?
+        } else {
+            file.read_uncached_at(offset, len).await?
         };
         let Ok(header) = RecordHeader::decode(&record) else { return Ok(ReadResult::Corrupt) };
         let payload = record.slice(RECORD_HEADER_BYTES..);

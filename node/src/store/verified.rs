@@ -62,7 +62,7 @@ impl<E: Env> Store<E> {
             IndexEntry::Absent => return Ok(None),
             IndexEntry::Small(bytes) => self.matches(cid, bytes.clone()).await.then_some(bytes),
             IndexEntry::Verified(location, checksum) => {
-                match self.shared.read(&cid, location, PageCache::Use).await? {
+                match self.shared.read(&cid, location, PageCache::IfRepeated).await? {
                     ReadResult::Intact(Some(header), bytes) => {
                         (header.payload_checksum == checksum).then_some(bytes)
                     }
@@ -78,7 +78,8 @@ impl<E: Env> Store<E> {
 
     /// The general path, which also follows a block that is moving and marks a corrupt one.
     async fn load_and_hash(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        let Some(LoadedBlock { location, header, bytes }) = self.load(cid, PageCache::Use).await?
+        let Some(LoadedBlock { location, header, bytes }) =
+            self.load(cid, PageCache::IfRepeated).await?
         else {
             return Ok(None);
         };
