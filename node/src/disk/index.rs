@@ -1,4 +1,4 @@
-//! Wraps a RocksDB database as a set of ordered maps, configures it and classifies its errors.
+//! Wraps a RocksDB database as a set of ordered maps, and classifies its errors.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -7,9 +7,8 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use bytes::Bytes;
 use rocksdb::perf::get_memory_usage_stats;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ChecksumType, ColumnFamily, DB,
-    DBCompressionType, Direction, ErrorKind, FlushOptions, IteratorMode, LogLevel, Options,
-    ReadOptions, ReadTier, Snapshot, WriteBatch,
+    Cache, ColumnFamily, DB, Direction, ErrorKind, FlushOptions, IteratorMode, ReadOptions,
+    ReadTier, Snapshot, WriteBatch,
 };
 
 use super::options::Resources;
@@ -19,12 +18,6 @@ use super::sync_mark::SyncMark;
 use super::thread_pool::Health;
 use crate::env::{Batch, Change, Database, DiskError, Map, MapReader};
 
-/// A table of small blocks is compacted when half of this many consecutive entries are deletions.
-const DELETIONS_WINDOW: usize = 128;
-/// WAL size that triggers a flush of the oldest write buffers, which bounds replay after a restart.
-const WAL_BYTES_MAX: u64 = 128 << 20;
-/// Size of one partition of a table's index or filter.
-const INDEX_PARTITION_BYTES: usize = 4 << 10;
 /// Rows that a query may read on its caller's thread, at a few microseconds each.
 const INLINE_ROWS_MAX: usize = 64;
 /// Table files that each database keeps open by default.
@@ -140,6 +133,14 @@ impl Index {
     ) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
         if keys.len() > INLINE_ROWS_MAX {
             return Ok(None);
+        }
+        // One key needs no snapshot, which would take the database's mutex twice.
+        if let [key] = keys {
+            return match self.db.get_pinned_cf_opt(self.family(map)?, key, &cache_only()) {
+                Ok(value) => Ok(Some(vec![value.map(|value| Bytes::copy_from_slice(&value))])),
+                Err(error) if error.kind() == ErrorKind::Incomplete => Ok(None),
+                Err(error) => Err(self.read_error(error)),
+            };
         }
         let read = |reader: &dyn MapReader| keys.iter().map(|key| reader.get(map, key)).collect();
         self.try_in_memory(read).transpose()
@@ -314,7 +315,7 @@ fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> St
 
 impl SnapshotReader<'_> {
     /// Returns at most `limit` entries with `from <= key < until`, and stops once they total
-    /// `bytes` or more.
+    /// `bytes` or more. Paging through a whole map must not evict other rows, so this caches nothing.
     pub(super) fn page(
         &self,
         map: Map,
@@ -323,7 +324,8 @@ impl SnapshotReader<'_> {
         limit: usize,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let Some(options) = scan_options(from, until) else { return Ok(Vec::new()) };
+        let Some(mut options) = scan_options(from, until) else { return Ok(Vec::new()) };
+        options.fill_cache(false);
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = self.snapshot.iterator_cf_opt(self.index.family(map)?, options, mode);
         self.index.copy(entries, limit, bytes)
@@ -344,7 +346,10 @@ impl MapReader for SnapshotReader<'_> {
         until: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        self.page(map, from, until, limit, usize::MAX)
+        let Some(options) = scan_options(from, until) else { return Ok(Vec::new()) };
+        let mode = IteratorMode::From(from, Direction::Forward);
+        let entries = self.snapshot.iterator_cf_opt(self.index.family(map)?, options, mode);
+        self.index.copy(entries, limit, usize::MAX)
     }
 }
 
@@ -379,9 +384,7 @@ impl MapReader for CachedReader<'_> {
     fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         self.take(1)?;
         let SnapshotReader { index, snapshot } = &self.frozen;
-        let mut options = ReadOptions::default();
-        options.set_read_tier(ReadTier::BlockCache);
-        let value = snapshot.get_pinned_cf_opt(index.family(map)?, key, options);
+        let value = snapshot.get_pinned_cf_opt(index.family(map)?, key, cache_only());
         let value = value.map_err(|error| self.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -408,6 +411,13 @@ impl MapReader for CachedReader<'_> {
     }
 }
 
+/// Returns the options of a lookup that reads no file.
+fn cache_only() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.set_read_tier(ReadTier::BlockCache);
+    options
+}
+
 /// Returns the options of a scan, or `None` if its range is empty.
 fn scan_options(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
     let mut options = ReadOptions::default();
@@ -424,84 +434,4 @@ fn scan_options(from: &[u8], until: Option<&[u8]>) -> Option<ReadOptions> {
 fn is_full(error: &rocksdb::Error) -> bool {
     let text: &str = error.as_ref();
     text.contains("No space left on device") || text.contains("Disk quota exceeded")
-}
-
-/// Returns the database options, except for the WAL recovery mode.
-pub(super) fn index_options(database: Database, resources: &Resources) -> Options {
-    let table_files = resources.table_files;
-    let mut options = Options::default();
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
-    options.set_paranoid_checks(true);
-    // Flush all column families together, so that the tables hold a prefix of the writes and the
-    // remaining WAL is short.
-    options.set_atomic_flush(true);
-    options.set_db_write_buffer_size(resources.write_buffer_bytes(database));
-    options.set_max_total_wal_size(WAL_BYTES_MAX);
-    options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
-    if table_files < TABLE_FILES_MAX {
-        // Each shard rounds its share up, so the default of 64 shards would exceed a small limit.
-        options.set_table_cache_num_shard_bits(2);
-    }
-    options.set_max_background_jobs(2);
-    options.set_bytes_per_sync(1 << 20);
-    options.set_log_level(LogLevel::Warn);
-    options.set_max_log_file_size(4 << 20);
-    options.set_keep_log_file_num(2);
-    options
-}
-
-/// Returns the options of one column family.
-pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(&resources.cache);
-    table.set_bloom_filter(10.0, false);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // Partition indexes and filters into a few KiB each. A whole one can fill a cache shard: with a
-    // million keys, every lookup read, verified and decompressed hundreds of KiB.
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_partition_filters(true);
-    table.set_metadata_block_size(INDEX_PARTITION_BYTES);
-    table.set_pin_top_level_index_and_filter(true);
-    table.set_format_version(5);
-    // The store checksums small blocks itself. If a compaction found a flipped bit first, RocksDB
-    // would refuse all further writes, and one small block would take down the peer.
-    let is_small = map == Map::Small;
-    table.set_checksum_type(if is_small { ChecksumType::NoChecksum } else { ChecksumType::XXH3 });
-    let mut options = Options::default();
-    options.set_block_based_table_factory(&table);
-    options.set_max_write_buffer_number(2);
-    options.set_target_file_size_base(16 << 20);
-    match map {
-        Map::Small => {
-            options.set_write_buffer_size(resources.write_buffer_bytes(Database::Blocks) / 2);
-            // Blocks are either already compressed or not worth compressing.
-            options.set_compression_type(DBCompressionType::None);
-            // Deleted blocks take space until their table is compacted, which otherwise only new
-            // writes would trigger.
-            options.add_compact_on_deletion_collector_factory(
-                DELETIONS_WINDOW,
-                DELETIONS_WINDOW / 2,
-                0.25,
-            );
-        }
-        Map::Blocks
-        | Map::References
-        | Map::Segments
-        | Map::Peers
-        | Map::Catalogs
-        | Map::Jobs
-        | Map::RaftLog
-        | Map::RaftState
-        | Map::Metadata => {
-            // Every new key, block or request id is looked up before it is written, and that lookup
-            // misses.
-            options.set_memtable_whole_key_filtering(true);
-            options.set_memtable_prefix_bloom_ratio(0.05);
-            options.set_write_buffer_size(resources.write_buffer_bytes(Database::Blocks) / 4);
-            options.set_compression_type(DBCompressionType::Lz4);
-        }
-    }
-    options
 }

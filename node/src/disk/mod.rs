@@ -19,6 +19,7 @@ mod recovery;
 mod salvage;
 mod sync_mark;
 mod thread_pool;
+mod tuning;
 mod view;
 mod writer;
 

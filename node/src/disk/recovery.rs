@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use protocol::log_end::{LogEnd, log_end, log_end_after_sync, valid_length};
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
 
-use super::index::{index_options, map_options};
 use super::options::Resources;
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
+use super::tuning::{index_options, map_options};
 use crate::env::{Database, Map};
 
 /// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's

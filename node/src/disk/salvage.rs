@@ -14,11 +14,11 @@ use rocksdb::{
     WriteBatch,
 };
 
-use super::index::{index_options, map_options};
 use super::options::Resources;
 use super::rebuild::{is_transient, remove_if_present};
 use super::recovery::{self, OpenError};
 use super::sync_mark::{wal_numbers, wal_path};
+use super::tuning::{index_options, map_options};
 use crate::env::{Database, Map};
 
 /// Added to the number of a WAL taken from the old database, so that a new database considers it
