@@ -192,7 +192,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "snapshot-interval",
         value_name: "TIME",
-        help: "Time between automatic metadata snapshots. The last three are kept in `snapshots/` in the data directory. At least 1s. Default: 1h.",
+        help: "Minimum time between automatic metadata snapshots. The last three are kept in `snapshots/` in the data directory. At least 1s. Default: 1h.",
     },
     SettingInfo {
         name: "s3",

@@ -13,7 +13,7 @@ use node::env::{Disk, Env};
 use node::meta::Freshness;
 use protocol::metadata::query;
 use tokio::io::AsyncWriteExt;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 const DIRECTORY: &str = "snapshots";
 const EXTENSION: &str = "backup";
@@ -24,6 +24,12 @@ const KEPT: usize = 3;
 
 /// How long after startup an overdue snapshot is taken.
 const FIRST_DELAY: Duration = Duration::from_secs(60);
+
+/// The pause after reading all metadata is at least this many times as long as the read took.
+const PAUSE_FACTOR: u32 = 20;
+
+/// Bytes written between syncs. One sync of a large file would delay those of Raft.
+const SYNC_BYTES: usize = 8 << 20;
 
 /// Space that a snapshot leaves free, so that it cannot stall Raft.
 const RESERVE_BYTES: u64 = 64 << 20;
@@ -38,15 +44,19 @@ pub(crate) fn list(data_dir: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Verifies the metadata, then takes a snapshot every `interval` until the peer stops.
+/// Verifies the metadata, then takes a snapshot every `interval` until the peer stops. Snapshots
+/// that take long are further apart.
 pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Duration) {
+    let env = node.env();
+    let started = env.now();
     // Corruption is logged and latched by the read itself.
     if let Ok(mut backup) = node.meta().backup().await {
         while let Ok(Some(_)) = backup.next().await {}
     }
     let age = list(&data_dir).pop().and_then(|path| path.metadata().ok()?.modified().ok());
     let age = age.and_then(|modified| modified.elapsed().ok()).unwrap_or(interval);
-    let mut delay = interval.saturating_sub(age).max(FIRST_DELAY.min(interval));
+    let due = interval.saturating_sub(age).max(FIRST_DELAY.min(interval));
+    let mut delay = paced(due, env.now().since(started));
     let mut saved = None;
     loop {
         tokio::time::sleep(delay).await;
@@ -56,6 +66,7 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
         if saved == Some(applied) {
             continue;
         }
+        let started = env.now();
         match save(&node, &data_dir).await {
             Ok(path) => {
                 debug!(path = %path.display(), "metadata snapshot saved");
@@ -66,7 +77,19 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
                 drop(tokio::fs::remove_file(data_dir.join(DIRECTORY).join(PARTIAL)).await);
             }
         }
+        delay = paced(interval, env.now().since(started));
+        if delay > interval {
+            info!(
+                delay_s = delay.as_secs(),
+                "the metadata snapshot was slow; the next is later than --snapshot-interval"
+            );
+        }
     }
+}
+
+/// Returns the pause after a read of all metadata that lasted for `took`.
+fn paced(interval: Duration, took: Duration) -> Duration {
+    interval.max(took * PAUSE_FACTOR)
 }
 
 /// Returns a log position that stays the same while the leader only records the time.
@@ -84,10 +107,18 @@ async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> 
     let mut backup = node.meta().backup().await?;
     tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
     let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
+    let mut unsynced = 0;
     while let Some(chunk) = backup.next().await? {
         let free_bytes = node.env().disk().metadata_space().await?.free_bytes;
         ensure!(free_bytes > RESERVE_BYTES, "the file system is almost full");
         file.write_all(&chunk).await.with_context(unwritable)?;
+        unsynced += chunk.len();
+        if unsynced >= SYNC_BYTES {
+            unsynced = 0;
+            // A sync does not report the error of a write that is still in progress.
+            file.flush().await.with_context(unwritable)?;
+            file.sync_data().await.with_context(unwritable)?;
+        }
     }
     file.flush().await.with_context(unwritable)?;
     file.sync_all().await.with_context(unwritable)?;
