@@ -21,9 +21,9 @@ use crate::meta::Freshness;
 /// Roots that a peer records, at 72 bytes each.
 pub(crate) const LOST_ROOTS_MAX: usize = 4096;
 
-/// Pages of object versions searched for a bare CID. Any client can request a CID that does not
-/// exist, and the metadata has no index by root.
-const BARE_PAGES_MAX: usize = 50;
+/// Pages of pins and versions that a failed read searches for its root, because the metadata has no
+/// index by root. `repair::lost` searches the rest for a root that was read by name.
+const READ_PAGES_MAX: usize = 50;
 
 /// Unreachable members named in an error.
 const NAMES_MAX: usize = 5;
@@ -32,7 +32,9 @@ const NAMES_MAX: usize = 5;
 #[derive(Debug, Default)]
 pub(crate) struct LostContent {
     roots: Mutex<BTreeMap<Cid, Cid>>,
-    /// Signalled when a root is added or removed.
+    /// Roots with a block that no member had, which may or may not still be live.
+    suspects: Mutex<BTreeMap<Cid, Cid>>,
+    /// Signalled when a root or a suspect is added, or a root is removed.
     pub(crate) changed: Notify,
 }
 
@@ -60,6 +62,19 @@ impl LostContent {
         }
     }
 
+    /// Queues a root for a full search. If the queue is full, a later read queues it again.
+    pub(crate) fn suspect(&self, root: Cid, block: Cid) {
+        let mut suspects = self.suspects.lock().unwrap_or_else(PoisonError::into_inner);
+        if suspects.len() < LOST_ROOTS_MAX {
+            suspects.insert(root, block);
+            self.changed.notify_one();
+        }
+    }
+
+    pub(crate) fn take_suspects(&self) -> BTreeMap<Cid, Cid> {
+        std::mem::take(&mut self.suspects.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     pub(crate) fn clear(&self, root: &Cid) {
         if self.roots().remove(root).is_some() {
             self.changed.notify_one();
@@ -67,18 +82,27 @@ impl LostContent {
     }
 }
 
-/// Searches up to `pages_max` pages of the local metadata for the pins and versions with these
-/// roots. Maps each root found to whether it is live, as opposed to belonging to deleted objects.
+/// Searches the local metadata for the pins and versions with these roots. Maps each root found to
+/// whether it is live, as opposed to belonging to deleted objects.
 pub(crate) async fn find_roots<E: Env>(
     context: &ObjectContext<E>,
     roots: &BTreeSet<Cid>,
-    pages_max: usize,
 ) -> Result<BTreeMap<Cid, bool>, Fault> {
-    let (mut found, mut after) = (BTreeMap::new(), None);
-    for _ in 0..pages_max {
-        if found.values().filter(|is_live| **is_live).count() == roots.len() {
-            break;
+    Ok(find_roots_within(context, roots, usize::MAX).await?.0)
+}
+
+/// Like [`find_roots`], within `pages_max` pages. Also returns whether the result is final.
+async fn find_roots_within<E: Env>(
+    context: &ObjectContext<E>,
+    roots: &BTreeSet<Cid>,
+    pages_max: usize,
+) -> Result<(BTreeMap<Cid, bool>, bool), Fault> {
+    let (mut found, mut after, mut pages) = (BTreeMap::new(), None, 0);
+    while found.values().filter(|is_live| **is_live).count() < roots.len() {
+        if pages == pages_max {
+            return Ok((found, false));
         }
+        pages += 1;
         let read = move |state: &dyn Source| {
             query::contents(state, None, after.as_ref(), (LIST_ROWS_MAX, u64::MAX))
         };
@@ -89,7 +113,7 @@ pub(crate) async fn find_roots<E: Env>(
         let Some(next) = page.next else { break };
         after = Some(next);
     }
-    Ok(found)
+    Ok((found, true))
 }
 
 /// Records those of these roots that are live. Each maps to a block that no member has.
@@ -97,7 +121,7 @@ pub(crate) async fn record_live<E: Env>(
     context: &ObjectContext<E>,
     lost: &BTreeMap<Cid, Cid>,
 ) -> Result<(), Fault> {
-    let found = find_roots(context, &lost.keys().copied().collect(), usize::MAX).await?;
+    let found = find_roots(context, &lost.keys().copied().collect()).await?;
     for (root, block) in lost.iter().filter(|(root, _)| found.get(root) == Some(&true)) {
         context.state.lost.record(*root, *block);
     }
@@ -166,10 +190,20 @@ async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) ->
         true
     } else {
         let pins = context.meta.read(Freshness::Local, move |state| query::pins_of(state, &cid, 1));
-        // Even a named root may have been purged since the read began.
-        let pages_max = if is_named { usize::MAX } else { BARE_PAGES_MAX };
-        !pins.await.ok()?.is_empty()
-            || *find_roots(context, &BTreeSet::from([cid]), pages_max).await.ok()?.get(&cid)?
+        if pins.await.ok()?.is_empty() {
+            // Even a named root may have been purged since the read began.
+            let roots = BTreeSet::from([cid]);
+            let (found, is_final) =
+                find_roots_within(context, &roots, READ_PAGES_MAX).await.ok()?;
+            // Any client can request a bare CID that does not exist, so that starts no full search.
+            if is_named && !is_final {
+                lost.suspect(cid, block);
+                return Some(suspected_loss(block));
+            }
+            *found.get(&cid)?
+        } else {
+            true
+        }
     };
     if !is_certain {
         let names: Vec<String> = presence.unreachable.into_iter().take(NAMES_MAX).collect();
@@ -188,4 +222,12 @@ async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) ->
          run `shoal fsck` to list the affected objects"
     );
     Some(Fault::new(Kind::Corrupt, detail))
+}
+
+fn suspected_loss(block: Cid) -> Fault {
+    let detail = format!(
+        "cannot read block {block}: no member has an intact replica; unless the object was just \
+         deleted, its data is lost; run `shoal fsck` to list the affected objects"
+    );
+    Fault::new(Kind::Unavailable, detail)
 }

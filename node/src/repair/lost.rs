@@ -1,7 +1,8 @@
 //! Maintains this peer's record of lost content.
 //!
 //! The record is saved in the block index. A root is cleared once its lost block is stored again or
-//! no live pin or object version has it.
+//! no live pin or object version has it. This task also decides whether the roots that failed reads
+//! could only suspect are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,12 +40,14 @@ pub(crate) async fn track_lost_content<E: Env>(context: RepairContext<E>) {
                 Err(err) => debug!(%err, "cannot save the record of lost content"),
             }
         }
-        if entries.is_empty() {
+        let suspects = lost.take_suspects();
+        if entries.is_empty() && suspects.is_empty() {
             lost.changed.notified().await;
             continue;
         }
         let started = env.now();
-        if let Err(err) = recheck(&context, &entries).await {
+        if let Err(err) = recheck(&context, &entries, &suspects).await {
+            suspects.iter().for_each(|(root, block)| lost.suspect(*root, *block));
             debug!(%err, "cannot recheck lost content");
         }
         let pause = INTERVAL_MIN.max(env.now().since(started) * PAUSE_FACTOR);
@@ -52,17 +55,27 @@ pub(crate) async fn track_lost_content<E: Env>(context: RepairContext<E>) {
     }
 }
 
+/// Clears the entries that are no longer lost, and records the suspects that are.
 async fn recheck<E: Env>(
     context: &RepairContext<E>,
     entries: &BTreeMap<Cid, Cid>,
+    suspects: &BTreeMap<Cid, Cid>,
 ) -> Result<(), Fault> {
-    let found =
-        find_roots(&context.objects, &entries.keys().copied().collect(), usize::MAX).await?;
-    let (roots, blocks): (Vec<Cid>, Vec<Cid>) = entries.iter().unzip();
+    let lost = &context.objects.state.lost;
+    let mut all = suspects.clone();
+    all.extend(entries);
+    let found = find_roots(&context.objects, &all.keys().copied().collect()).await?;
+    let (roots, blocks): (Vec<Cid>, Vec<Cid>) = all.into_iter().unzip();
     for (roots, blocks) in roots.chunks(HAS_CIDS_MAX).zip(blocks.chunks(HAS_CIDS_MAX)) {
-        for (root, holders) in roots.iter().zip(probe(&context.objects, blocks).await?.holders) {
-            if !holders.is_empty() || found.get(root) != Some(&true) {
-                context.objects.state.lost.clear(root);
+        let presence = probe(&context.objects, blocks).await?;
+        for ((root, block), holders) in roots.iter().zip(blocks).zip(&presence.holders) {
+            let is_missing = holders.is_empty() && found.get(root) == Some(&true);
+            match (is_missing, entries.contains_key(root)) {
+                (false, true) => lost.clear(root),
+                (true, false) if presence.unreachable.is_empty() => lost.record(*root, *block),
+                // The block may have been restored on a member that did not respond.
+                (true, false) => lost.suspect(*root, *block),
+                (true, true) | (false, false) => {}
             }
         }
     }

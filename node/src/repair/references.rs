@@ -154,7 +154,7 @@ pub(super) async fn reference_all<E: Env>(context: &RepairContext<E>) -> Result<
         after = Some(*last);
         reference(context, uploads, &mut losses).await?;
     }
-    let incomplete = find_roots(&context.objects, &losses.incomplete, usize::MAX).await?;
+    let incomplete = find_roots(&context.objects, &losses.incomplete).await?;
     let has_lost_node = losses.has_more || incomplete.values().any(|is_live| *is_live);
     Ok(Walk { lost: losses.blocks, has_lost_node })
 }

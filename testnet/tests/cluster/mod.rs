@@ -12,6 +12,7 @@ mod hung_disk;
 mod idle;
 mod late_leader;
 mod late_responses;
+mod loss;
 mod partitioned_join;
 mod paused_download;
 mod recovery;
