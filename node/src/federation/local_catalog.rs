@@ -384,14 +384,9 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
     }
 }
 
-/// Consumes change events until the batching delay has passed.
+/// Sleeps for the batching delay and discards the events that arrived meanwhile. Receiving them one
+/// by one would wake this task on every write.
 async fn debounce<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
-    let end = context.env.now().after(BATCH_DELAY);
-    loop {
-        tokio::select! {
-            biased; // prefer events to the deadline
-            change = effects.next() => if change.is_none() { return },
-            () = context.env.sleep_until(end) => return,
-        }
-    }
+    context.env.sleep_until(context.env.now().after(BATCH_DELAY)).await;
+    while effects.try_next().is_some() {}
 }
