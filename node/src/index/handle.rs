@@ -110,9 +110,19 @@ impl Index {
     /// # Errors
     /// [`Kind::Internal`] when it cannot be read.
     pub fn position(&self) -> Result<u64, Fault> {
+        Ok(self.payload()?.split(' ').next().and_then(|text| text.parse().ok()).unwrap_or(0))
+    }
+
+    /// Returns the state given to [`Self::seal`], unless there has been a commit since.
+    pub(crate) fn sealed_state(&self) -> Result<Option<String>, Fault> {
+        Ok(self.payload()?.split_once(' ').map(|(_, state)| state.to_owned()))
+    }
+
+    /// Returns the text stored with the last commit: `POSITION`, or `POSITION STATE` if sealed.
+    fn payload(&self) -> Result<String, Fault> {
         let metas =
             self.checked(|| self.storage().index.load_metas().map_err(|error| failed(&error)))?;
-        Ok(metas.payload.and_then(|text| text.parse().ok()).unwrap_or(0))
+        Ok(metas.payload.unwrap_or_default())
     }
 
     /// Returns the number of documents.
@@ -155,9 +165,18 @@ impl Index {
     /// # Errors
     /// As [`Self::change`].
     pub fn commit(&self, position: u64) -> Result<(), Fault> {
+        self.commit_with(&position.to_string())
+    }
+
+    /// Like [`Self::commit`], and records that the index holds exactly the objects of `state`.
+    pub(crate) fn seal(&self, position: u64, state: &str) -> Result<(), Fault> {
+        self.commit_with(&format!("{position} {state}"))
+    }
+
+    fn commit_with(&self, payload: &str) -> Result<(), Fault> {
         self.write(|writer| {
             let mut commit = writer.prepare_commit().map_err(|error| failed(&error))?;
-            commit.set_payload(&position.to_string());
+            commit.set_payload(payload);
             commit.commit().map(drop).map_err(|error| failed(&error))
         })?;
         self.checked(|| self.storage().reader.reload().map_err(|error| failed(&error)))

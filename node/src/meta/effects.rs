@@ -9,7 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use protocol::limits::META_EFFECTS_MAX;
 use protocol::metadata::Effect;
+use protocol::search::Backlog;
 use tokio::sync::mpsc;
+
+use super::changed_objects::ChangedObjects;
 
 /// A notification for a subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +80,7 @@ struct Subscriber {
 #[derive(Clone, Debug, Default)]
 pub(super) struct EffectPublisher {
     subscribers: Arc<Mutex<Vec<Subscriber>>>,
+    pub(super) changed_objects: Arc<ChangedObjects>,
 }
 
 impl EffectPublisher {
@@ -91,6 +95,7 @@ impl EffectPublisher {
 
     /// Sends effects to every subscriber, in subscription order.
     pub(super) fn publish(&self, effects: &[Effect]) {
+        self.changed_objects.record(effects);
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         subscribers.retain(|subscriber| !subscriber.queue.is_closed());
         for subscriber in subscribers.iter() {
@@ -106,6 +111,7 @@ impl EffectPublisher {
 
     /// Tells every subscriber to reread the state.
     pub(super) fn publish_missed(&self) {
+        self.changed_objects.add(Backlog::All);
         let subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         for subscriber in subscribers.iter() {
             subscriber.missed.store(true, Ordering::Release);

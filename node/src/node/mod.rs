@@ -111,6 +111,7 @@ impl<E: Env> Node<E> {
         self.subsystems.repair.gc_metrics.register(registry);
         self.scan_metrics().register(registry);
         self.subsystems.search.metrics.register(registry);
+        self.subsystems.search.indexer_metrics.register(registry);
         self.subsystems.federation.metrics.register(registry);
         self.heal.metrics().register(registry);
         self.scrub.metrics().register(registry);
@@ -416,5 +417,6 @@ impl<E: Env> Node<E> {
     pub async fn stop(&self) {
         self.objects().meta.stop().await;
         self.objects().store.stop().await;
+        self.search.stop(self.env()).await;
     }
 }

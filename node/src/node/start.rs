@@ -17,7 +17,7 @@ use crate::cache::BlockCache;
 use crate::cluster::{self, LocalMember};
 use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
-use crate::meta::Meta;
+use crate::meta::{Meta, StateId};
 use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
 use crate::peers::{Peers, PeersSettings, StatsSource};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
@@ -56,6 +56,7 @@ impl<E: Env> Node<E> {
         let rpc = Rpc::new(env.clone(), RpcMetrics::default());
         let mut meta_settings = settings.meta_settings(cluster);
         meta_settings.observer = settings.meta.observer.clone();
+        let opened_at = if settings.index.is_some() { StateId::read(&env).await } else { None };
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
         meta.limit_level(options.level);
         cluster::verify_peer_key(&env, &meta).await?;
@@ -121,7 +122,7 @@ impl<E: Env> Node<E> {
         let search = Search::over(settings.index);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
         let node = Self { cluster, subsystems, heal, scrub, search, catalogs, compat };
-        node.start_background(members)?;
+        node.start_background(members, opened_at)?;
         node.start_federation(settings.federation)?;
         let healing =
             repair::run_anti_entropy(node.subsystems.repair.clone(), settings.heal, heal_inbox);
@@ -132,7 +133,11 @@ impl<E: Env> Node<E> {
     }
 
     /// Starts the membership, lock, garbage collection, drain and indexing tasks.
-    fn start_background(&self, first: BTreeSet<PeerId>) -> Result<(), Fault> {
+    fn start_background(
+        &self,
+        first: BTreeSet<PeerId>,
+        opened_at: Option<StateId>,
+    ) -> Result<(), Fault> {
         let Subsystems { objects, repair, cluster, search, .. } = &*self.subsystems;
         let (env, meta) = (self.env(), self.meta());
         let guests = env.net().take_guests(GuestProtocol::Join).ok_or_else(taken)?;
@@ -145,7 +150,7 @@ impl<E: Env> Node<E> {
         env.spawn("references", repair::restore_references(repair.clone(), self.heal.clone()));
         env.spawn("lost", repair::track_lost_content(repair.clone()));
         env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));
-        env.spawn("search", search::run_indexer(search.clone(), self.search.clone()));
+        env.spawn("search", search::run_indexer(search.clone(), self.search.clone(), opened_at));
         Ok(())
     }
 

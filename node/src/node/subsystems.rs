@@ -7,7 +7,7 @@ use crate::env::Env;
 use crate::federation::{FederationContext, FederationMetrics};
 use crate::objects::ObjectContext;
 use crate::repair::{GcMetrics, RepairContext, ScanMetrics};
-use crate::search::{SearchContext, SearchMetrics};
+use crate::search::{IndexerMetrics, SearchContext, SearchMetrics};
 
 /// The context of every subsystem on this peer.
 #[derive(Debug)]
@@ -44,6 +44,7 @@ impl<E: Env> Subsystems<E> {
                 env: env.clone(),
                 meta: meta.clone(),
                 metrics: SearchMetrics::default(),
+                indexer_metrics: IndexerMetrics::default(),
             },
             federation: FederationContext {
                 env: env.clone(),

@@ -1,6 +1,6 @@
 //! The services that search depends on.
 
-use super::SearchMetrics;
+use super::{IndexerMetrics, SearchMetrics};
 use crate::env::Env;
 use crate::meta::Meta;
 
@@ -10,4 +10,5 @@ pub(crate) struct SearchContext<E: Env> {
     pub(crate) env: E,
     pub(crate) meta: Meta<E>,
     pub(crate) metrics: SearchMetrics,
+    pub(crate) indexer_metrics: IndexerMetrics,
 }

@@ -1,25 +1,21 @@
 //! Keeps the search index in step with the replicated metadata, without ever delaying a write.
 //!
-//! The indexer rereads changed objects, and compares everything after startup or missed events.
-//! Each commit records the log position that the index reflects.
+//! The indexer rereads changed objects in batches. At a clean shutdown it seals the index with the
+//! id of the final metadata state. If the peer restarts from any other state, or if changes were
+//! missed, it compares every object.
 
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
-use std::pin::pin;
 use std::time::Duration;
 
-use protocol::Fault;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::{
-    BucketName, Effect, ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, query,
-};
 use protocol::search::Backlog;
+use protocol::{Fault, Kind};
 use tracing::{debug, warn};
 
+use super::progress::IndexProgress;
+use super::updater::IndexUpdater;
 use super::{Search, SearchContext};
 use crate::env::Env;
-use crate::index::{Document, Id, Index, IndexChange, guarded};
-use crate::meta::{EffectEvent, Effects, Freshness};
+use crate::index::Index;
+use crate::meta::{ChangedObjects, StateId};
 
 /// How long changes are batched. An index commit takes about 15 ms and creates several files.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
@@ -27,287 +23,146 @@ const BATCH_DELAY: Duration = Duration::from_secs(1);
 /// Retry delay after a failed update.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
-/// objects not yet searchable.
-const COMMIT_EVERY: usize = 50_000;
+/// The state machine may still be applying its last entries when Raft has stopped. Sealing is
+/// attempted this many times, with a pause in between.
+const SEAL_ATTEMPTS: usize = 5;
+const SEAL_PAUSE: Duration = Duration::from_millis(50);
 
-/// Runs the indexer until the peer stops.
-pub(crate) async fn run_indexer<E: Env>(context: SearchContext<E>, search: Search) {
-    let Some(index) = search.index.clone() else { return };
-    index.monitor(&context.env);
-    let is_relevant = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
-    let effects = context.meta.effects(is_relevant);
-    let backlog = Backlog::All;
-    let mut indexer = Indexer { context, index, search, effects, backlog, has_begun: false };
-    indexer.search.status().waits_since = Some(indexer.context.env.now());
-    while indexer.step().await.is_continue() {}
-    let index = indexer.index.clone();
-    indexer.context.env.compute(move || index.close()).await;
-}
-
-struct Indexer<E: Env> {
+/// Runs the indexer until the peer stops. `opened_at` is the metadata's state before Raft started.
+pub(crate) async fn run_indexer<E: Env>(
     context: SearchContext<E>,
-    index: Index,
     search: Search,
-    effects: Effects,
-    backlog: Backlog,
-    /// False until the first update, which skips the batching delay.
-    has_begun: bool,
+    opened_at: Option<StateId>,
+) {
+    let changes = context.meta.changed_objects();
+    let Some(index) = search.index else {
+        // A backlog of all objects stores no names.
+        return changes.add(Backlog::All);
+    };
+    index.monitor(&context.env);
+    let updater = IndexUpdater { context: context.clone(), index };
+    let sealed_at = updater.on_index(Index::sealed_state).await.ok().flatten();
+    if opened_at.is_none_or(|state| sealed_at != Some(state.to_string())) {
+        changes.add(Backlog::All);
+    }
+    let (env, progress) = (&context.env, &*search.progress);
+    let mut indexer = Indexer { env, changes, progress, updater, uncommitted: Backlog::empty() };
+    indexer.run().await;
+    if let Err(err) = indexer.seal().await {
+        debug!(%err, "cannot seal the search index; the next start compares it with the metadata");
+    }
+    progress.stopped.cancel();
 }
 
-impl<E: Env> Indexer<E> {
-    /// Waits for changes and indexes them.
-    async fn step(&mut self) -> ControlFlow<()> {
-        if self.backlog.is_empty() {
+struct Indexer<'a, E: Env> {
+    env: &'a E,
+    changes: &'a ChangedObjects,
+    progress: &'a IndexProgress,
+    updater: IndexUpdater<E>,
+    /// The changes taken since the last commit. A failure discards them from the index.
+    uncommitted: Backlog,
+}
+
+impl<E: Env> Indexer<'_, E> {
+    async fn run(&mut self) {
+        self.progress.status().waits_since = Some(self.env.now());
+        loop {
+            let mut delay = BATCH_DELAY;
+            if let Err(err) = self.update().await {
+                self.changes.add(self.uncommitted.take());
+                self.progress.end_deferral();
+                if !self.progress.stopping.is_cancelled() {
+                    warn!(%err, "cannot update the search index; will retry");
+                }
+                delay = RETRY_DELAY;
+            }
+            tokio::select! {
+                biased; // sealing indexes the remaining changes
+                () = self.progress.stopping.cancelled() => return,
+                () = self.wait(delay) => {}
+            }
+        }
+    }
+
+    /// Waits until there is work and `delay` has passed, then repairs the index if it is corrupt.
+    async fn wait(&self, delay: Duration) {
+        let index = &self.updater.index;
+        if self.uncommitted.is_empty() {
             tokio::select! {
                 biased; // corruption is checked below in either case
-                event = self.effects.next() => self.on_event(event)?,
-                () = self.index.corrupted() => {}
+                () = self.changes.wait() => {}
+                () = index.corrupted() => {}
             }
         }
-        if self.index.is_corrupt() {
-            self.search.status().is_built = false;
-            self.index.repair(&self.context.env).await;
-            self.backlog = Backlog::All;
+        self.progress.status().waits_since.get_or_insert(self.env.now());
+        self.env.within(delay, self.progress.commit_wanted.notified()).await;
+        if index.is_corrupt() {
+            self.progress.status().is_built = false;
+            self.progress.end_deferral();
+            self.changes.add(Backlog::All);
+            index.repair(self.env).await;
         }
-        if self.has_begun {
-            self.debounce(BATCH_DELAY).await?;
-        }
-        self.has_begun = true;
-        // Read the position before draining events, so that all events below it are included.
-        let position = self.context.meta.applied();
-        while let Some(event) = self.effects.try_next() {
-            self.on_event(Some(event))?;
-        }
-        let taken = self.backlog.take();
-        let began = self.context.env.now();
-        let outcome = {
-            let write = write(self.context.clone(), self.index.clone(), taken.clone(), position);
-            let mut write = pin!(write);
-            loop {
-                tokio::select! {
-                    biased; // keep draining events so that their queue does not overflow
-                    event = self.effects.next() => self.on_event(event)?,
-                    outcome = &mut write => break outcome,
+    }
+
+    /// Indexes the changes so far, and commits them unless that can be deferred.
+    async fn update(&mut self) -> Result<(), Fault> {
+        // Read the position first, so that the changes include everything below it.
+        let (began, position) = (self.env.now(), self.updater.context.meta.applied());
+        let taken = self.changes.take();
+        self.uncommitted.put_back(taken.clone());
+        match taken {
+            Backlog::All => self.compare().await?,
+            Backlog::Some(names) => {
+                let is_busy = !names.is_empty();
+                // A non-member's search must not wait for a commit, because the delay would reveal
+                // private writes. Public objects are therefore committed at once.
+                let has_public = self.updater.reindex(names).await?;
+                if is_busy && !has_public && self.progress.try_defer(self.env.now()) {
+                    return Ok(());
                 }
             }
-        };
-        match outcome {
-            Ok(()) => {
-                let mut status = self.search.status();
-                status.is_built = true;
-                status.waits_since = (!self.backlog.is_empty()).then_some(began);
-                drop(status);
-                ControlFlow::Continue(())
+        }
+        if !self.uncommitted.is_empty() {
+            self.updater.commit(position).await?;
+            self.uncommitted = Backlog::empty();
+        }
+        let waits_since = (!self.changes.is_empty()).then_some(began);
+        let mut status = self.progress.status();
+        (status.is_built, status.waits_since) = (true, waits_since);
+        drop(status);
+        self.progress.end_deferral();
+        Ok(())
+    }
+
+    /// Compares every object with the index. Fails if the peer stops meanwhile.
+    async fn compare(&self) -> Result<(), Fault> {
+        let position = self.updater.on_index(Index::position).await?;
+        // The comparison would miss an uncommitted document whose object has since been deleted.
+        self.updater.commit(position).await?;
+        self.progress.end_deferral();
+        tokio::select! {
+            biased; // a comparison is too long to delay a shutdown
+            () = self.progress.stopping.cancelled() => {
+                Err(Fault::new(Kind::Unavailable, "this peer is stopping"))
             }
-            Err(fault) => {
-                warn!(err = %fault, "cannot update the search index; will retry");
-                self.backlog.put_back(taken);
-                self.debounce(RETRY_DELAY).await
+            compared = self.updater.reindex_all(position) => compared,
+        }
+    }
+
+    /// Indexes the last changes, and records the metadata state that the index then equals.
+    async fn seal(&self) -> Result<(), Fault> {
+        for _ in 0..SEAL_ATTEMPTS {
+            let Some(state) = StateId::read(self.env).await else { break };
+            // The state machine reports its changes only after it has written them.
+            let is_reported = self.updater.context.meta.applied() >= state.applied;
+            let Backlog::Some(names) = self.changes.take() else { break };
+            self.updater.reindex(names).await?;
+            if is_reported && StateId::read(self.env).await == Some(state) {
+                let seal = move |index: &Index| index.seal(state.applied, &state.to_string());
+                return self.updater.on_index(seal).await;
             }
+            self.env.sleep_until(self.env.now().after(SEAL_PAUSE)).await;
         }
+        Err(Fault::new(Kind::Unavailable, "the index has not caught up with the metadata"))
     }
-
-    /// Consumes change events until the batching delay has passed.
-    async fn debounce(&mut self, time: Duration) -> ControlFlow<()> {
-        let end = self.context.env.now().after(time);
-        loop {
-            tokio::select! {
-                biased; // prefer events to the deadline
-                event = self.effects.next() => self.on_event(event)?,
-                () = self.context.env.sleep_until(end) => return ControlFlow::Continue(()),
-            }
-        }
-    }
-
-    fn on_event(&mut self, event: Option<EffectEvent>) -> ControlFlow<()> {
-        match event {
-            Some(EffectEvent::Effect(Effect::ObjectChanged { name })) => self.backlog.note(name),
-            Some(EffectEvent::Effect(_)) => {}
-            Some(EffectEvent::Missed) => self.backlog = Backlog::All,
-            None => return ControlFlow::Break(()),
-        }
-        let mut status = self.search.status();
-        status.waits_since = status.waits_since.or_else(|| Some(self.context.env.now()));
-        ControlFlow::Continue(())
-    }
-}
-
-/// Indexes the backlog and commits at log `position`.
-async fn write<E: Env>(
-    context: SearchContext<E>,
-    index: Index,
-    backlog: Backlog,
-    position: u64,
-) -> Result<(), Fault> {
-    let writer = IndexUpdater { context, index };
-    match backlog {
-        Backlog::Some(names) => {
-            let names: Vec<ObjectName> = names.into_iter().collect();
-            for names in names.chunks(LIST_ROWS_MAX) {
-                writer.reindex(names.to_vec()).await?;
-            }
-        }
-        Backlog::All => writer.reindex_all().await?,
-    }
-    writer.commit(position).await
-}
-
-struct IndexUpdater<E: Env> {
-    context: SearchContext<E>,
-    index: Index,
-}
-
-impl<E: Env> IndexUpdater<E> {
-    async fn on_index<T: Send + 'static>(
-        &self,
-        what: impl FnOnce(&Index) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Fault> {
-        let index = self.index.clone();
-        self.context.env.compute(move || guarded(|| what(&index))).await
-    }
-
-    async fn change(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
-        if changes.is_empty() {
-            return Ok(());
-        }
-        self.context.metrics.indexed.inc_by(changes.len() as u64);
-        self.on_index(move |index| index.change(changes)).await
-    }
-
-    async fn commit(&self, position: u64) -> Result<(), Fault> {
-        self.on_index(move |index| index.commit(position)).await
-    }
-
-    /// Indexes the current state of these objects.
-    async fn reindex(&self, names: Vec<ObjectName>) -> Result<(), Fault> {
-        if names.is_empty() {
-            return Ok(());
-        }
-        let read = self.context.meta.read(Freshness::Local, move |state| {
-            let change = |name: &ObjectName| {
-                let now = query::object(state, &name.bucket, &name.key)?;
-                let id = Id::of(name.bucket.as_str(), name.key.as_str());
-                let Some(mut version) = now else { return Ok(IndexChange::Remove(id)) };
-                version.public = query::is_object_public(state, &name.bucket, &version)?;
-                Ok(put(name, &version))
-            };
-            names.iter().map(change).collect::<Result<Vec<IndexChange>, _>>()
-        });
-        let changes = read.await?;
-        self.change(changes).await
-    }
-
-    /// Compares the whole index with the metadata. Missing and outdated documents are written, and
-    /// surplus ones are rechecked. This reads every key and every index ID.
-    async fn reindex_all(&self) -> Result<(), Fault> {
-        let position = self.on_index(Index::position).await?;
-        let mut written = 0;
-        let (mut bucket, mut before): (Option<BucketName>, Option<Id>) = (None, None);
-        loop {
-            let after = bucket.clone();
-            let next = self
-                .context
-                .meta
-                .read(Freshness::Local, move |state| query::buckets(state, after.as_ref(), 1));
-            let Some(next) = next.await?.pop() else { break };
-            let name = next.name;
-            let mut after = None;
-            loop {
-                let listed = ListQuery { after, limit: LIST_ROWS_MAX, ..ListQuery::default() };
-                let of = name.clone();
-                let page = self.context.meta.read(Freshness::Local, move |state| {
-                    let mut page = query::list(state, &of, &listed)?;
-                    if query::is_bucket_public(state, &of)? {
-                        page.objects.iter_mut().for_each(|named| named.object.public = true);
-                    }
-                    Ok(page)
-                });
-                let page = page.await?;
-                let id = |name: &ObjectName| Id::of(name.bucket.as_str(), name.key.as_str());
-                let current: BTreeMap<Id, NamedObject> =
-                    page.objects.into_iter().map(|named| (id(&named.name), named)).collect();
-                if let Some(last) = current.keys().next_back().cloned() {
-                    written += self.compare(before.take(), Some(last.clone()), current).await?;
-                    before = Some(last);
-                }
-                if written >= COMMIT_EVERY {
-                    written = 0;
-                    self.commit(position).await?;
-                }
-                after = page.next;
-                if after.is_none() {
-                    break;
-                }
-            }
-            bucket = Some(name);
-        }
-        self.compare(before, None, BTreeMap::new()).await.map(drop)
-    }
-
-    /// Synchronises the IDs after `after`, up to and including `last`. Returns the number of
-    /// documents touched.
-    async fn compare(
-        &self,
-        mut after: Option<Id>,
-        last: Option<Id>,
-        mut current: BTreeMap<Id, NamedObject>,
-    ) -> Result<usize, Fault> {
-        let mut touched = 0;
-        loop {
-            let (from, until) = (after.clone(), last.clone());
-            let held = self.on_index(move |index| {
-                index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX)
-            });
-            let held = held.await?;
-            let is_last = held.len() < LIST_ROWS_MAX;
-            after = held.last().map(|(id, ..)| id.clone());
-            let (mut changes, mut names) = (Vec::new(), Vec::new());
-            for (id, version, public) in held {
-                match current.remove(&id) {
-                    // A bucket changes the visibility of its objects without renumbering them.
-                    Some(NamedObject { object, .. })
-                        if (object.version, object.public) == (version, public) => {}
-                    Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
-                    None => {
-                        let (bucket, key) = id.parts();
-                        match (BucketName::new(bucket), ObjectKey::new(key)) {
-                            (Ok(bucket), Ok(key)) => names.push(ObjectName { bucket, key }),
-                            // Not a valid object name.
-                            (Err(_), _) | (_, Err(_)) => changes.push(IndexChange::Remove(id)),
-                        }
-                    }
-                }
-            }
-            touched += changes.len() + names.len();
-            self.change(changes).await?;
-            self.reindex(names).await?;
-            if is_last {
-                break;
-            }
-        }
-        let missing: Vec<IndexChange> =
-            current.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
-        touched += missing.len();
-        debug!(objects = touched, "reindexing outdated objects");
-        self.change(missing).await?;
-        Ok(touched)
-    }
-}
-
-fn put(name: &ObjectName, version: &ObjectVersion) -> IndexChange {
-    let content = version.content.as_ref();
-    IndexChange::Put(Box::new(Document {
-        listed: None,
-        bucket: name.bucket.as_str().to_owned(),
-        key: name.key.as_str().to_owned(),
-        owner: version.owner.to_string(),
-        cid: content.map(|content| content.root.to_string()).unwrap_or_default(),
-        size: version.size(),
-        content_type: content.map(|content| content.content_type.to_string()).unwrap_or_default(),
-        tags: version.tags.as_map().clone(),
-        modified_ms: version.modified.as_unix_millis(),
-        version: version.version,
-        public: version.public,
-    }))
 }

@@ -28,3 +28,20 @@ impl SearchMetrics {
         }
     }
 }
+
+/// Counters of the indexer's expensive operations. Clones share the same values.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct IndexerMetrics {
+    pub(crate) commits: Counter,
+    pub(crate) comparisons: Counter,
+}
+
+impl IndexerMetrics {
+    /// Adds these metrics to a registry.
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let help = "Commits of the search index";
+        registry.register("search_index_commits", help, self.commits.clone());
+        let help = "Comparisons of the whole search index with the metadata";
+        registry.register("search_index_comparisons", help, self.comparisons.clone());
+    }
+}

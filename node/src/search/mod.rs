@@ -8,11 +8,13 @@ mod context;
 mod highlight;
 mod indexer;
 mod metrics;
+mod progress;
 mod remote;
+mod updater;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lru::LruCache;
@@ -26,6 +28,7 @@ use tokio::sync::Semaphore;
 use tracing::warn;
 
 use self::highlight::highlight;
+use self::progress::{IndexProgress, IndexStatus};
 use self::remote::RemoteResults;
 use crate::env::Env;
 use crate::federation::{Catalogs, PublicSearch};
@@ -35,7 +38,7 @@ use crate::meta::Freshness;
 pub use crate::compat::names::search::*;
 pub(crate) use context::SearchContext;
 pub(crate) use indexer::run_indexer;
-pub(crate) use metrics::SearchMetrics;
+pub(crate) use metrics::{IndexerMetrics, SearchMetrics};
 pub use remote::QueryOutcome;
 
 /// Concurrent searches. Each takes a core away from transfer hashing.
@@ -53,11 +56,14 @@ const REMOTE_CACHE_TTL: Duration = Duration::from_secs(60);
 /// Retry delay sent with a `busy` response.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
+/// How long a shutdown waits for the indexer. An unsealed index only costs a comparison.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A shared handle for searching this peer's indexes.
 #[derive(Clone, Debug)]
 pub struct Search {
     index: Option<Index>,
-    status: Arc<Mutex<IndexStatus>>,
+    progress: Arc<IndexProgress>,
     running: Arc<Semaphore>,
     open: Arc<Semaphore>,
     remote_cache: Arc<Mutex<LruCache<RemoteQueryKey, (Instant, RemoteResults)>>>,
@@ -65,15 +71,6 @@ pub struct Search {
 
 /// The query text and the candidate clusters.
 type RemoteQueryKey = (String, Vec<ClusterId>);
-
-/// The freshness of the local index.
-#[derive(Clone, Copy, Debug, Default)]
-struct IndexStatus {
-    /// Whether the initial build has finished.
-    is_built: bool,
-    /// When the oldest unindexed change arrived.
-    waits_since: Option<Instant>,
-}
 
 /// The clusters to search. The query can narrow this further.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -146,16 +143,19 @@ impl Search {
     pub(crate) fn over(index: Option<Index>) -> Self {
         Self {
             index,
-            status: Arc::default(),
+            progress: Arc::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             open: Arc::new(Semaphore::new(OPEN_MAX)),
             remote_cache: Arc::new(Mutex::new(LruCache::new(REMOTE_CACHE_MAX))),
         }
     }
 
-    fn status(&self) -> MutexGuard<'_, IndexStatus> {
-        // A poisoned lock still holds consistent data.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Lets the indexer seal the index and end. Call it after Raft has stopped.
+    pub(crate) async fn stop(&self, env: &impl Env) {
+        if self.index.is_some() {
+            self.progress.stopping.cancel();
+            env.within(STOP_TIMEOUT, self.progress.stopped.cancelled()).await;
+        }
     }
 
     /// Runs a search and marks the catalogs that produced hits as used. With `buckets`, local
@@ -181,17 +181,18 @@ impl Search {
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let known = catalogs.known();
-        let here = self.own_part(context).await?;
-        let wanted = select_clusters(&query, &scope, &here, &known)?;
-        let others = catalogs.index().filter(|_| !wanted.others.is_empty()).cloned();
-        let (now, wall) = (context.env.now(), context.env.wall());
         let _open = self.open.try_acquire().map_err(|_| {
             Fault::busy(
                 format!("this peer is at its limit of {OPEN_MAX} concurrent searches; retry later"),
                 BUSY_PAUSE,
             )
         })?;
+        let (now, wall) = (context.env.now(), context.env.wall());
+        self.progress.prepare_search(&context.env).await;
+        let known = catalogs.known();
+        let here = self.own_part(context).await?;
+        let wanted = select_clusters(&query, &scope, &here, &known)?;
+        let others = catalogs.index().filter(|_| !wanted.others.is_empty()).cloned();
         // To merge several sources, fetch each one's top hits up to the end of the page.
         let is_alone = others.is_none();
         let first = if is_alone { page } else { Page { after: 0, limit: page.after + page.limit } };
@@ -333,7 +334,7 @@ impl Search {
         limit: usize,
     ) -> Result<Vec<u64>, Fault> {
         let index = self.index.clone().ok_or_else(no_index)?;
-        if !self.status().is_built {
+        if !self.progress.status().is_built {
             return Err(Fault::busy("the search index is being built; retry later", BUSY_PAUSE));
         }
         let (page, wall) = (Page { after: 0, limit }, context.env.wall());
@@ -345,7 +346,7 @@ impl Search {
     async fn own_part<E: Env>(&self, context: &SearchContext<E>) -> Result<Part, Fault> {
         let settings = context.meta.read(Freshness::Local, |state| query::settings(state)).await?;
         let name = settings.map(|settings| settings.name.to_string()).unwrap_or_default();
-        let IndexStatus { is_built, waits_since } = *self.status();
+        let IndexStatus { is_built, waits_since, .. } = *self.progress.status();
         let silent = context.meta.silent_for();
         let age = waits_since.map_or(Duration::ZERO, |since| context.env.now().since(since));
         // A peer that has not reached a leader since startup cannot know how stale it is.

@@ -8,6 +8,7 @@ mod file_limit;
 mod memory;
 mod process;
 mod s3;
+mod search;
 mod secrets;
 mod settings;
 mod tls;

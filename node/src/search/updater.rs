@@ -1,0 +1,191 @@
+//! Writes the current state of objects to the search index, by name or by comparing all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::Fault;
+use protocol::limits::LIST_ROWS_MAX;
+use protocol::metadata::{
+    BucketName, ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, query,
+};
+use tracing::debug;
+
+use super::SearchContext;
+use crate::env::Env;
+use crate::index::{Document, Id, Index, IndexChange, guarded};
+use crate::meta::Freshness;
+
+/// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
+/// objects not yet searchable.
+const COMMIT_EVERY: usize = 50_000;
+
+pub(super) struct IndexUpdater<E: Env> {
+    pub(super) context: SearchContext<E>,
+    pub(super) index: Index,
+}
+
+impl<E: Env> IndexUpdater<E> {
+    pub(super) async fn on_index<T: Send + 'static>(
+        &self,
+        what: impl FnOnce(&Index) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        let index = self.index.clone();
+        self.context.env.compute(move || guarded(|| what(&index))).await
+    }
+
+    async fn change(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.context.metrics.indexed.inc_by(changes.len() as u64);
+        self.on_index(move |index| index.change(changes)).await
+    }
+
+    pub(super) async fn commit(&self, position: u64) -> Result<(), Fault> {
+        self.context.indexer_metrics.commits.inc();
+        self.on_index(move |index| index.commit(position)).await
+    }
+
+    /// Indexes the current state of these objects. Returns whether any of them is public.
+    pub(super) async fn reindex(&self, names: BTreeSet<ObjectName>) -> Result<bool, Fault> {
+        let (mut names, mut has_public) = (names.into_iter(), false);
+        while names.len() > 0 {
+            has_public |= self.reindex_page(names.by_ref().take(LIST_ROWS_MAX).collect()).await?;
+        }
+        Ok(has_public)
+    }
+
+    async fn reindex_page(&self, names: Vec<ObjectName>) -> Result<bool, Fault> {
+        let read = self.context.meta.read(Freshness::Local, move |state| {
+            let change = |name: &ObjectName| {
+                let now = query::object(state, &name.bucket, &name.key)?;
+                let id = Id::of(name.bucket.as_str(), name.key.as_str());
+                let Some(mut version) = now else { return Ok(IndexChange::Remove(id)) };
+                version.public = query::is_object_public(state, &name.bucket, &version)?;
+                Ok(put(name, &version))
+            };
+            names.iter().map(change).collect::<Result<Vec<IndexChange>, _>>()
+        });
+        let changes = read.await?;
+        let has_public = changes
+            .iter()
+            .any(|change| matches!(change, IndexChange::Put(document) if document.public));
+        self.change(changes).await?;
+        Ok(has_public)
+    }
+
+    /// Compares the whole index with the metadata. Missing and outdated documents are written, and
+    /// surplus ones are rechecked. This reads every key and every committed index ID, so the
+    /// index must have no uncommitted changes. `position` is that of its last commit.
+    pub(super) async fn reindex_all(&self, position: u64) -> Result<(), Fault> {
+        self.context.indexer_metrics.comparisons.inc();
+        let mut written = 0;
+        let (mut bucket, mut before): (Option<BucketName>, Option<Id>) = (None, None);
+        loop {
+            let after = bucket.clone();
+            let next = self
+                .context
+                .meta
+                .read(Freshness::Local, move |state| query::buckets(state, after.as_ref(), 1));
+            let Some(next) = next.await?.pop() else { break };
+            let name = next.name;
+            let mut after = None;
+            loop {
+                let listed = ListQuery { after, limit: LIST_ROWS_MAX, ..ListQuery::default() };
+                let of = name.clone();
+                let page = self.context.meta.read(Freshness::Local, move |state| {
+                    let mut page = query::list(state, &of, &listed)?;
+                    if query::is_bucket_public(state, &of)? {
+                        page.objects.iter_mut().for_each(|named| named.object.public = true);
+                    }
+                    Ok(page)
+                });
+                let page = page.await?;
+                let id = |name: &ObjectName| Id::of(name.bucket.as_str(), name.key.as_str());
+                let current: BTreeMap<Id, NamedObject> =
+                    page.objects.into_iter().map(|named| (id(&named.name), named)).collect();
+                if let Some(last) = current.keys().next_back().cloned() {
+                    written += self.compare(before.take(), Some(last.clone()), current).await?;
+                    before = Some(last);
+                }
+                if written >= COMMIT_EVERY {
+                    written = 0;
+                    self.commit(position).await?;
+                }
+                after = page.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+            bucket = Some(name);
+        }
+        self.compare(before, None, BTreeMap::new()).await.map(drop)
+    }
+
+    /// Synchronises the IDs after `after`, up to and including `last`. Returns the number of
+    /// documents touched.
+    async fn compare(
+        &self,
+        mut after: Option<Id>,
+        last: Option<Id>,
+        mut current: BTreeMap<Id, NamedObject>,
+    ) -> Result<usize, Fault> {
+        let mut touched = 0;
+        loop {
+            let (from, until) = (after.clone(), last.clone());
+            let held = self.on_index(move |index| {
+                index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX)
+            });
+            let held = held.await?;
+            let is_last = held.len() < LIST_ROWS_MAX;
+            after = held.last().map(|(id, ..)| id.clone());
+            let (mut changes, mut names) = (Vec::new(), BTreeSet::new());
+            for (id, version, public) in held {
+                match current.remove(&id) {
+                    // A bucket changes the visibility of its objects without renumbering them.
+                    Some(NamedObject { object, .. })
+                        if (object.version, object.public) == (version, public) => {}
+                    Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
+                    None => {
+                        let (bucket, key) = id.parts();
+                        match (BucketName::new(bucket), ObjectKey::new(key)) {
+                            (Ok(bucket), Ok(key)) => {
+                                names.insert(ObjectName { bucket, key });
+                            }
+                            // Not a valid object name.
+                            (Err(_), _) | (_, Err(_)) => changes.push(IndexChange::Remove(id)),
+                        }
+                    }
+                }
+            }
+            touched += changes.len() + names.len();
+            self.change(changes).await?;
+            self.reindex(names).await?;
+            if is_last {
+                break;
+            }
+        }
+        let missing: Vec<IndexChange> =
+            current.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
+        touched += missing.len();
+        debug!(objects = touched, "reindexing outdated objects");
+        self.change(missing).await?;
+        Ok(touched)
+    }
+}
+
+fn put(name: &ObjectName, version: &ObjectVersion) -> IndexChange {
+    let content = version.content.as_ref();
+    IndexChange::Put(Box::new(Document {
+        listed: None,
+        bucket: name.bucket.as_str().to_owned(),
+        key: name.key.as_str().to_owned(),
+        owner: version.owner.to_string(),
+        cid: content.map(|content| content.root.to_string()).unwrap_or_default(),
+        size: version.size(),
+        content_type: content.map(|content| content.content_type.to_string()).unwrap_or_default(),
+        tags: version.tags.as_map().clone(),
+        modified_ms: version.modified.as_unix_millis(),
+        version: version.version,
+        public: version.public,
+    }))
+}
