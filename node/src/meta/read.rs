@@ -91,11 +91,6 @@ impl<E: Env> Meta<E> {
         outcome.await.flatten().map_err(|error| self.read_failed(&error))?.map_err(failed)
     }
 
-    /// Returns the number of applied entries. A later local read sees all of them.
-    pub(crate) fn applied_entries(&self) -> u64 {
-        self.machine().applied()
-    }
-
     async fn catch_up_in_time(&self, freshness: Freshness) -> Result<(), Fault> {
         let end = self.env().now().after(self.timeouts().scale(READ_TIMEOUT));
         tokio::select! {

@@ -27,8 +27,8 @@ const ANONYMOUS: [&str; 5] =
 
 /// The user who signed a request.
 ///
-/// For a `GET` or `HEAD`, the listener sends only a response that was computed from current metadata,
-/// so the operation can read with [`Freshness::Local`].
+/// For a `GET` or `HEAD`, the peer catches up with all acknowledged writes before it attaches a
+/// `Caller`, so the operation can read with [`Freshness::Local`].
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
     pub(super) principal: Principal,
@@ -43,8 +43,8 @@ impl Caller {
     }
 }
 
-/// Verifies a signature with a key that this peer may not know to be revoked. A read must then
-/// [`catch_up`]. For a write, the key is checked again at commit.
+/// Verifies a signature. For a read, the peer then repeats the key lookup as a linearizable read,
+/// so that it sees every revocation. For a write, the key is checked again at commit.
 pub(super) async fn authenticate(
     node: &Node<RealEnv>,
     head: &Head,
@@ -54,21 +54,12 @@ pub(super) async fn authenticate(
     if found.is_err() {
         check_level(node, Freshness::Local).await?;
     }
-    let (key, principal) = found?;
+    let (mut key, mut principal) = found?;
     let signer = signature.verify(head, &key.secret_key.expose())?;
+    if is_read(head) {
+        (key, principal) = find(node, signature.access_key(), &[Freshness::Latest]).await?;
+    }
     Ok((Caller { principal, token: key.token }, signer))
-}
-
-/// Waits until this peer has applied every acknowledged write, and returns its applied entries.
-pub(super) async fn catch_up(node: &Node<RealEnv>) -> Result<u64> {
-    node.meta().read(Freshness::Latest, |_| Ok(())).await.map_err(unavailable)?;
-    Ok(node.meta().applied_entries())
-}
-
-/// Looks up the key of a verified signature again, to see any revocation that [`catch_up`] applied.
-pub(super) async fn refresh(node: &Node<RealEnv>, signature: &Signature) -> Result<Caller> {
-    let (key, principal) = find(node, signature.access_key(), &[Freshness::Local]).await?;
-    Ok(Caller { principal, token: key.token })
 }
 
 pub(super) fn is_read(head: &Head) -> bool {

@@ -36,8 +36,8 @@ pub(super) struct Call {
     pub(super) appendix: Appendix,
     /// `None` for an anonymous request.
     caller: Option<Caller>,
-    /// The freshness of metadata reads. `Local` suffices for a `GET` or `HEAD`, because the
-    /// listener checks that the peer had caught up with the leader.
+    /// The freshness of metadata reads. `Local` suffices for a `GET` or `HEAD`, because the peer
+    /// has already caught up with the leader during authentication.
     freshness: Freshness,
 }
 

@@ -22,8 +22,6 @@ use tracing::warn;
 use super::error::{Error, ErrorDocument, Result, error, error_document};
 use super::handoff::{self, Received};
 use super::intake::{self, Reservation};
-use super::render::Appendix;
-use super::speculation::{Position, Speculation};
 use super::{auth, cross_origin, form, render};
 use crate::api::common::{Services, body};
 use crate::env::Env;
@@ -63,7 +61,6 @@ struct Listener {
     /// The earliest uptime, in seconds, at which the next warning about a wrong signature may be
     /// logged.
     next_warning_s: AtomicU64,
-    speculation: Speculation,
 }
 
 /// State that is collected while a request is handled and then attached to its response, whether
@@ -93,7 +90,6 @@ pub(in crate::api) fn router(
         domains: Domains::new(domains),
         buffered: AtomicUsize::new(0),
         next_warning_s: AtomicU64::new(0),
-        speculation: Speculation::default(),
     });
     Router::new()
         .fallback(serve)
@@ -162,51 +158,18 @@ impl Listener {
             return Box::pin(form::post(&self.node, (parts, &head), reader, pieces)).await;
         }
         let (received, mut reservation) = (Received::of(&head)?, Reservation::new(&self.buffered));
-        let Some(signature) = signature? else {
-            parts.extensions.insert(received);
-            // No anonymous operation takes a body, so none is buffered.
-            return self.dispatch(parts, &head, s3s::Body::empty(), None).await;
-        };
-        let start = Position { applied: self.node.meta().applied_entries(), at: env.now() };
-        let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
-        let body = (pieces, BodyDecoder::of_request(&head, signer)?);
-        let (body, length) = intake::prepare(&head, &received, body, &mut reservation).await?;
-        parts.extensions.insert(caller);
-        parts.extensions.insert(received);
-        if auth::is_read(&head) {
-            // A listing costs too much to risk running it twice.
-            let is_object = !head.key.is_empty() && length == Some(0);
-            let attempt = is_object.then(|| self.attempt(&parts, &head));
-            let catch_up = auth::catch_up(&self.node);
-            if let Some((response, appendix)) =
-                self.speculation.run(start, catch_up, attempt).await?
-            {
-                if let Some(own) = parts.extensions.get::<Appendix>() {
-                    own.copy_from(&appendix);
-                }
-                return response;
+        let (body, length) = match signature? {
+            Some(signature) => {
+                let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
+                parts.extensions.insert(caller);
+                let body = (pieces, BodyDecoder::of_request(&head, signer)?);
+                intake::prepare(&head, &received, body, &mut reservation).await?
             }
-            parts.extensions.insert(auth::refresh(&self.node, &signature).await?);
-        }
-        self.dispatch(parts, &head, body, length).await
-    }
-
-    /// Runs a copy of a request that has no body, so that its result can be discarded.
-    async fn attempt(&self, parts: &Parts, head: &Head) -> (Result<s3s::HttpResponse>, Appendix) {
-        let (mut parts, appendix) = (parts.clone(), Appendix::default());
-        parts.extensions.insert(appendix.clone());
-        (Box::pin(self.dispatch(parts, head, s3s::Body::empty(), Some(0))).await, appendix)
-    }
-
-    /// Runs the request's operation.
-    async fn dispatch(
-        &self,
-        parts: Parts,
-        head: &Head,
-        body: s3s::Body,
-        length: Option<u64>,
-    ) -> Result<s3s::HttpResponse> {
-        let response = self.service.call(handoff::request(parts, head, body, length)?).await;
+            // No anonymous operation takes a body, so none is buffered.
+            None => (s3s::Body::empty(), None),
+        };
+        parts.extensions.insert(received);
+        let response = self.service.call(handoff::request(parts, &head, body, length)?).await;
         response.map_err(|cause| error!(InternalError, "{cause:?}"))
     }
 

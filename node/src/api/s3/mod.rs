@@ -21,7 +21,6 @@ mod payload;
 mod render;
 mod scope;
 mod screen;
-mod speculation;
 
 use s3s::service::{S3Service, S3ServiceBuilder};
 

@@ -27,12 +27,6 @@ impl Appendix {
     pub(super) fn set(&self, elements: String) {
         self.0.get_or_init(|| elements);
     }
-
-    pub(super) fn copy_from(&self, other: &Self) {
-        if let Some(elements) = other.0.get() {
-            self.set(elements.clone());
-        }
-    }
 }
 
 /// Returns an element that contains `text`.
