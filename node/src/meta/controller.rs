@@ -19,6 +19,7 @@ use super::handle::Meta;
 use super::leases;
 use super::pause;
 use super::read::Freshness;
+use super::role::Role;
 use super::status::{MetaStatus, RaftId};
 use crate::env::Env;
 
@@ -37,27 +38,14 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
 
 /// Runs `work` during each term in which this peer leads, and cancels it when that ends.
 async fn while_leading<E: Env, F: Future<Output = ()>>(meta: Meta<E>, work: fn(Meta<E>) -> F) {
-    let mut watch = meta.watch_status();
-    loop {
-        let status = meta.status();
-        if status.is_leader {
-            tokio::select! {
-                biased; // stop as soon as leadership is lost
-                () = until_deposed(&meta, status.term) => {}
-                () = work(meta.clone()) => {}
-            }
+    while let Some(Role { term, .. }) = meta.role().until(|role| role.is_leader).await {
+        let deposed = || meta.role().until(move |role| !role.is_leader || role.term != term);
+        tokio::select! {
+            biased; // stop as soon as leadership is lost
+            _ = deposed() => {}
+            () = work(meta.clone()) => {}
         }
-        if !watch.changed().await {
-            return;
-        }
-    }
-}
-
-async fn until_deposed<E: Env>(meta: &Meta<E>, term: u64) {
-    let mut watch = meta.watch_status();
-    loop {
-        let status = meta.status();
-        if !status.is_leader || status.term != term || !watch.changed().await {
+        if deposed().await.is_none() {
             return;
         }
     }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, Semaphore};
 use tracing::{info, warn};
 
+use super::commit_notice::CommitNotices;
 use super::controller;
 use super::effects::Effects;
 use super::flusher::{Failure, Flusher};
@@ -27,13 +28,15 @@ use super::network::{MemberClients, RaftTransport};
 use super::pause::ReplicationPause;
 use super::quorum_probe::QuorumProbe;
 use super::read::ReadIndexes;
+use super::role::{Role, RoleWatch};
 use super::rollback::RollbackCheck;
 use super::runtime::MetaHost;
 use super::serve::failed;
 use super::settings::MetaSettings;
 use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
-use super::types::{Metrics, Raft, RaftNode};
+use super::types::{Raft, RaftNode};
+use super::watch::{FairSender, channel};
 use crate::env::{Batch, Database, Disk, Durability, Env, Map, Net};
 use crate::rpc::Rpc;
 use protocol::limits::META_PROPOSALS_MAX;
@@ -55,6 +58,8 @@ struct Inner<E: Env> {
     settings: MetaSettings,
     bugs: Bugs,
     raft: Raft<E>,
+    role: RoleWatch,
+    commit_notices: CommitNotices,
     log: Log<E>,
     machine: MachineView,
     receiver: Receiver<E>,
@@ -76,6 +81,8 @@ struct Inner<E: Env> {
     corruption: OnceLock<String>,
     /// Caps the supported feature level, so that this build can emulate an older one.
     level_limit: OnceLock<FeatureLevel>,
+    /// The highest feature level that the local state was seen to have.
+    highest_level_seen: AtomicU32,
     /// Whether the cluster is at a level where commands carry clock readings.
     has_cluster_time: AtomicBool,
     /// Identifies this process's monotonic clock. The Raft id and term cannot: a proposal that is
@@ -123,15 +130,18 @@ impl<E: Env> Meta<E> {
             RollbackCheck::start(env.clone(), transport.clone(), failure.clone(), is_off);
         let rollback_check = rollback_check.await.map_err(unreadable)?;
         let replication_pause = ReplicationPause::default();
+        let commit_notices = CommitNotices::default();
         let clients = MemberClients::new(
             transport.clone(),
             rollback_check.clone(),
             replication_pause.clone(),
+            commit_notices.clone(),
             settings.election.0,
         );
         let host = MetaHost::new(env.clone(), settings.election.0);
         let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
+        let (role_sender, role) = channel(Role::of(&raft.metrics().borrow_watched()));
         let inner = Inner {
             receiver: Receiver::new(env.clone(), view.clone()),
             host,
@@ -139,6 +149,8 @@ impl<E: Env> Meta<E> {
             settings,
             bugs,
             raft,
+            role: RoleWatch(role),
+            commit_notices,
             log,
             machine: view,
             transport,
@@ -154,14 +166,15 @@ impl<E: Env> Meta<E> {
             replication_pause,
             corruption: OnceLock::new(),
             level_limit: OnceLock::new(),
+            highest_level_seen: AtomicU32::new(FeatureLevel::RELEASED.0),
             has_cluster_time: AtomicBool::new(false),
             clock_id: env.prng().next_u64(),
             env,
         };
         let meta = Self { inner: Arc::new(inner) };
+        meta.env().spawn("meta.watch", meta.clone().watch(role_sender));
         meta.follow_timeouts().await;
         meta.enable_cluster_time().await;
-        meta.env().spawn("meta.watch", meta.clone().watch());
         // A founder has no other voters to wait for.
         meta.participate_if_confirmed();
         meta.env().spawn("meta.check_in", meta.clone().run_rollback_check());
@@ -304,37 +317,33 @@ impl<E: Env> Meta<E> {
         if transfer.is_err() {
             return;
         }
-        let mut watch = self.watch_status();
-        let end = self.env().now().after(self.timeouts().scale(TRANSFER_TIMEOUT));
-        while self.status().is_leader {
-            tokio::select! {
-                biased; // a leader change beats the deadline
-                changed = watch.changed() => if !changed { return },
-                () = self.env().sleep_until(end) => return,
-            }
-        }
+        let timeout = self.timeouts().scale(TRANSFER_TIMEOUT);
+        self.env().within(timeout, self.role().until(|role| !role.is_leader)).await;
     }
 
-    /// Updates the metrics, and records a failure if openraft stops with an error.
-    async fn watch(self) {
-        let mut watch = self.watch_status();
+    /// Updates the role and the metrics, and records a failure if openraft stops with an error.
+    async fn watch(self, role: FairSender<Role>) {
+        let mut watch = self.raft().metrics();
         let mut leader = None;
         loop {
-            let metrics: Metrics = watch.metrics();
-            let counts = self.metrics();
-            counts.term.set(metrics.current_term);
-            counts.applied.set(metrics.last_applied.map_or(0, |at| at.index + 1));
-            counts.is_leader.set(u64::from(metrics.state.is_leader()));
-            if metrics.current_leader.is_some() && metrics.current_leader != leader {
-                leader = metrics.current_leader;
-                counts.leader_changes.inc();
-            }
-            if let Err(fatal) = &metrics.running_state
-                && !matches!(fatal, openraft::errors::Fatal::Stopped)
-            {
-                self.inner.failure.set(format!("Raft has stopped: {fatal}"));
-            }
-            if !watch.changed().await {
+            let current = {
+                let (metrics, counts) = (watch.value(), self.metrics());
+                counts.term.set(metrics.current_term);
+                counts.applied.set(metrics.last_applied.map_or(0, |at| at.index + 1));
+                counts.is_leader.set(u64::from(metrics.state.is_leader()));
+                if metrics.current_leader.is_some() && metrics.current_leader != leader {
+                    leader = metrics.current_leader;
+                    counts.leader_changes.inc();
+                }
+                if let Err(fatal) = &metrics.running_state
+                    && !matches!(fatal, openraft::errors::Fatal::Stopped)
+                {
+                    self.inner.failure.set(format!("Raft has stopped: {fatal}"));
+                }
+                Role::of(&metrics)
+            };
+            role.modify(|role| std::mem::replace(role, current) != current);
+            if watch.next().await.is_err() {
                 return;
             }
         }
@@ -348,6 +357,14 @@ impl<E: Env> Meta<E> {
 
     pub(super) fn raft(&self) -> &Raft<E> {
         &self.inner.raft
+    }
+
+    pub(super) fn role(&self) -> &RoleWatch {
+        &self.inner.role
+    }
+
+    pub(super) fn commit_notices(&self) -> &CommitNotices {
+        &self.inner.commit_notices
     }
 
     pub(super) fn host(&self) -> &MetaHost {
@@ -409,6 +426,10 @@ impl<E: Env> Meta<E> {
 
     pub(crate) fn supported_level(&self) -> FeatureLevel {
         self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
+    }
+
+    pub(super) fn highest_level_seen(&self) -> &AtomicU32 {
+        &self.inner.highest_level_seen
     }
 
     pub(super) fn clock_id(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! Finds out which feature level the members support, and raises the cluster's.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -85,11 +86,18 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// [`Kind::Conflict`] if it has not, or [`Kind::Unavailable`] if that cannot be established.
     pub async fn require_level(&self, required: FeatureLevel) -> Result<(), Fault> {
-        if required == FeatureLevel::RELEASED
-            || self.read(Freshness::Local, query::level).await? >= required
-        {
+        if self.has_local_level(required).await? {
             return Ok(());
         }
         self.read(Freshness::Latest, query::level).await?.require(required)
+    }
+
+    /// Returns whether the local state has reached a level.
+    pub(super) async fn has_local_level(&self, level: FeatureLevel) -> Result<bool, Fault> {
+        let seen = self.highest_level_seen();
+        if seen.load(Ordering::Relaxed) < level.0 {
+            seen.fetch_max(self.read_local(query::level).await?.0, Ordering::Relaxed);
+        }
+        Ok(seen.load(Ordering::Relaxed) >= level.0)
     }
 }

@@ -7,12 +7,14 @@
 use std::future::Future;
 use std::time::Duration;
 
+use futures::Stream;
 use futures::future::{Either, select};
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, Snapshot};
 use protocol::format::Blob;
@@ -25,6 +27,7 @@ use protocol::timeouts::transfer_time;
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Fault, Kind, PeerId};
 
+use super::commit_notice::CommitNotices;
 use super::convert;
 use super::pause::ReplicationPause;
 use super::rollback::RollbackCheck;
@@ -42,6 +45,8 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Approximate encoded size of a log entry without its command.
 const ENTRY_OVERHEAD_BYTES: usize = 24;
+
+type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 /// Sends Raft messages with this peer's identity. Clones share the RPC client.
 #[derive(Clone, Debug)]
@@ -100,6 +105,7 @@ pub(super) struct MemberClients<E: Env> {
     transport: RaftTransport<E>,
     rollback_check: RollbackCheck<E>,
     replication_pause: ReplicationPause,
+    commit_notices: CommitNotices,
     heartbeat_timeout: Duration,
 }
 
@@ -108,9 +114,10 @@ impl<E: Env> MemberClients<E> {
         transport: RaftTransport<E>,
         rollback_check: RollbackCheck<E>,
         replication_pause: ReplicationPause,
+        commit_notices: CommitNotices,
         heartbeat_timeout: Duration,
     ) -> Self {
-        Self { transport, rollback_check, replication_pause, heartbeat_timeout }
+        Self { transport, rollback_check, replication_pause, commit_notices, heartbeat_timeout }
     }
 }
 
@@ -123,6 +130,7 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
             transport,
             rollback_check,
             replication_pause: self.replication_pause.clone(),
+            commit_notices: self.commit_notices.clone(),
             target,
             peer: node.peer,
             heartbeat_timeout: self.heartbeat_timeout,
@@ -137,6 +145,7 @@ pub(super) struct MemberClient<E: Env> {
     transport: RaftTransport<E>,
     rollback_check: RollbackCheck<E>,
     replication_pause: ReplicationPause,
+    commit_notices: CommitNotices,
     target: u64,
     peer: PeerId,
     heartbeat_timeout: Duration,
@@ -313,6 +322,18 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
                 AppendEntriesResponse::HigherVote(convert::vote(ballot))
             }
         })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        appends: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendResults<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let appends = self.commit_notices.coalesce(self.transport.env.clone(), appends);
+        stream_append_sequential(self, appends, option)
     }
 
     async fn vote(

@@ -15,7 +15,9 @@ use protocol::metadata::{
 use protocol::raft::{RaftRequest, RaftResponse};
 use protocol::{Fault, Instant, Kind, PeerId, WallTime};
 
+use super::commit_notice;
 use super::handle::Meta;
+use super::role::Role;
 use super::serve::failed;
 use super::types::{Applied, Proposal, Types};
 use crate::env::Env;
@@ -114,14 +116,12 @@ impl<E: Env> Meta<E> {
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {
-            // Start watching now, so that a leader change during the attempt ends the backoff.
-            let mut watch = self.watch_status();
-            let leader = hint.take().or_else(|| self.known_leader());
+            let leader = hint.take().or_else(|| self.role().get().leader);
             // Once an attempt has started, a timeout leaves its outcome unknown.
             let attempt = tokio::select! {
                 biased; // a result beats a deadline that has just passed
                 attempt = self.attempt(&command, leader, end) => attempt,
-                () = watch_successor(self, leader, &mut watch) => Attempt::InDoubt,
+                () = self.successor_of(leader) => Attempt::InDoubt,
                 () = self.env().sleep_until(end) => return Err(fail(true)),
             };
             match attempt {
@@ -134,7 +134,7 @@ impl<E: Env> Meta<E> {
             pause = (2 * pause).min(PAUSE_MAX);
             tokio::select! {
                 biased; // a leader change ends the backoff
-                () = watch_leader(self, &mut watch) => {}
+                () = self.role().leader_changed() => {}
                 () = self.env().sleep_until(resume.min(end)) => {}
             }
             if self.env().now() >= end {
@@ -170,22 +170,32 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns the current leader, if both its Raft id and its peer are known.
-    pub(super) fn known_leader(&self) -> Option<(u64, PeerId)> {
-        let (raft_id, peer) = self.status().leader?;
-        Some((raft_id.0, peer?))
+    /// Waits until a leader other than `sent_to` is known, so that a request to a dead leader need
+    /// not time out. Never returns if `sent_to` is this peer.
+    pub(super) async fn successor_of(&self, sent_to: Option<(u64, PeerId)>) {
+        let before = self.role().get().leader;
+        // A leader named in a redirect becomes known here a little later, and is not a successor.
+        let is_successor = |role: &Role| ![None, before, sent_to].contains(&role.leader);
+        let is_elsewhere = sent_to.is_some_and(|(raft_id, _)| raft_id != self.raft_id().0);
+        if !is_elsewhere || self.role().until(is_successor).await.is_none() {
+            std::future::pending().await
+        }
     }
 
     async fn attempt_here(&self, command: &Bytes) -> Attempt {
         let stamped = Command::decode(command).and_then(|mut command| {
             command.at = self.env().wall();
-            StampedCommand { command, reading: self.clock_reading() }.encode()
+            let may_delay = commit_notice::may_delay(&command.op);
+            Ok((StampedCommand { command, reading: self.clock_reading() }.encode()?, may_delay))
         });
         // This fails only for a command forwarded by a newer release.
-        let Ok(stamped) = stamped else { return Attempt::NotLeader(None) };
+        let Ok((stamped, may_delay)) = stamped else { return Attempt::NotLeader(None) };
         let write = self.raft().client_write(Proposal(stamped));
         match self.on_host(write).await {
             Ok(written) => {
+                if !may_delay {
+                    self.commit_notices().expedite(written.log_id.index);
+                }
                 let Applied(response) = written.data;
                 Attempt::Done(response)
             }
@@ -211,35 +221,4 @@ impl<E: Env> Meta<E> {
 /// Returns the leader named in a redirect, if any.
 pub(super) fn leader_of(forward: &ForwardToLeader<Types>) -> Option<(u64, PeerId)> {
     Some((forward.leader_id?, forward.leader_node?.peer))
-}
-
-/// Waits until the known leader changes.
-pub(super) async fn watch_leader<E: Env>(meta: &Meta<E>, watch: &mut super::status::StatusWatch) {
-    let before = meta.known_leader();
-    while meta.known_leader() == before {
-        if !watch.changed().await {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
-/// Waits until a leader other than `sent_to` is known, so that a request to a dead leader need not
-/// time out. Never returns if `sent_to` is this peer.
-pub(super) async fn watch_successor<E: Env>(
-    meta: &Meta<E>,
-    sent_to: Option<(u64, PeerId)>,
-    watch: &mut super::status::StatusWatch,
-) {
-    let before = meta.known_leader();
-    let is_elsewhere = sent_to.is_some_and(|(raft_id, _)| raft_id != meta.raft_id().0);
-    loop {
-        let leader = meta.known_leader();
-        // A leader named in a redirect becomes known here a little later, and is not a successor.
-        if is_elsewhere && leader.is_some() && leader != before && leader != sent_to {
-            return;
-        }
-        if !is_elsewhere || !watch.changed().await {
-            std::future::pending::<()>().await;
-        }
-    }
 }

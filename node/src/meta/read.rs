@@ -13,7 +13,7 @@ use std::time::Duration;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
 use protocol::fault_injection::Bug;
-use protocol::metadata::{FeatureLevel, Source, SourceError, query};
+use protocol::metadata::{FeatureLevel, Source, SourceError};
 use protocol::raft::{Ballot, RaftRequest, RaftResponse};
 use protocol::{Fault, Instant, Kind, PeerId};
 use tokio::sync::oneshot;
@@ -21,10 +21,10 @@ use tracing::error;
 
 use super::convert;
 use super::handle::Meta;
-use super::propose::{leader_of, watch_leader, watch_successor};
+use super::propose::leader_of;
 use super::serve::failed;
 use super::source::Generation;
-use crate::env::{Database, Disk, DiskError, Env, MapReader};
+use crate::env::{Database, Disk, DiskError, Env};
 
 /// Timeout of a linearizable read. It allows for one election and the catch-up after it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,9 +80,24 @@ impl<E: Env> Meta<E> {
         freshness: Freshness,
         query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
+        self.reach(freshness).await?;
+        self.read_local(query_fn).await
+    }
+
+    /// Waits until the local state has the given freshness.
+    pub(crate) async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
         if freshness != Freshness::Local {
-            self.unless_stale(self.catch_up_in_time(freshness)).await?;
+            // Boxed, because most reads are local and their futures are moved several times.
+            Box::pin(self.unless_stale(self.catch_up_in_time(freshness))).await?;
         }
+        Ok(())
+    }
+
+    /// Runs `query_fn` on whatever this peer has applied.
+    pub(super) async fn read_local<T: Send + 'static>(
+        &self,
+        query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
+    ) -> Result<T, Fault> {
         let outcome = self.env().disk().query(Database::Metadata, move |reader| {
             let state = Generation::current(reader)?;
             let result = query_fn(&state);
@@ -179,12 +194,11 @@ impl<E: Env> Meta<E> {
         let mut hint = None;
         let mut pause = PAUSE_MIN;
         loop {
-            let mut watch = self.watch_status();
-            let leader = hint.take().or_else(|| self.known_leader());
+            let leader = hint.take().or_else(|| self.role().get().leader);
             let response = tokio::select! {
                 biased; // prefer a response
                 response = self.request_read_index(leader, end) => response,
-                () = watch_successor(self, leader, &mut watch) => RaftResponse::NotLeader(None),
+                () = self.successor_of(leader) => RaftResponse::NotLeader(None),
             };
             match response {
                 RaftResponse::ReadIndex(index) => return Ok(index),
@@ -211,7 +225,7 @@ impl<E: Env> Meta<E> {
             pause = (2 * pause).min(PAUSE_MAX);
             tokio::select! {
                 biased; // a leader change ends the backoff
-                () = watch_leader(self, &mut watch) => {}
+                () = self.role().leader_changed() => {}
                 () = self.env().sleep_until(resume) => {}
             }
         }
@@ -238,12 +252,9 @@ impl<E: Env> Meta<E> {
     /// Returns this peer's current vote, if the leader may rely on it and can decode it. Before the
     /// rollback check, a later vote could have been forgotten.
     async fn own_vote(&self) -> Option<Ballot> {
-        if !self.rollback_check().is_participating() {
-            return None;
-        }
-        let read_level = |reader: &dyn MapReader| Ok(query::level(&Generation::current(reader)?));
-        let level = self.env().disk().query(Database::Metadata, read_level).await.ok()?.ok()?;
-        if level < FeatureLevel::ACCESS_CONTROL {
+        if !self.rollback_check().is_participating()
+            || !self.has_local_level(FeatureLevel::ACCESS_CONTROL).await.ok()?
+        {
             return None;
         }
         let vote = self.raft().with_raft_state(|state| *state.vote_ref());

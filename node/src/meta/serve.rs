@@ -51,6 +51,14 @@ impl<E: Env> Meta<E> {
             && member.is_none_or(|peer| peer == from)
     }
 
+    /// Passes on a read index, and makes sure that the follower soon learns that it is committed.
+    fn expedited(&self, response: RaftResponse) -> RaftResponse {
+        if let RaftResponse::ReadIndex(index) = response {
+            self.commit_notices().expedite(index);
+        }
+        response
+    }
+
     async fn handle_request(
         &self,
         peer: PeerId,
@@ -133,8 +141,10 @@ impl<E: Env> Meta<E> {
                 Ok(RaftResponse::Finished(Some(convert::ballot(response.vote))))
             }
             RaftRequest::Propose(command) => Ok(self.propose_here(&command).await),
-            RaftRequest::ReadIndex => Ok(self.read_index_here().await),
-            RaftRequest::ReadIndexAt(ballot) => Ok(self.read_index_for(from, ballot).await),
+            RaftRequest::ReadIndex => Ok(self.expedited(self.read_index_here().await)),
+            RaftRequest::ReadIndexAt(ballot) => {
+                Ok(self.expedited(self.read_index_for(from, ballot).await))
+            }
             RaftRequest::Seats => {
                 let members = self.status().members.into_iter();
                 let members = members.map(|member| (member.raft_id.0, *member.peer.public_key()));

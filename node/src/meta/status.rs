@@ -147,8 +147,4 @@ impl StatusWatch {
     pub async fn changed(&mut self) -> bool {
         self.metrics.next().await.is_ok()
     }
-
-    pub(super) fn metrics(&self) -> Metrics {
-        self.metrics.value().clone()
-    }
 }

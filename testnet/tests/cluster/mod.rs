@@ -19,5 +19,6 @@ mod recovery;
 mod relay;
 mod returning_peer;
 mod slow_disk;
+mod small_writes;
 mod storage;
 mod wan;

@@ -43,13 +43,14 @@ impl Caller {
     }
 }
 
-/// Verifies a signature. For a read, the peer then repeats the key lookup as a linearizable read,
-/// so that it sees every revocation. For a write, the key is checked again at commit.
+/// Verifies a signature. For a read, the peer then catches up with the leader, so that it sees every
+/// revocation. For a write, the key is checked again at commit.
 pub(super) async fn authenticate(
     node: &Node<RealEnv>,
     head: &Head,
     signature: &Signature,
 ) -> Result<(Caller, Option<ChunkSigner>)> {
+    let applied = node.meta().applied();
     let found = find(node, signature.access_key(), LOCAL_FIRST).await;
     if found.is_err() {
         check_level(node, Freshness::Local).await?;
@@ -57,7 +58,10 @@ pub(super) async fn authenticate(
     let (mut key, mut principal) = found?;
     let signer = signature.verify(head, &key.secret_key.expose())?;
     if is_read(head) {
-        (key, principal) = find(node, signature.access_key(), &[Freshness::Latest]).await?;
+        node.meta().reach(Freshness::Latest).await.map_err(unavailable)?;
+        if node.meta().applied() != applied {
+            (key, principal) = find(node, signature.access_key(), &[Freshness::Local]).await?;
+        }
     }
     Ok((Caller { principal, token: key.token }, signer))
 }

@@ -1,0 +1,105 @@
+//! A small write takes few messages, although followers still learn of every commit in time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream;
+use node::meta::Freshness;
+use node::objects::{Change, Description};
+use node::{Node, UploadOptions};
+use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op, Precondition, Source, query};
+use protocol::topology::ReplicaCount;
+use shoal_testnet::sim::scenario::cluster::Cluster;
+use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::{DiskProfile, SimEnv};
+
+use super::helpers::{is_leader, on_cluster};
+
+/// The longest time for which the leader holds back a commit notice.
+const NOTICE_DELAY: Duration = Duration::from_millis(10);
+
+const WRITES: u32 = 50;
+
+/// Runs `test` with the leader and a follower of three peers whose disks take no time.
+fn on_fast_disks(test: impl AsyncFnOnce(&Cluster, Node<SimEnv>, Node<SimEnv>)) {
+    let three_replicas = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).unwrap();
+    on_cluster(8, 3, three_replicas, async |cluster: &Arc<Cluster>| {
+        let (hosts, none) = (cluster.hosts(), (Duration::ZERO, Duration::ZERO));
+        let profile = DiskProfile { read: none, write: none, sync: none, ..DiskProfile::default() };
+        hosts.iter().for_each(|host| host.machine.device().set_profile(profile));
+        cluster.world.clock().sleep(Duration::from_secs(10)).await;
+        let node = |leads| hosts.iter().find(|host| is_leader(host) == leads).unwrap().node();
+        let (leader, follower) = (node(true).unwrap(), node(false).unwrap());
+        // The first write also opens a session.
+        put(&leader, 0).await;
+        test(cluster, leader, follower).await;
+    });
+}
+
+fn name(number: u32) -> ObjectName {
+    let key = ObjectKey::new(&number.to_string()).unwrap();
+    ObjectName { bucket: BucketName::new("small").unwrap(), key }
+}
+
+async fn put(node: &Node<SimEnv>, number: u32) {
+    let (request, precondition) = (new_request(node.env()), Precondition::default());
+    let change = Change { actor: actor(), request, name: name(number), precondition };
+    let body = stream::iter([Ok(Bytes::from(number.to_string()))]);
+    node.put_object(change, Description::default(), body, UploadOptions::default()).await.unwrap();
+}
+
+async fn has(node: &Node<SimEnv>, freshness: Freshness, number: u32) -> bool {
+    let ObjectName { bucket, key } = name(number);
+    let read = move |state: &dyn Source| query::object(state, &bucket, &key);
+    node.meta().read(freshness, read).await.unwrap().is_some()
+}
+
+#[test]
+fn consecutive_writes_send_each_follower_one_block_and_one_append() {
+    on_fast_disks(async |_, leader, follower| {
+        let served = || follower.objects().rpc.metrics().requests_served.get();
+        let before = served();
+        for number in 1..=WRITES {
+            put(&leader, number).await;
+        }
+        // Heartbeats add a few.
+        let requests = served() - before;
+        assert!(requests < u64::from(WRITES) * 5 / 2, "{requests} requests");
+    });
+}
+
+#[test]
+fn a_follower_applies_the_last_write_without_a_read_or_a_heartbeat() {
+    on_fast_disks(async |cluster, leader, follower| {
+        for number in 1..=WRITES {
+            put(&leader, number).await;
+            cluster.world.clock().sleep(2 * NOTICE_DELAY).await;
+            assert!(has(&follower, Freshness::Local, number).await);
+        }
+    });
+}
+
+#[test]
+fn a_read_on_a_follower_does_not_wait_for_a_delayed_notice() {
+    on_fast_disks(async |cluster, leader, follower| {
+        let clock = cluster.world.clock();
+        for number in 1..=WRITES {
+            put(&leader, number).await;
+            let began = clock.nanos();
+            assert!(has(&follower, Freshness::Latest, number).await);
+            assert!(Duration::from_nanos(clock.nanos() - began) < NOTICE_DELAY / 2);
+        }
+    });
+}
+
+#[test]
+fn other_commands_reach_the_followers_at_once() {
+    on_fast_disks(async |cluster, leader, follower| {
+        let op = Op::CreateBucket { name: BucketName::new("other").unwrap() };
+        leader.meta().propose(op, actor(), Duration::from_secs(5)).await.unwrap();
+        cluster.world.clock().sleep(NOTICE_DELAY / 2).await;
+        assert_eq!(follower.meta().applied(), leader.meta().applied());
+    });
+}
