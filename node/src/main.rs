@@ -61,7 +61,7 @@ fn main() -> ExitCode {
     if let Some(request) = args.block_move() {
         return exit_status(daemon::move_blocks::run(&config, &request));
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match build_runtime() {
         Ok(runtime) => runtime,
         Err(fault) => {
             print_error(&format!("cannot start threads: {fault}"));
@@ -82,6 +82,17 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Starts one worker for every two cores, unless `TOKIO_WORKER_THREADS` is set. Hashing and disk
+/// calls have threads of their own, and spare workers would spend the cores on waking each other.
+fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cores.div_ceil(2));
+    }
+    builder.enable_all().build()
 }
 
 fn exit_status(outcome: anyhow::Result<()>) -> ExitCode {

@@ -96,6 +96,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         .saturating_add(settings.cache_bytes);
     let mut net_options = NetOptions::default();
     net_options.announce.clone_from(&config.announce);
+    net_options.runtime = Some(tokio::runtime::Handle::current());
     let net_settings = NetSettings {
         key,
         listen: settings.listen.clone(),
@@ -109,6 +110,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     };
     let net = RealNet::start_with_options(&net_settings, &net_options)
         .context("cannot listen for peers (set by --listen)")?;
+    let _stop_net = net.stop_on_drop();
     // Last, so that the default S3 port cannot take one that was configured for something else.
     let s3_listener = s3_port::bind(config.s3.address).await?;
 

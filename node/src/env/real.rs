@@ -99,12 +99,13 @@ impl Env for RealEnv {
 
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let failed = self.shared.failed.clone();
-        self.shared.runtime.spawn(async move {
-            if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+        // An async block would hold the task twice, and some are several kilobytes.
+        self.shared.runtime.spawn(AssertUnwindSafe(task).catch_unwind().map(move |outcome| {
+            if outcome.is_err() {
                 error!(task = name, "task panicked");
                 failed.cancel();
             }
-        });
+        }));
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {

@@ -1,6 +1,7 @@
 //! [`RealNet`], the handle that implements [`Net`] by sending commands to the swarm task.
 //!
-//! It owns the network's runtime, which shuts down when the last handle is dropped.
+//! The connections run on a runtime that the network either owns or shares. In a shared one the
+//! swarm has a thread of its own, so that a flood from non-members cannot occupy the workers.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -13,10 +14,10 @@ use protocol::api::Link;
 use protocol::catalog::ProviderKey;
 use protocol::limits::{CONTENT_SOURCES_MAX, INBOX_FRAMES_MAX, NON_MEMBER_REQUEST_TIMEOUT};
 use protocol::wire::{Class, Frame};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::connections::Connections;
 use super::discovery::{OverlayPeers, named_address};
@@ -33,8 +34,7 @@ use crate::env::{
     Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
 };
 
-/// Worker threads of the network runtime. Encrypting a busy stream can occupy one, which leaves the
-/// other for heartbeats.
+/// Worker threads of the network's own runtime, if it has one.
 const THREADS: usize = 2;
 
 /// How long a send waits for a connection before it reports the peer as unreachable.
@@ -80,6 +80,22 @@ struct Inner {
 #[derive(Debug)]
 struct NetRuntime(Option<Runtime>);
 
+impl NetRuntime {
+    fn unless_given(given: Option<Handle>) -> Result<(Self, Handle), StartError> {
+        if let Some(handle) = given {
+            return Ok((Self(None), handle));
+        }
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(THREADS)
+            .thread_name("shoal-net")
+            .enable_all()
+            .build()
+            .map_err(|source| StartError::Setup { source: source.into() })?;
+        let handle = runtime.handle().clone();
+        Ok((Self(Some(runtime)), handle))
+    }
+}
+
 impl Drop for NetRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
@@ -120,12 +136,7 @@ impl RealNet {
         options: &NetOptions,
         stack: TransportOptions,
     ) -> Result<Self, StartError> {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(THREADS)
-            .thread_name("shoal-net")
-            .enable_all()
-            .build()
-            .map_err(|source| StartError::Setup { source: source.into() })?;
+        let (runtime, handle) = NetRuntime::unless_given(options.runtime.clone())?;
         let links = Arc::new(Outboxes::default());
         let metrics = NetMetrics::default();
         let stop = CancellationToken::new();
@@ -153,13 +164,14 @@ impl RealNet {
             admission: Arc::clone(&admission),
             stop: stop.clone(),
         };
-        let handle = runtime.handle().clone();
-        let runtime = NetRuntime(Some(runtime));
         {
             // Transports register with the runtime that is current when they are created.
             let _entered = handle.enter();
             let task = SwarmTask::new(settings, options, stack, parts)?;
-            handle.spawn(task.run());
+            match options.runtime.clone() {
+                Some(shared) => drop(handle.spawn_blocking(move || shared.block_on(task.run()))),
+                None => drop(handle.spawn(task.run())),
+            }
         }
         Ok(Self(Arc::new(Inner {
             local: peer_id_of(&settings.key),
@@ -195,6 +207,13 @@ impl RealNet {
     pub async fn stop(&self) {
         self.0.stop.cancel();
         self.0.commands.closed().await;
+    }
+
+    /// Returns a guard that stops the network when it is dropped. The network must stop before a
+    /// runtime that it shares.
+    #[must_use]
+    pub fn stop_on_drop(&self) -> DropGuard {
+        self.0.stop.clone().drop_guard()
     }
 
     /// Waits until `peer` is connected or found to be unreachable.

@@ -37,6 +37,9 @@ pub struct NetSettings {
 pub struct NetOptions {
     /// Multiaddresses to advertise ahead of the listening addresses.
     pub announce: Vec<String>,
+    /// The multi-threaded runtime that serves the connections. Sharing that of the network's users
+    /// saves two thread handoffs per message. By default the network starts its own.
+    pub runtime: Option<tokio::runtime::Handle>,
 }
 
 /// Checks that other peers could dial `text`, and otherwise returns the reason.
