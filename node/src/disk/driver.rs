@@ -82,6 +82,7 @@ struct DatabaseHandle {
     index: Arc<Index>,
     dir: PathBuf,
     writes: mpsc::Sender<Write>,
+    doorbell: async_channel::Sender<()>,
     queued: Queued,
     reads: ThreadPool,
 }
@@ -111,7 +112,9 @@ impl DatabaseHandle {
         };
         let reads = ThreadPool::start(reader, readers, threads)?;
         let (writes, queue) = mpsc::channel(DISK_LANE_CALLS_MAX);
+        let (doorbell, rings) = async_channel::bounded(1);
         let shared = Arc::new(Writer {
+            doorbell: rings,
             database,
             index: Arc::clone(&index),
             health: health.clone(),
@@ -126,7 +129,7 @@ impl DatabaseHandle {
             let thread = thread::Builder::new().name(name).spawn(move || shared.run());
             threads.push(thread.map_err(|error| health.write_error("start a thread", &error))?);
         }
-        Ok(Self { index, dir, writes, queued: Queued::default(), reads })
+        Ok(Self { index, dir, writes, doorbell, queued: Queued::default(), reads })
     }
 }
 
@@ -379,10 +382,12 @@ impl Disk for RealDisk {
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         let (reply, written) = oneshot::channel();
-        let DatabaseHandle { writes, queued, .. } =
+        let DatabaseHandle { writes, doorbell, queued, .. } =
             self.opened.senders()?.database(batch.database()?);
         let sent = writes.send(Write { batch, durability, reply, queued: queued.enter() }).await;
         sent.map_err(|_| DiskError::Closed)?;
+        // If the channel is full, a thread is already due to check the queue.
+        doorbell.try_send(()).ok();
         written.await.map_err(|_| DiskError::Closed)?
     }
 

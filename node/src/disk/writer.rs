@@ -21,11 +21,13 @@ use crate::env::{Batch, Change, Database, DiskError, Durability, Space};
 /// Batches up to this size may use half of the reserve, because freeing space needs them.
 const SMALL_BATCH_BYTES_MAX: usize = 64 << 10;
 
+type Reply = oneshot::Sender<Result<(), DiskError>>;
+
 /// A queued batch.
 pub(super) struct Write {
     pub(super) batch: Batch,
     pub(super) durability: Durability,
-    pub(super) reply: oneshot::Sender<Result<(), DiskError>>,
+    pub(super) reply: Reply,
     pub(super) queued: QueuedGuard,
 }
 
@@ -61,6 +63,8 @@ pub(super) struct Writer {
     pub(super) health: Health,
     /// The database directory.
     pub(super) dir: PathBuf,
+    /// Wakes one idle thread. A sender rings it after queueing a batch.
+    pub(super) doorbell: async_channel::Receiver<()>,
     /// The thread that holds this lock writes the next batches.
     pub(super) queue: Mutex<mpsc::Receiver<Write>>,
     /// Serialises syncs. A thread that wrote during the other's sync then runs its own.
@@ -70,17 +74,23 @@ pub(super) struct Writer {
 impl Writer {
     /// Writes until all senders are gone.
     pub(super) fn run(&self) {
-        while let Some(written) = self.write_until_sync() {
-            self.sync(written);
+        loop {
+            let is_open = self.doorbell.recv_blocking().is_ok();
+            while let Some(written) = self.write_until_sync() {
+                self.sync(written);
+            }
+            if !is_open {
+                return;
+            }
         }
     }
 
-    /// Writes groups until one contains batches that need a sync, and returns those. Returns `None`
-    /// when the queue closes.
-    fn write_until_sync(&self) -> Option<Vec<Write>> {
+    /// Writes groups until one contains batches that need a sync, and returns their callers.
+    /// Returns `None` when the queue is empty.
+    fn write_until_sync(&self) -> Option<Vec<Reply>> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            let first = queue.blocking_recv()?;
+            let first = queue.try_recv().ok()?;
             let mut bytes = put_bytes(&first.batch);
             let mut group = vec![first];
             while group.len() < DISK_LANE_CALLS_MAX && bytes < DISK_GROUP_BYTES_MAX {
@@ -95,32 +105,32 @@ impl Writer {
         }
     }
 
-    /// Writes a group atomically, and returns the batches that need a sync.
-    fn write_group(&self, group: Vec<Write>) -> Vec<Write> {
+    /// Writes a group atomically, and returns the callers that wait for a sync.
+    fn write_group(&self, group: Vec<Write>) -> Vec<Reply> {
         let (accepted, refused): (Vec<_>, Vec<_>) = match space_at(&self.dir, &self.health) {
             Ok(space) => group
                 .into_iter()
                 .partition(|write| has_room_for(&write.batch, self.database, space)),
             Err(_) => (group, Vec::new()),
         };
-        reply_to_all(refused, &Err(DiskError::Full), &self.health);
+        reply_to_all(callers(refused), &Err(DiskError::Full), &self.health);
         if accepted.is_empty() {
-            return accepted;
+            return Vec::new();
         }
         let batches = accepted.iter().map(|write| &write.batch);
         let written = self.health.check().and_then(|()| self.index.write(batches));
         if written.is_err() {
-            reply_to_all(accepted, &written, &self.health);
+            reply_to_all(callers(accepted), &written, &self.health);
             return Vec::new();
         }
         let is_synced = |write: &Write| write.durability == Durability::Synced;
         let (synced, buffered): (Vec<_>, Vec<_>) = accepted.into_iter().partition(is_synced);
-        reply_to_all(buffered, &written, &self.health);
-        synced
+        reply_to_all(callers(buffered), &written, &self.health);
+        callers(synced)
     }
 
     /// Syncs all earlier writes and replies to `written`.
-    fn sync(&self, written: Vec<Write>) {
+    fn sync(&self, written: Vec<Reply>) {
         let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
         // If the other thread's sync failed, a successful one here would prove nothing.
         let synced = self.health.check().and_then(|()| self.index.sync());
@@ -128,16 +138,22 @@ impl Writer {
     }
 }
 
-/// Sends `outcome` to the caller of each batch.
-fn reply_to_all(writes: Vec<Write>, outcome: &Result<(), DiskError>, health: &Health) {
-    for Write { reply, queued, .. } in writes {
+/// Stops counting the batches as queued, and returns their callers.
+fn callers(writes: Vec<Write>) -> Vec<Reply> {
+    let caller = |Write { reply, queued, .. }| {
+        drop(queued);
+        reply
+    };
+    writes.into_iter().map(caller).collect()
+}
+
+fn reply_to_all(callers: Vec<Reply>, outcome: &Result<(), DiskError>, health: &Health) {
+    for reply in callers {
         let result = match outcome {
             Ok(()) => Ok(()),
             Err(DiskError::Full) => Err(DiskError::Full),
             Err(error) => Err(health.fail(error.to_string())),
         };
-        // Decrement the count first, so that the caller never sees its own batch as queued.
-        drop(queued);
         // The caller may have been cancelled.
         reply.send(result).ok();
     }
