@@ -123,7 +123,7 @@ pub async fn upload_part<E: Env>(
             None => source.boxed(),
         };
         let source = source.map(|piece| piece.map(Piece::Bytes));
-        upload_pieces(context, upload, source, options, OnFailure::Keep).await
+        Ok(upload_pieces(context, upload, source, options, OnFailure::Keep).await?.settled().await)
     };
     while_renewed(context, actor, upload, storing).await
 }

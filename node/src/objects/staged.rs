@@ -1,7 +1,8 @@
 //! The write path that native and S3 requests share: store the content, then commit its metadata.
 //!
-//! Every block is durable on a write quorum before the commit is proposed. If the commit is
-//! rejected, the blocks are released. If its outcome is unknown, they are left to garbage collection.
+//! Every block is durable on a write quorum before the commit is proposed. The wait for the other
+//! replicas overlaps the commit. If the commit is rejected, the blocks are released. If its outcome
+//! is unknown, they are left to garbage collection.
 
 use futures::Stream;
 use protocol::metadata::{Actor, Op, Outcome, Refusal, RequestId, Source, UploadState, query};
@@ -9,7 +10,9 @@ use protocol::{Cid, Fault, OwnerId};
 use tracing::debug;
 
 use super::propose::{decide, was_refused};
-use super::upload::{OnFailure, Piece, UploadOptions, Uploaded, upload_pieces};
+use super::upload::{
+    Durable, OnFailure, Piece, RemainingReplicas, UploadOptions, Uploaded, upload_pieces,
+};
 use super::{ObjectContext, release};
 use crate::env::Env;
 use crate::meta::Freshness;
@@ -20,6 +23,7 @@ use crate::sessions;
 pub struct Staged {
     upload: sessions::Upload,
     pub(super) uploaded: Uploaded,
+    pub(super) remaining: RemainingReplicas,
 }
 
 impl Staged {
@@ -30,9 +34,9 @@ impl Staged {
         options: UploadOptions,
     ) -> Result<Self, Fault> {
         let upload = context.sessions.begin().await?;
-        let uploaded =
+        let Durable { value: uploaded, remaining } =
             upload_pieces(context, upload.owner(), pieces, options, OnFailure::Release).await?;
-        Ok(Self { upload, uploaded })
+        Ok(Self { upload, uploaded, remaining })
     }
 
     pub fn owner(&self) -> OwnerId {
@@ -56,6 +60,7 @@ impl Staged {
         actor: Actor,
     ) -> Result<Result<Outcome, Refusal>, Fault> {
         let result = decide(&context.meta, request, op, actor).await;
+        self.remaining.wait().await;
         let is_rejected = match &result {
             Ok(Ok(_)) => false,
             Ok(Err(refusal)) => was_refused(&refusal.clone().into()),
@@ -70,7 +75,9 @@ impl Staged {
     /// Frees the blocks on reachable peers. Garbage collection frees the rest when the session
     /// ends. Referenced content is kept, because a write can be applied even though its retry is
     /// rejected.
-    pub(super) async fn roll_back<E: Env>(&self, context: &ObjectContext<E>) {
+    pub(crate) async fn roll_back<E: Env>(&self, context: &ObjectContext<E>) {
+        // A write in flight could add a reference after the release.
+        self.remaining.wait().await;
         let upload = self.owner();
         let read = move |state: &dyn Source| query::upload_state(state, upload);
         match context.meta.read(Freshness::Latest, read).await {

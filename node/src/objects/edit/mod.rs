@@ -199,6 +199,7 @@ async fn attempt<E: Env>(
     // `Staged::commit` would release the bytes that the next attempt is built from.
     let committed =
         submit(&context.meta, request, op, change.actor.clone()).await.and_then(written);
+    staged.remaining.wait().await;
     let end = offset + count.load(Ordering::Relaxed);
     let ours = LostRace { staged, start: offset, end };
     match committed {

@@ -15,6 +15,7 @@ use protocol::{Cid, Codec, Fault, Kind, OwnerId};
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
+use super::finish::Durable;
 use super::{BoxFuture, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
 use crate::env::Env;
 use crate::objects::{ObjectContext, Root, download};
@@ -53,10 +54,12 @@ impl<E: Env> UploadTask<E> {
                 if self.durable_at.is_some() {
                     let (acknowledge, acknowledged) = oneshot::channel();
                     let env = self.context.env.clone();
-                    let reply = move |result: Result<u64, Fault>| drop(acknowledge.send(result));
+                    let reply =
+                        move |result: Result<Durable<u64>, Fault>| drop(acknowledge.send(result));
                     env.spawn("upload.adopt", self.finish(reply).in_current_span());
                     let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
-                    return acknowledged.await.map_err(stopping)?.map(|_| audited);
+                    acknowledged.await.map_err(stopping)??.settled().await;
+                    return Ok(audited);
                 }
                 if !is_ended {
                     is_ended = true;

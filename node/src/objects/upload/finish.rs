@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::StreamExt as _;
+use futures::future::Shared;
+use futures::{FutureExt as _, StreamExt as _};
 use protocol::dag::Root;
 use protocol::limits::TRANSFER_LATE_BYTES_MAX;
 use protocol::transfer::UploadInput;
@@ -15,42 +16,75 @@ use super::lag::ReplicaLag;
 use super::{UploadTask, Uploaded};
 use crate::env::Env;
 
+/// Content that has reached its write quorum.
+#[derive(Debug)]
+pub(in crate::objects) struct Durable<T> {
+    pub(in crate::objects) value: T,
+    pub(in crate::objects) remaining: RemainingReplicas,
+}
+
+impl<T> Durable<T> {
+    /// Returns the value once the upload may be acknowledged.
+    pub(in crate::objects) async fn settled(self) -> T {
+        self.remaining.wait().await;
+        self.value
+    }
+}
+
+/// The short wait for the replicas beyond the write quorum.
+#[derive(Debug)]
+pub(in crate::objects) struct RemainingReplicas(Shared<oneshot::Receiver<()>>);
+
+impl RemainingReplicas {
+    /// Returns when they are written, or are too late to wait for.
+    pub(in crate::objects) async fn wait(&self) {
+        // The upload drops the sender.
+        self.0.clone().await.ok();
+    }
+}
+
 impl<E: Env> UploadTask<E> {
-    /// Acknowledges the upload when it is durable, then runs until every replica write has ended.
+    /// Reports the upload when it is durable, then runs until every replica write has ended.
     pub(super) async fn run_to_end(
         mut self,
         root: Root,
-        acknowledge: oneshot::Sender<Result<Uploaded, Fault>>,
+        report: oneshot::Sender<Result<Durable<Uploaded>, Fault>>,
     ) {
         self.step(UploadInput::End);
         let metrics = self.context.metrics.clone();
-        let reply = move |result: Result<u64, Fault>| {
-            if let Ok(blocks) = result {
+        let reply = move |result: Result<Durable<u64>, Fault>| {
+            let uploaded = result.map(|Durable { value: blocks, remaining }| {
                 metrics.uploads.inc();
                 metrics.upload_bytes.inc_by(root.size);
-                debug!(cid = %root.cid, bytes = root.size, blocks, "upload acknowledged");
-            }
+                debug!(cid = %root.cid, bytes = root.size, blocks, "upload is durable");
+                Durable { value: Uploaded { root, blocks }, remaining }
+            });
             // The blocks stay even if the client has disconnected.
-            drop(acknowledge.send(result.map(|blocks| Uploaded { root, blocks })));
+            drop(report.send(uploaded));
         };
         self.finish(reply).await;
     }
 
-    /// Completes an upload whose input has ended. `acknowledge` receives the number of blocks.
-    pub(super) async fn finish(mut self, acknowledge: impl FnOnce(Result<u64, Fault>) + Send) {
-        let mut acknowledge = Some(acknowledge);
+    /// Completes an upload whose input has ended. `report` receives the number of blocks.
+    pub(super) async fn finish(mut self, report: impl FnOnce(Result<Durable<u64>, Fault>) + Send) {
+        let (mut report, mut acknowledge) = (Some(report), None);
         let mut pending = self.touched.clone();
         loop {
             if let Some(fault) = self.failed.take()
-                && let Some(acknowledge) = acknowledge.take()
+                && let Some(report) = report.take()
             {
                 self.abandon(&fault).await;
-                acknowledge(Err(fault));
+                report(Err(fault));
                 return;
             }
+            if let Some(report) = report.take_if(|_| self.durable_at.is_some()) {
+                let (sender, receiver) = oneshot::channel();
+                acknowledge = Some(sender);
+                let remaining = RemainingReplicas(receiver.shared());
+                report(Ok(Durable { value: self.blocks, remaining }));
+            }
             self.record_lag(&mut pending);
-            if let Some(acknowledge) = acknowledge.take_if(|_| self.may_acknowledge(&pending)) {
-                acknowledge(Ok(self.blocks));
+            if acknowledge.take_if(|_| self.may_acknowledge(&pending)).is_some() {
                 self.make_room();
             }
             if self.complete {

@@ -36,6 +36,7 @@ use super::ObjectContext;
 use crate::env::Env;
 pub(super) use adopt::adopt;
 pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
+pub(super) use finish::{Durable, RemainingReplicas};
 pub(super) use lag::ReplicaLag;
 use relay::{RelayPlan, Route};
 
@@ -106,9 +107,8 @@ pub(super) enum OnFailure {
     Keep,
 }
 
-/// Stores `source` for `owner`. Returns once every block is durable on a write quorum, and on all
-/// replicas unless some are late. If the call is dropped, the upload continues until its source
-/// ends or fails.
+/// Stores `source` for `owner`. Returns once every block is durable on a write quorum. If the call
+/// is dropped, the upload continues until its source ends or fails.
 ///
 /// # Errors
 /// The source's error, or the reason a block could not be stored. `on_failure` then applies on the
@@ -119,7 +119,7 @@ pub(super) async fn upload_pieces<E: Env>(
     source: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
     on_failure: OnFailure,
-) -> Result<Uploaded, Fault> {
+) -> Result<Durable<Uploaded>, Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
     let flow = UploadTask::new(context.clone(), permit, owner, options, on_failure);
@@ -156,10 +156,9 @@ pub(super) async fn upload_block<E: Env>(
         flow.run_to_end(result, acknowledge).await;
     };
     context.env.spawn("upload.block", task.in_current_span());
-    acknowledged
-        .await
-        .unwrap_or_else(|_| Err(Fault::new(Kind::Unavailable, "this peer is shutting down")))
-        .map(|_| ())
+    let stopping = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
+    acknowledged.await.map_err(stopping)??.settled().await;
+    Ok(())
 }
 
 struct UploadTask<E: Env> {
@@ -227,7 +226,7 @@ impl<E: Env> UploadTask<E> {
     async fn run(
         mut self,
         mut source: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin,
-        acknowledge: oneshot::Sender<Result<Uploaded, Fault>>,
+        acknowledge: oneshot::Sender<Result<Durable<Uploaded>, Fault>>,
     ) {
         let mut splitter = Some(Splitter::new(self.chunker));
         let mut builder = FileBuilder::new();
