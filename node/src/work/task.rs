@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use protocol::wire::{Class, Message as Wire};
 use protocol::work::{
-    Affinity, Change, Input, JobId, JobSpec, LeaseId, Message, Outcome, Output, Policy, Queue,
+    Affinity, Change, Input, JobId, JobKind, JobSpec, LeaseId, Message, Outcome, Output, Policy,
+    Queue,
 };
 use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
@@ -254,7 +255,7 @@ impl<E: Env> QueueTask<E> {
     async fn store(&self, changes: &[Change]) -> Result<bool, DiskError> {
         let mut batch = Batch::default();
         rows::put(changes, &mut batch);
-        let is_synced = changes.iter().any(Change::needs_sync);
+        let is_synced = changes.iter().any(|change| change.needs_sync() && !adds_relay(change));
         let durability = if is_synced { Durability::Synced } else { Durability::Buffered };
         match self.env.disk().write(batch, durability).await {
             Err(DiskError::Full) => {
@@ -329,6 +330,12 @@ impl<E: Env> QueueTask<E> {
             drop(permit);
         });
     }
+}
+
+/// Returns whether a change adds a job that relays a block of an upload. Such a job need not survive
+/// a crash, because its upload does not.
+fn adds_relay(change: &Change) -> bool {
+    matches!(change, Change::Add(row) if row.job.spec.kind == JobKind::Replicate)
 }
 
 fn change_of(output: Output) -> Option<Change> {
