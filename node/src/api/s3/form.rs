@@ -45,7 +45,8 @@ pub(super) async fn post(
     let (key, success) = (form.key()?, Success::of(&form)?);
 
     let pieces = stream::once(ready(Ok(rest))).chain(pieces).boxed();
-    let file = intake::streamed(pieces, reader.into_file(sizes), received.trailers.clone());
+    let file =
+        intake::streamed(node.env(), pieces, reader.into_file(sizes), received.trailers.clone());
     parts.extensions.insert(received);
     parts.extensions.insert(caller);
     parts.extensions.insert(form);

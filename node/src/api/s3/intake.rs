@@ -1,6 +1,7 @@
 //! Reads the body of an authenticated request. Object data is streamed. An XML document is read and
 //! checked first, within a memory budget that all requests share.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Body;
@@ -18,6 +19,8 @@ use super::digest::{Declared, Hasher};
 use super::error::{Error, Result, error};
 use super::fields::insert_header;
 use super::handoff::{Received, TrailerSlot};
+use crate::env::Env as _;
+use crate::env::real::RealEnv;
 
 /// The memory budget for the XML bodies of all requests. Once it is exhausted, the peer rejects
 /// bodies larger than [`GUARANTEED_BYTES`].
@@ -25,6 +28,9 @@ const TOTAL_BYTES_MAX: usize = 256 << 20;
 
 /// XML bytes that one request may hold even when the shared budget is exhausted.
 const GUARANTEED_BYTES: usize = 256 << 10;
+
+/// Chunks that are decoded in one thread handoff.
+const DECODED_MAX: usize = 64;
 
 /// The subresources of an object that take an XML body.
 const OBJECT_DOCUMENTS: [&str; 4] = ["acl", "tagging", "retention", "legal-hold"];
@@ -68,6 +74,7 @@ impl Drop for Reservation<'_> {
 
 /// Returns the body to pass to `s3s`, and its length if that is known.
 pub(super) async fn prepare(
+    env: &RealEnv,
     head: &Head,
     received: &Received,
     (pieces, decoder): (Pieces, BodyDecoder),
@@ -76,9 +83,10 @@ pub(super) async fn prepare(
     let (is_put, length) = (head.method == "PUT", decoder.length());
     let is_document = OBJECT_DOCUMENTS.iter().any(|name| head.param(name).is_some());
     if is_put && !head.key.is_empty() && !is_document {
-        return Ok((streamed(pieces, decoder, received.trailers.clone()), length));
+        return Ok((streamed(env, pieces, decoder, received.trailers.clone()), length));
     }
-    let (mut content, mut bytes) = (decode(pieces, decoder, received.trailers.clone()), Vec::new());
+    let (mut content, mut bytes) =
+        (decode(env, pieces, decoder, received.trailers.clone()), Vec::new());
     while let Some(piece) = content.try_next().await.map_err(Error::of_body)? {
         reservation.grow(piece.len())?;
         bytes.extend_from_slice(&piece);
@@ -99,18 +107,26 @@ pub(super) async fn prepare(
 }
 
 /// Returns a body that is decoded and verified as an operation reads it.
-pub(super) fn streamed(pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> s3s::Body {
-    s3s::Body::http_body_unsync(Body::from_stream(decode(pieces, decoder, trailers)))
+pub(super) fn streamed(
+    env: &RealEnv,
+    pieces: Pieces,
+    decoder: BodyDecoder,
+    trailers: TrailerSlot,
+) -> s3s::Body {
+    s3s::Body::http_body_unsync(Body::from_stream(decode(env, pieces, decoder, trailers)))
 }
 
-fn decode(pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> Content {
-    let reader = Reader { pieces, input: Bytes::new(), decoder, trailers };
+fn decode(env: &RealEnv, pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> Content {
+    let (input, decoded) = (Bytes::new(), VecDeque::new());
+    let reader = Reader { env: env.clone(), pieces, input, decoded, decoder, trailers };
     stream::try_unfold(reader, Reader::next).boxed()
 }
 
 struct Reader {
+    env: RealEnv,
     pieces: Pieces,
     input: Bytes,
+    decoded: VecDeque<Bytes>,
     decoder: BodyDecoder,
     trailers: TrailerSlot,
 }
@@ -118,11 +134,22 @@ struct Reader {
 impl Reader {
     async fn next(mut self) -> std::result::Result<Option<(Bytes, Self)>, StdError> {
         loop {
-            if let Some(content) = self.decoder.decode(&mut self.input)? {
+            if let Some(content) = self.decoded.pop_front() {
                 return Ok(Some((content, self)));
             }
-            let Some(piece) = self.pieces.try_next().await? else { break };
-            self.input = piece;
+            if self.input.is_empty() {
+                let Some(piece) = self.pieces.try_next().await? else { break };
+                self.input = piece;
+            }
+            let hashed_bytes = if self.decoder.is_signed() { self.input.len() } else { 0 };
+            let (mut decoder, mut input) = (self.decoder, self.input);
+            let step = move || {
+                let contents = std::iter::from_fn(|| decoder.decode(&mut input).transpose());
+                (contents.take(DECODED_MAX).collect::<std::result::Result<_, _>>(), decoder, input)
+            };
+            let decoded;
+            (decoded, self.decoder, self.input) = self.env.hash(hashed_bytes, step).await;
+            self.decoded = decoded?;
         }
         let mut trailers = HeaderMap::new();
         for (name, value) in self.decoder.finish()? {

@@ -163,7 +163,7 @@ impl Listener {
                 let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
                 parts.extensions.insert(caller);
                 let body = (pieces, BodyDecoder::of_request(&head, signer)?);
-                intake::prepare(&head, &received, body, &mut reservation).await?
+                intake::prepare(env, &head, &received, body, &mut reservation).await?
             }
             // No anonymous operation takes a body, so none is buffered.
             None => (s3s::Body::empty(), None),

@@ -1,6 +1,7 @@
 //! Stores the bytes of an object or a part. A body that fails verification is never committed.
 
 use bytes::Bytes;
+use futures::future::join;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use protocol::dag::ByteRange;
@@ -8,7 +9,7 @@ use protocol::limits::S3_PUT_BYTES_MAX;
 use protocol::metadata::s3::Algorithm;
 use protocol::{Cid, Fault, Kind};
 use s3s::dto::StreamingBlob;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::call::Call;
 use super::digest::{Declared, Digests, Hasher};
@@ -18,6 +19,9 @@ use crate::env::Env;
 use crate::env::real::RealEnv;
 use crate::objects::Root;
 use crate::objects::s3::{self, Staged};
+
+/// Pieces of a body that may wait for the hasher. The HTTP server reads up to 512 KiB at a time.
+const UNHASHED_PIECES_MAX: usize = 2;
 
 /// A stream of bytes to store, with the length and checksums to verify it against.
 pub(super) struct Payload {
@@ -56,28 +60,51 @@ impl Payload {
         Ok(Self { pieces, length: Some(length), trailers: TrailerSlot::default(), declared })
     }
 
-    /// Stores the bytes on a write quorum and verifies them.
+    /// Stores the bytes on a write quorum and verifies them. They are hashed meanwhile.
     pub(super) async fn stage(self, call: &Call) -> Result<(Staged, Digests)> {
-        let (verdict, mut verified) = oneshot::channel();
-        let hasher = Hasher::new(self.declared.algorithm);
-        let reader = Reader { env: call.node.env().clone(), payload: self, hasher, read: 0 };
-        let pieces = stream::try_unfold((reader, verdict), |(reader, verdict)| async move {
-            let result = match reader.next().await {
-                Ok(Progress::Piece(bytes, reader)) => return Ok(Some((bytes, (*reader, verdict)))),
-                Ok(Progress::End(digests)) => Ok(digests),
-                Err(error) => Err(error),
-            };
-            // The upload releases its blocks if its source fails.
-            let end = match result {
-                Ok(_) => Ok(None),
-                Err(_) => Err(Fault::new(Kind::Invalid, "the body was rejected")),
-            };
-            drop(verdict.send(result));
-            end
+        let Self { pieces, length, trailers, declared } = self;
+        let (to_hash, unhashed) = mpsc::channel(UNHASHED_PIECES_MAX);
+        let (failure, mut failed) = oneshot::channel();
+        let reader = Reader { pieces, length, read: 0, to_hash };
+        let pieces = stream::try_unfold((reader, failure), |(mut reader, failure)| async move {
+            match reader.next().await {
+                Ok(piece) => Ok(piece.map(|bytes| (bytes, (reader, failure)))),
+                // The upload releases its blocks if its source fails.
+                Err(error) => {
+                    drop(failure.send(error));
+                    Err(Fault::new(Kind::Invalid, "the body was rejected"))
+                }
+            }
         });
-        let staged = s3::stage(call.node.objects(), pieces.boxed()).await;
-        let digests = verified.try_recv().ok().transpose()?;
-        Ok((staged?, digests.ok_or_else(|| error!(InternalError, "the body was not verified"))?))
+        let objects = call.node.objects();
+        let hashing = hash(call.node.env(), Hasher::new(declared.algorithm), unhashed);
+        let (staged, digests) = join(s3::stage(objects, pieces.boxed()), hashing).await;
+        if let Ok(error) = failed.try_recv() {
+            return Err(error);
+        }
+        let staged = staged?;
+        if let Err(error) = declared.verify(&digests, &trailers.get().cloned().unwrap_or_default())
+        {
+            staged.roll_back(objects).await;
+            return Err(error);
+        }
+        Ok((staged, digests))
+    }
+}
+
+/// Hashes pieces until their sender is dropped. Those that wait share one thread handoff.
+async fn hash(env: &RealEnv, mut hasher: Hasher, mut unhashed: mpsc::Receiver<Bytes>) -> Digests {
+    loop {
+        let mut pieces = Vec::new();
+        if unhashed.recv_many(&mut pieces, UNHASHED_PIECES_MAX).await == 0 {
+            return hasher.finish();
+        }
+        let bytes = pieces.iter().map(Bytes::len).sum();
+        let update = move || {
+            pieces.iter().for_each(|piece| hasher.update(piece));
+            hasher
+        };
+        hasher = env.hash(bytes, update).await;
     }
 }
 
@@ -99,41 +126,30 @@ pub(super) async fn content(
     }))
 }
 
+/// Checks the length of a body, and passes each piece to the hasher too.
 struct Reader {
-    env: RealEnv,
-    payload: Payload,
-    hasher: Hasher,
+    pieces: BoxStream<'static, Result<Bytes>>,
+    length: Option<u64>,
     read: u64,
-}
-
-enum Progress {
-    Piece(Bytes, Box<Reader>),
-    End(Digests),
+    to_hash: mpsc::Sender<Bytes>,
 }
 
 impl Reader {
-    async fn next(mut self) -> Result<Progress> {
-        let Some(bytes) = self.payload.pieces.try_next().await? else {
-            if let Some(length) = self.payload.length.filter(|length| *length != self.read) {
-                return Err(error!(
-                    IncompleteBody,
-                    "the body has {} bytes, not {length}", self.read
-                ));
-            }
-            let digests = self.hasher.finish();
-            let trailers = self.payload.trailers.get().cloned();
-            self.payload.declared.verify(&digests, &trailers.unwrap_or_default())?;
-            return Ok(Progress::End(digests));
+    async fn next(&mut self) -> Result<Option<Bytes>> {
+        let Some(bytes) = self.pieces.try_next().await? else {
+            return match self.length.filter(|length| *length != self.read) {
+                Some(length) => {
+                    Err(error!(IncompleteBody, "the body has {} bytes, not {length}", self.read))
+                }
+                None => Ok(None),
+            };
         };
         self.read += bytes.len() as u64;
         check_size(self.read)?;
-        let (mut hasher, piece) = (self.hasher, bytes.clone());
-        let update = move || {
-            hasher.update(&piece);
-            hasher
-        };
-        self.hasher = self.env.hash(bytes.len(), update).await;
-        Ok(Progress::Piece(bytes, Box::new(self)))
+        // Only a cancelled request stops the hasher, and then nothing is committed.
+        let sent = self.to_hash.send(bytes.clone()).await;
+        sent.map_err(|_| error!(InternalError, "the request was cancelled"))?;
+        Ok(Some(bytes))
     }
 }
 

@@ -85,6 +85,16 @@ impl BodyDecoder {
         self.length
     }
 
+    /// Returns whether decoding hashes the content with SHA-256.
+    #[must_use]
+    pub fn is_signed(&self) -> bool {
+        match &self.framing {
+            Framing::Hashed { .. } => true,
+            Framing::Chunked(chunked) => chunked.is_signed(),
+            Framing::Plain | Framing::Form(_) => false,
+        }
+    }
+
     /// Consumes bytes from `input` and returns the next piece of content, or `None` once `input`
     /// is empty.
     ///

@@ -45,6 +45,10 @@ impl Chunked {
         }
     }
 
+    pub(super) const fn is_signed(&self) -> bool {
+        self.signer.is_some()
+    }
+
     /// Consumes at least one byte of `input`. Returns the content among them, which may be empty.
     pub(super) fn step(&mut self, input: &mut Bytes) -> Result<Bytes> {
         match self.state {
