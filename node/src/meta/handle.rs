@@ -28,6 +28,7 @@ use super::network::{MemberClients, RaftTransport};
 use super::pause::ReplicationPause;
 use super::quorum_probe::QuorumProbe;
 use super::read::ReadIndexes;
+use super::retention::LogRetention;
 use super::role::{Role, RoleWatch};
 use super::rollback::RollbackCheck;
 use super::runtime::MetaHost;
@@ -121,7 +122,9 @@ impl<E: Env> Meta<E> {
         let log = Log::open(&env, flusher, settings.sync_before_return, bugs);
         let log = log.await.map_err(unreadable)?;
         let observer = settings.observer.clone();
-        let machine = Machine::open(&env, failure.clone(), metrics.clone(), observer);
+        let retention = LogRetention::new(settings.snapshot_entries, settings.log_entries_kept);
+        let machine =
+            Machine::open(&env, failure.clone(), metrics.clone(), observer, retention.clone());
         let machine = machine.await.map_err(unreadable)?;
         let view = machine.view();
         let transport = RaftTransport::new(env.clone(), rpc, identity);
@@ -137,6 +140,7 @@ impl<E: Env> Meta<E> {
             replication_pause.clone(),
             commit_notices.clone(),
             settings.election.0,
+            retention,
         );
         let host = MetaHost::new(env.clone(), settings.election.0);
         let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);

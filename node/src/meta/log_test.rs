@@ -27,7 +27,10 @@ async fn open<D: Disk>(env: &TestEnv<D>, synced: bool, bugs: Bugs) -> Log<TestEn
 
 async fn machine<D: Disk>(env: &TestEnv<D>) -> Machine<TestEnv<D>> {
     let observer = Observer::default();
-    Machine::open(env, Failure::default(), MetaMetrics::default(), observer).await.unwrap()
+    let retention = crate::meta::retention::LogRetention::new(1, 1);
+    Machine::open(env, Failure::default(), MetaMetrics::default(), observer, retention)
+        .await
+        .unwrap()
 }
 
 /// Builds stores in memory.

@@ -28,6 +28,7 @@ use super::effects::EffectPublisher;
 use super::flusher::{Failure, wait_for_room, write_retrying_if_full};
 use super::log::{PROGRESS, io_error};
 use super::metrics::MetaMetrics;
+use super::retention::LogRetention;
 use super::row_cache::RowCache;
 use super::settings::Observer;
 use super::snapshot::{Contents, copy_view};
@@ -90,6 +91,7 @@ pub(super) struct Machine<E: Env> {
     failure: Failure,
     metrics: MetaMetrics,
     observer: Observer,
+    retention: LogRetention,
 }
 
 impl<E: Env> fmt::Debug for Machine<E> {
@@ -119,6 +121,7 @@ impl<E: Env> Machine<E> {
         failure: Failure,
         metrics: MetaMetrics,
         observer: Observer,
+        retention: LogRetention,
     ) -> Result<Self, DiskError> {
         let progress = env.disk().query(Database::Metadata, read_progress).await?;
         check_level(env, progress.generation).await?;
@@ -142,6 +145,7 @@ impl<E: Env> Machine<E> {
             failure,
             metrics,
             observer,
+            retention,
         })
     }
 
@@ -325,6 +329,15 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
                 return Err(io::Error::other(reason));
             }
         }
+    }
+
+    /// openraft purges the log after each build, so declining one retains the log.
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder<E>> {
+        let applied = self.view.applied().saturating_sub(1);
+        if !force && !self.retention.try_compact(applied, self.env.now()) {
+            return None;
+        }
+        Some(self.get_snapshot_builder().await)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E> {

@@ -33,6 +33,7 @@ mod propose;
 mod quorum_probe;
 mod read;
 pub mod recovery;
+mod retention;
 mod role;
 mod rollback;
 mod row_cache;

@@ -30,6 +30,7 @@ use protocol::{Fault, Kind, PeerId};
 use super::commit_notice::CommitNotices;
 use super::convert;
 use super::pause::ReplicationPause;
+use super::retention::LogRetention;
 use super::rollback::RollbackCheck;
 use super::snapshot::{Contents, Pages};
 use super::types::{Entry, LeaderId, Payload, RaftNode, Types, Vote};
@@ -107,6 +108,7 @@ pub(super) struct MemberClients<E: Env> {
     replication_pause: ReplicationPause,
     commit_notices: CommitNotices,
     heartbeat_timeout: Duration,
+    retention: LogRetention,
 }
 
 impl<E: Env> MemberClients<E> {
@@ -116,8 +118,16 @@ impl<E: Env> MemberClients<E> {
         replication_pause: ReplicationPause,
         commit_notices: CommitNotices,
         heartbeat_timeout: Duration,
+        retention: LogRetention,
     ) -> Self {
-        Self { transport, rollback_check, replication_pause, commit_notices, heartbeat_timeout }
+        Self {
+            transport,
+            rollback_check,
+            replication_pause,
+            commit_notices,
+            heartbeat_timeout,
+            retention,
+        }
     }
 }
 
@@ -135,6 +145,7 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
             peer: node.peer,
             heartbeat_timeout: self.heartbeat_timeout,
             batch: BatchSize::default(),
+            retention: self.retention.clone(),
         }
     }
 }
@@ -150,6 +161,7 @@ pub(super) struct MemberClient<E: Env> {
     peer: PeerId,
     heartbeat_timeout: Duration,
     batch: BatchSize,
+    retention: LogRetention,
 }
 
 impl<E: Env> MemberClient<E> {
@@ -241,6 +253,7 @@ impl<E: Env> MemberClient<E> {
             if !is_stored {
                 return Err(broken("superseded by another snapshot transfer"));
             }
+            self.retention.page_stored(self.target, self.transport.env.now());
             number += 1;
         }
         let ask = RaftRequest::Finish {
@@ -297,6 +310,15 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
                 "this leader has paused replication",
             )));
         }
+        if request
+            .entries
+            .first()
+            .is_some_and(|entry| self.retention.is_too_old(entry.log_id.index))
+        {
+            return Err(RPCError::Unreachable(Unreachable::from_string(
+                "the member is too far behind and needs a snapshot",
+            )));
+        }
         let (count, bytes) = leading_batch(&request.entries, self.batch.bytes());
         let (batch, rest) = request.entries.split_at(count);
         let timeout = if batch.is_empty() { self.heartbeat_timeout } else { APPEND_TIMEOUT };
@@ -309,6 +331,11 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         let RaftResponse::Appended(appended) = self.send_batch(ask, bytes, timeout).await? else {
             return Err(unexpected());
         };
+        if let (Appended::All, Some(last)) = (&appended, batch.last()) {
+            let lag =
+                request.leader_commit.map_or(0, |id| id.index.saturating_sub(last.log_id.index));
+            self.retention.entries_stored(self.target, lag, self.transport.env.now());
+        }
         Ok(match appended {
             Appended::All if !rest.is_empty() => {
                 AppendEntriesResponse::PartialSuccess(batch.last().map(|entry| entry.log_id))

@@ -57,7 +57,7 @@ impl BatchSize {
 }
 
 /// Returns whether to abandon a snapshot that has sent `bytes` in `elapsed`. While it runs, the
-/// leader can neither purge its log nor release the frozen state.
+/// leader defers purging its log and cannot release the frozen state.
 #[must_use]
 pub fn is_snapshot_overdue(bytes: u64, elapsed: Duration) -> bool {
     elapsed.saturating_sub(SNAPSHOT_TIMEOUT) / SNAPSHOT_SLOWDOWN > transfer_time(bytes)

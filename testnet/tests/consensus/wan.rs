@@ -7,7 +7,7 @@ use node::env::Env as _;
 use node::meta::Meta;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
-use protocol::{Fault, WallTime};
+use protocol::{Fault, Kind, WallTime};
 use shoal_testnet::sim::consensus::clients::{read, write};
 use shoal_testnet::sim::consensus::group::{Group, Host, run_on};
 use shoal_testnet::sim::consensus::history::History;
@@ -21,7 +21,11 @@ const GIGABIT: u64 = 125_000_000;
 /// Founds a cluster of three on a LAN. Returns its hosts with the leader first.
 async fn form(world: &World, snapshot_entries: u64) -> (Group, Vec<Arc<Host>>) {
     let drawn = Plan::draw(&mut world.prng(), Some(3));
-    let plan = Plan { isolates_new_leaders: false, churn: false, snapshot_entries, ..drawn };
+    form_with(world, Plan { snapshot_entries, ..drawn }).await
+}
+
+async fn form_with(world: &World, plan: Plan) -> (Group, Vec<Arc<Host>>) {
+    let plan = Plan { isolates_new_leaders: false, churn: false, ..plan };
     let group = Group::new(world, &History::new(world), plan, None);
     group.form().await;
     let members = group.hosts().iter().map(|host| meta(host).raft_id().0).collect();
@@ -68,9 +72,15 @@ async fn assert_stable(group: &Group, first_value: u64) {
 
 /// Adds about 200 kB to the log and to the state.
 async fn add_tickets(leader: &Host) {
+    add_tickets_every(leader, 1_000, Duration::ZERO).await;
+}
+
+/// Proposes `count` tickets of about 200 bytes. Returns the greatest length of the log meanwhile.
+async fn add_tickets_every(leader: &Host, count: u32, pause: Duration) -> u64 {
     let meta = meta(leader);
     let added = run_on(leader, async move {
-        for _ in 0..1_000 {
+        let mut longest = 0;
+        for _ in 0..count {
             let mut secret_hash = [0; 32];
             meta.env().fill_secret(&mut secret_hash);
             let label = Label::new(&"x".repeat(128)).expect("the label fits");
@@ -79,11 +89,20 @@ async fn add_tickets(leader: &Host) {
                 expires: WallTime::from_unix_millis(u64::MAX / 2),
                 label,
             };
-            meta.propose(op, Actor::System, TIMEOUT).await?;
+            // A ticket beyond the limit is refused, but still takes a log entry.
+            match meta.propose(op, Actor::System, TIMEOUT).await {
+                Err(fault) if fault.kind != Kind::Full => return Err(fault),
+                Ok(_) | Err(_) => {}
+            }
+            let status = meta.status();
+            longest = longest.max(status.last.unwrap_or(0) - status.purged.unwrap_or(0));
+            if !pause.is_zero() {
+                meta.env().sleep_until(meta.env().now().after(pause)).await;
+            }
         }
-        Ok::<(), Fault>(())
+        Ok::<u64, Fault>(longest)
     });
-    added.await.expect("the tickets are created");
+    added.await.expect("the tickets are created")
 }
 
 #[test]
@@ -150,4 +169,55 @@ fn a_follower_catches_up_over_a_slow_link() {
             sim::run(1, false, test).expect("the runtime starts");
         }
     }
+}
+
+/// Founds a cluster that compacts its log every `entries`. Returns the leader and a follower, whose
+/// link from the leader carries `bytes_per_second`.
+async fn form_with_slow_follower(
+    world: &World,
+    entries: u64,
+    bytes_per_second: u64,
+) -> (Group, Arc<Host>, Arc<Host>) {
+    let drawn = Plan::draw(&mut world.prng(), Some(3));
+    let plan = Plan { snapshot_entries: entries, log_entries_kept: 10, ..drawn };
+    let (group, hosts) = form_with(world, plan).await;
+    let (leader, follower) = (Arc::clone(&hosts[0]), Arc::clone(&hosts[1]));
+    let profile = LinkProfile { bytes_per_second, ..LinkProfile::default() };
+    world.network().set_profile(leader.machine.peer(), follower.machine.peer(), profile);
+    (group, leader, follower)
+}
+
+#[test]
+fn a_follower_catches_up_from_a_snapshot_under_steady_writes() {
+    let test = async |world: World| {
+        let (group, leader, follower) = form_with_slow_follower(&world, 20, TWO_MBIT / 4).await;
+        follower.crash(CrashKind::Process);
+        add_tickets(&leader).await;
+        group.boot(&follower);
+        // The log is compacted several times during one transfer.
+        let pause = Duration::from_millis(40);
+        add_tickets_every(&leader, 800, pause).await;
+
+        // A compaction before the first page is stored can cost one more transfer.
+        let installed = meta(&follower).metrics().snapshots_installed.get();
+        assert!((1..=2).contains(&installed), "{installed} snapshots were installed");
+        let lag = meta(&leader).applied() - meta(&follower).applied();
+        assert!(lag <= 10, "the follower lacks {lag} entries");
+        let longest = add_tickets_every(&leader, 50, pause).await;
+        assert!(longest < 50, "the log still has {longest} entries");
+    };
+    sim::run(1, false, test).expect("the runtime starts");
+}
+
+#[test]
+fn a_follower_that_never_catches_up_leaves_the_log_bounded() {
+    let test = async |world: World| {
+        let (_group, leader, follower) = form_with_slow_follower(&world, 4, TWO_MBIT / 8).await;
+        let writers = (0..8).map(|_| add_tickets_every(&leader, 300, Duration::from_millis(10)));
+        let longest = futures::future::join_all(writers).await.into_iter().max().unwrap_or(0);
+        let lag = meta(&leader).applied() - meta(&follower).applied();
+        assert!(lag > 1_200, "the follower lacks only {lag} entries");
+        assert!(longest < 1_000, "the log grew to {longest} entries");
+    };
+    sim::run(1, false, test).expect("the runtime starts");
 }
