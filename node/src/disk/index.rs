@@ -346,7 +346,9 @@ impl MapReader for SnapshotReader<'_> {
         until: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let Some(options) = scan_options(from, until) else { return Ok(Vec::new()) };
+        let Some(mut options) = scan_options(from, until) else { return Ok(Vec::new()) };
+        // Listing the inventory would evict frequently read rows.
+        options.fill_cache(limit == 1 || !matches!(map, Map::Blocks | Map::References));
         let mode = IteratorMode::From(from, Direction::Forward);
         let entries = self.snapshot.iterator_cf_opt(self.index.family(map)?, options, mode);
         self.index.copy(entries, limit, usize::MAX)

@@ -4,10 +4,11 @@
 //! are omitted because they cannot be served, and so is the placeholder owner `OwnerId::REPAIR`.
 //! The `root` flag is always false, because nothing uses it. Only the index is read.
 
-use protocol::index::{self, BlockLocation};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::index::{self, BlockLocation};
 use protocol::placement::Partition;
 use protocol::repair::{Row, RowKey};
 use protocol::{Cid, OwnerId};
@@ -49,6 +50,10 @@ impl InventoryQuery {
         self.partitions.as_ref().is_none_or(|all| all.binary_search(&partition).is_ok())
     }
 
+    fn lists(&self, reference: &RowKey) -> bool {
+        reference.owner != OwnerId::REPAIR && self.has(Partition::of(&reference.cid))
+    }
+
     /// Returns the first key to scan, or `None` if no partition is selected.
     fn begin(&self) -> Option<Bytes> {
         let first = match &self.partitions {
@@ -76,7 +81,7 @@ impl InventoryQuery {
 
 impl<E: Env> Store<E> {
     /// Returns a page of the inventory from one snapshot. It can have fewer than `limit` rows, or
-    /// none, even if more follow. Cost: one index lookup per row and per selected partition.
+    /// none, even if more follow. Cost: two index seeks per selected partition or batch of rows.
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
@@ -88,11 +93,13 @@ impl<E: Env> Store<E> {
     }
 }
 
-fn read(reader: &dyn MapReader, wanted: &InventoryQuery) -> Result<InventoryPage, DiskError> {
+pub(super) fn read(
+    reader: &dyn MapReader,
+    wanted: &InventoryQuery,
+) -> Result<InventoryPage, DiskError> {
     let (_, until) = index::range_of(index::REFERENCES);
     let scan_rows = if wanted.partitions.is_some() { PARTITION_SCAN_ROWS } else { FULL_SCAN_ROWS };
     let mut found = InventoryPage::default();
-    let mut block: Option<(Cid, Option<u32>)> = None;
     let (mut examined, mut last) = (0, wanted.after);
     let mut from = wanted.begin();
     while let Some(begin) = from.take() {
@@ -100,22 +107,24 @@ fn read(reader: &dyn MapReader, wanted: &InventoryQuery) -> Result<InventoryPage
         if keys.len() == scan_rows {
             from = keys.last().and_then(|(key, _)| wanted.resume_after(key));
         }
-        for at in keys.iter().filter_map(|(key, _)| index::reference_in(key)) {
+        let references = keys.iter().filter_map(|(key, _)| index::reference_in(key));
+        let last_listed = references.clone().rfind(|at| wanted.lists(at));
+        let mut blocks = BlockCursor {
+            reader,
+            until: last_listed.map(|at| index::key_after(&index::block_key(&at.cid))),
+            scan_rows,
+            scanned: VecDeque::new(),
+        };
+        for at in references {
             if found.rows.len() >= wanted.limit || examined >= EXAMINED_MAX {
                 found.next = last;
                 return Ok(found);
             }
             examined += 1;
             last = Some(at);
-            if at.owner == OwnerId::REPAIR || !wanted.has(Partition::of(&at.cid)) {
-                continue;
-            }
-            let bytes = match block {
-                Some((cid, bytes)) if cid == at.cid => bytes,
-                Some(_) | None => held_bytes(reader, &at.cid)?,
-            };
-            block = Some((at.cid, bytes));
-            if let Some(bytes) = bytes {
+            if wanted.lists(&at)
+                && let Some(bytes) = blocks.held_bytes(&at.cid)?
+            {
                 found.rows.push(Row { cid: at.cid, owner: at.owner, root: false, bytes });
             }
         }
@@ -123,10 +132,29 @@ fn read(reader: &dyn MapReader, wanted: &InventoryQuery) -> Result<InventoryPage
     Ok(found)
 }
 
-/// Returns a block's length, or `None` if it is missing or corrupt.
-fn held_bytes(reader: &dyn MapReader, cid: &Cid) -> Result<Option<u32>, DiskError> {
-    let value = reader.get(Map::Blocks, &index::block_key(cid))?;
-    let location =
-        value.and_then(|value| BlockLocation::decode(&value)).filter(|location| location.is_held());
-    Ok(location.and_then(|location| u32::try_from(location.block_bytes()).ok()))
+/// Looks up blocks in ascending order by scanning, which is far cheaper than a lookup for each.
+struct BlockCursor<'a> {
+    reader: &'a dyn MapReader,
+    /// The key after the last block that will be looked up.
+    until: Option<Bytes>,
+    scan_rows: usize,
+    scanned: VecDeque<(Bytes, Bytes)>,
+}
+
+impl BlockCursor<'_> {
+    /// Returns a block's length, or `None` if it is missing or corrupt.
+    fn held_bytes(&mut self, cid: &Cid) -> Result<Option<u32>, DiskError> {
+        let key = index::block_key(cid);
+        while self.scanned.front().is_some_and(|(found, _)| *found < key) {
+            self.scanned.pop_front();
+        }
+        if self.scanned.is_empty() {
+            let until = self.until.as_deref();
+            self.scanned = self.reader.scan(Map::Blocks, &key, until, self.scan_rows)?.into();
+        }
+        let row = self.scanned.front().filter(|(found, _)| *found == key);
+        let location = row.and_then(|(_, value)| BlockLocation::decode(value));
+        let location = location.filter(|location| location.is_held());
+        Ok(location.and_then(|location| u32::try_from(location.block_bytes()).ok()))
+    }
 }

@@ -1,15 +1,19 @@
 //! Tests inventory listing, on an in-memory disk.
 
-use std::collections::BTreeSet;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use protocol::index::{self, BlockLocation};
+use protocol::metadata::Source;
 use protocol::placement::Partition;
 use protocol::repair::{Row, RowKey};
 use protocol::{Cid, Codec, OwnerId};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{InventoryQuery, Store, StoreSettings, start};
+use super::{InventoryQuery, Store, StoreSettings, inventory, start};
+use crate::env::{DiskError, Map, MapReader};
 
 const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
@@ -112,4 +116,69 @@ async fn rebuilt_index_lists_the_owners_named_in_records() {
     assert!(found.iter().all(|row| rows.contains(row)), "{found:?} of {rows:?}");
     let blocks = |rows: &[Row]| rows.iter().map(|row| row.cid.to_string()).collect::<BTreeSet<_>>();
     assert_eq!(blocks(&found), blocks(&rows));
+}
+
+/// An index that counts its seeks and the rows that they return.
+#[derive(Default)]
+struct CountedIndex {
+    blocks: BTreeMap<Bytes, Bytes>,
+    references: BTreeMap<Bytes, Bytes>,
+    cost: Cell<(usize, usize)>,
+}
+
+impl MapReader for CountedIndex {
+    fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        Ok(self.scan(map, key, Some(&index::key_after(key)), 1)?.pop().map(|(_, value)| value))
+    }
+
+    fn scan(
+        &self,
+        map: Map,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        let rows = if map == Map::Blocks { &self.blocks } else { &self.references };
+        let found = rows.scan(from, until, limit).unwrap();
+        let (seeks, returned) = self.cost.get();
+        self.cost.set((seeks + 1, returned + found.len()));
+        Ok(found)
+    }
+}
+
+#[test]
+fn listing_seeks_per_batch_and_not_per_row() {
+    let (mut counted, mut rows) = (CountedIndex::default(), Vec::new());
+    for number in 0..4_000_u32 {
+        let cid = Cid::of(Codec::Raw, &number.to_be_bytes());
+        let (is_stored, is_referenced) = (number % 7 != 0, number % 5 != 0);
+        if is_stored {
+            let location = BlockLocation::Small { bytes: number, checksum: 0 };
+            counted.blocks.insert(index::block_key(&cid), location.encode());
+        }
+        if is_referenced {
+            let [key, _] = index::reference_keys(&cid, &A);
+            counted.references.insert(key, Bytes::new());
+        }
+        if is_stored && is_referenced {
+            rows.push(Row { cid, owner: A, root: false, bytes: number });
+        }
+    }
+    rows.sort_unstable();
+    let list = |partitions| {
+        let wanted = InventoryQuery { partitions, after: None, limit: usize::MAX };
+        (inventory::read(&counted, &wanted).unwrap().rows, counted.cost.take())
+    };
+
+    let (found, (seeks, _)) = list(None);
+    assert_eq!(found, rows);
+    assert!(seeks <= 12, "{seeks} seeks");
+
+    let scattered: Vec<Partition> = rows.iter().step_by(1_000).map(Row::partition).collect();
+    rows.retain(|row| scattered.contains(&row.partition()));
+    let (found, (seeks, returned)) = list(Some(scattered.as_slice().into()));
+    assert_eq!(found, rows);
+    // Two per partition, and one more if its last block is missing.
+    assert!(seeks <= 3 * scattered.len(), "{seeks} seeks");
+    assert!(returned <= 70 * scattered.len(), "{returned} rows");
 }
