@@ -24,6 +24,7 @@ pub mod limits;
 pub mod log_end;
 pub mod membership;
 pub mod metadata;
+pub mod pacing;
 pub mod placement;
 pub mod prng;
 pub mod raft;

@@ -1,17 +1,21 @@
 //! Automatic local snapshots of the metadata, in the backup format.
 //!
-//! A snapshot reads every row, so it also detects corruption that no request has met yet.
+//! A snapshot reads every row, so it also detects corruption that no request has met yet. The
+//! reads are paced.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::{Context, ensure};
+use bytes::Bytes;
 use node::Node;
 use node::env::real::RealEnv;
 use node::env::{Disk, Env};
-use node::meta::Freshness;
+use node::meta::{Backup, Freshness};
+use protocol::Fault;
 use protocol::metadata::query;
+use protocol::pacing::ScanPacer;
 use tokio::io::AsyncWriteExt;
 use tracing::{debug, info, warn};
 
@@ -25,7 +29,8 @@ const KEPT: usize = 3;
 /// How long after startup an overdue snapshot is taken.
 const FIRST_DELAY: Duration = Duration::from_secs(60);
 
-/// The pause after reading all metadata is at least this many times as long as the read took.
+/// The pause after reading all metadata is at least this many times as long as the read took,
+/// without its rests.
 const PAUSE_FACTOR: u32 = 20;
 
 /// Bytes written between syncs. One sync of a large file would delay those of Raft.
@@ -49,14 +54,15 @@ pub(crate) fn list(data_dir: &Path) -> Vec<PathBuf> {
 pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Duration) {
     let env = node.env();
     let started = env.now();
+    let mut pacer = ScanPacer::default();
     // Corruption is logged and latched by the read itself.
     if let Ok(mut backup) = node.meta().backup().await {
-        while let Ok(Some(_)) = backup.next().await {}
+        while let Ok(Some(_)) = next_chunk(env, &mut backup, &mut pacer).await {}
     }
     let age = list(&data_dir).pop().and_then(|path| path.metadata().ok()?.modified().ok());
     let age = age.and_then(|modified| modified.elapsed().ok()).unwrap_or(interval);
     let due = interval.saturating_sub(age).max(FIRST_DELAY.min(interval));
-    let mut delay = paced(due, env.now().since(started));
+    let mut delay = paced(due, env.now().since(started), &pacer);
     let mut saved = None;
     loop {
         tokio::time::sleep(delay).await;
@@ -67,7 +73,8 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
             continue;
         }
         let started = env.now();
-        match save(&node, &data_dir).await {
+        let mut pacer = ScanPacer::default();
+        match save(&node, &data_dir, &mut pacer).await {
             Ok(path) => {
                 debug!(path = %path.display(), "metadata snapshot saved");
                 saved = Some(applied);
@@ -77,7 +84,7 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
                 drop(tokio::fs::remove_file(data_dir.join(DIRECTORY).join(PARTIAL)).await);
             }
         }
-        delay = paced(interval, env.now().since(started));
+        delay = paced(interval, env.now().since(started), &pacer);
         if delay > interval {
             info!(
                 delay_s = delay.as_secs(),
@@ -88,8 +95,22 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
 }
 
 /// Returns the pause after a read of all metadata that lasted for `took`.
-fn paced(interval: Duration, took: Duration) -> Duration {
-    interval.max(took * PAUSE_FACTOR)
+fn paced(interval: Duration, took: Duration, pacer: &ScanPacer) -> Duration {
+    interval.max(took.saturating_sub(pacer.rested()) * PAUSE_FACTOR)
+}
+
+/// Reads the next chunk of a backup, and rests if the pacer requires it.
+async fn next_chunk(
+    env: &RealEnv,
+    backup: &mut Backup<RealEnv>,
+    pacer: &mut ScanPacer,
+) -> Result<Option<Bytes>, Fault> {
+    let started = env.now();
+    let chunk = backup.next().await?;
+    if let Some(rest) = pacer.rest_after(env.now().since(started)) {
+        tokio::time::sleep(rest).await;
+    }
+    Ok(chunk)
 }
 
 /// Returns a log position that stays the same while the leader only records the time.
@@ -98,7 +119,11 @@ async fn last_change(node: &Node<RealEnv>) -> u64 {
     clock.ok().flatten().map_or_else(|| node.meta().applied(), |clock| clock.last_change + 1)
 }
 
-async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> {
+async fn save(
+    node: &Node<RealEnv>,
+    data_dir: &Path,
+    pacer: &mut ScanPacer,
+) -> anyhow::Result<PathBuf> {
     let directory = data_dir.join(DIRECTORY);
     let partial = directory.join(PARTIAL);
     let name = format!("metadata-{}.{EXTENSION}", super::timestamp(node.env().wall()));
@@ -108,7 +133,7 @@ async fn save(node: &Node<RealEnv>, data_dir: &Path) -> anyhow::Result<PathBuf> 
     tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
     let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
     let mut unsynced = 0;
-    while let Some(chunk) = backup.next().await? {
+    while let Some(chunk) = next_chunk(node.env(), &mut backup, pacer).await? {
         let free_bytes = node.env().disk().metadata_space().await?.free_bytes;
         ensure!(free_bytes > RESERVE_BYTES, "the file system is almost full");
         file.write_all(&chunk).await.with_context(unwritable)?;

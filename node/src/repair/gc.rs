@@ -6,7 +6,7 @@
 //!
 //! An owner is checked when the metadata reports its death, when its session closes, and when it
 //! gains a reference, which may arrive after it died. A sweep checks all owners whenever such events
-//! may have been missed, and once a day.
+//! may have been missed, and once a day. These automatic sweeps are paced.
 
 use std::mem;
 use std::pin::pin;
@@ -18,6 +18,7 @@ use protocol::fault_injection::Bug;
 use protocol::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
 use protocol::metadata::query::{self, UploadState};
 use protocol::metadata::{session_of, upload_in};
+use protocol::pacing::ScanPacer;
 use protocol::repair::GcBacklog;
 use protocol::{Fault, OwnerId};
 use tokio::sync::Notify;
@@ -30,7 +31,7 @@ use crate::meta::{EffectEvent, Effects, Freshness};
 /// How long events are batched.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
 
-/// The pause after a sweep is this many times as long as the sweep, within the two bounds below. It
+/// The pause after a sweep is this many times as long as its work, within the two bounds below. It
 /// limits the cost of a load that keeps overflowing the event queues.
 const SWEEP_PAUSE_FACTOR: u32 = 20;
 const SWEEP_PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -120,11 +121,11 @@ async fn collect_batch<E: Env>(
     uploads.extend(new_owners.into_iter().flatten());
     let owners: Vec<OwnerId> = uploads.into_iter().collect();
     for page in owners.chunks(OWNERS_MAX) {
-        collect(context, page.to_vec()).await?;
+        release(context, check(context, page.to_vec()).await?).await?;
     }
     for session in sessions {
         let after = session.checked_sub(1).map(|previous| upload_in(previous, u64::MAX));
-        collect_range(context, after, upload_in(session, u64::MAX)).await?;
+        collect_range(context, after, upload_in(session, u64::MAX), None).await?;
     }
     Ok(needs_sweep)
 }
@@ -134,8 +135,12 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
     let (env, mut is_periodic) = (&context.env, false);
     loop {
         let started = env.now();
-        let outcome = if is_periodic { full_sweep(context).await } else { sweep(context).await };
-        let pause = env.now().since(started) * SWEEP_PAUSE_FACTOR;
+        let mut pacer = ScanPacer::default();
+        let mut outcome = sweep_with(context, Some(&mut pacer)).await;
+        if is_periodic && outcome.is_ok() {
+            outcome = collect_unopened(context).await;
+        }
+        let pause = env.now().since(started).saturating_sub(pacer.rested()) * SWEEP_PAUSE_FACTOR;
         let mut pause = pause.clamp(SWEEP_PAUSE_MIN, SWEEP_PAUSE_MAX);
         if let Err(fault) = outcome {
             warn!(err = %fault, "garbage collection failed; will retry");
@@ -152,7 +157,14 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
 /// # Errors
 /// Fails if the store or the metadata cannot be read.
 pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
-    collect_range(context, None, upload_in(u64::MAX, u64::MAX)).await?;
+    sweep_with(context, None).await
+}
+
+async fn sweep_with<E: Env>(
+    context: &RepairContext<E>,
+    pacer: Option<&mut ScanPacer>,
+) -> Result<(), Fault> {
+    collect_range(context, None, upload_in(u64::MAX, u64::MAX), pacer).await?;
     context.scan_metrics.gc_sweeps.inc();
     Ok(())
 }
@@ -164,6 +176,11 @@ pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Faul
 /// Fails like [`sweep`], or if there are such owners and no quorum confirms them.
 pub(super) async fn full_sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
     sweep(context).await?;
+    collect_unopened(context).await
+}
+
+/// Frees the owners whose session was never opened.
+async fn collect_unopened<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
     let known = context.meta.read(Freshness::Local, query::totals).await?.session_last;
     let mut after = upload_in(known, u64::MAX);
     loop {
@@ -188,22 +205,34 @@ async fn collect_range<E: Env>(
     context: &RepairContext<E>,
     mut after: Option<OwnerId>,
     last: OwnerId,
+    mut pacer: Option<&mut ScanPacer>,
 ) -> Result<(), Fault> {
+    let env = &context.env;
     loop {
+        let started = env.now();
         let mut owners = context.store.owners_after(after, OWNERS_MAX).await?;
         owners.retain(|owner| *owner <= last);
         if owners.is_empty() {
             return Ok(());
         }
         after = owners.last().copied();
-        collect(context, owners).await?;
+        let dead = check(context, owners).await?;
+        // Only the search is paced, so that a peer with much garbage frees it at full speed.
+        let took = env.now().since(started);
+        release(context, dead).await?;
+        if let Some(rest) = pacer.as_mut().and_then(|pacer| pacer.rest_after(took)) {
+            env.sleep_until(env.now().after(rest)).await;
+        }
     }
 }
 
-/// Frees the blocks of those `owners` that are dead.
-async fn collect<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
+/// Like [`dead_owners`], and counts the owners as checked.
+async fn check<E: Env>(
+    context: &RepairContext<E>,
+    owners: Vec<OwnerId>,
+) -> Result<Vec<OwnerId>, Fault> {
     context.scan_metrics.gc_owners.inc_by(owners.len() as u64);
-    release(context, dead_owners(context, owners).await?).await
+    dead_owners(context, owners).await
 }
 
 async fn release<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
