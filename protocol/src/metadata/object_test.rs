@@ -1,10 +1,17 @@
 //! Scenario tests of objects, versions, uploads, pins and request retries.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
 use super::command::{Actor, Match, Op, Precondition, Tag};
 use super::refusal::{Need, Quota};
 use super::testing::{GRACE_MS, World, bucket, content, key, object, put, upload, user};
 use super::value::{Due, Role};
-use super::{Effect, LeaseId, Outcome, Refusal, UploadState, query};
+use super::{
+    Draft, Effect, LeaseId, Outcome, Refusal, Source, SourceError, UploadState, apply, query,
+};
 use crate::limits::MEMBER_SESSIONS_MAX;
 
 fn state(world: &World, id: crate::OwnerId) -> UploadState {
@@ -496,4 +503,45 @@ fn stored_responses_are_evicted_when_their_slot_is_reused() {
     assert_eq!(world.map.len(), rows, "the new response evicts the old one");
     let again = world.apply(&make);
     assert_eq!(again, Err(Refusal::BucketExists { bucket: bucket("once"), owner: user("admin") }));
+}
+
+struct ScanCounter<'a>(&'a BTreeMap<Bytes, Bytes>, Cell<usize>);
+
+impl Source for ScanCounter<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
+        Source::get(self.0, key)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, SourceError> {
+        self.1.set(self.1.get() + 1);
+        self.0.scan(from, until, limit)
+    }
+}
+
+#[test]
+fn a_version_limit_costs_no_scan_in_a_bucket_without_old_versions() {
+    let scans = [None, Some(1)].map(|keep| {
+        let (mut world, session) = World::founded();
+        let limit = Op::SetBucket {
+            name: bucket("docs"),
+            owner: None,
+            keep_versions: Some(keep),
+            quota_bytes: None,
+            quota_objects: None,
+        };
+        world.user("ann", limit).unwrap();
+        let op = put(&object("docs", "a"), upload(session, 1), Precondition::default());
+        let actor = Actor::User(user("ann"));
+        let command =
+            super::Command { request: super::RequestId([9; 16]), at: world.at, actor, op };
+        let counter = ScanCounter(&world.map, Cell::new(0));
+        apply(&mut Draft::new(&counter), world.index + 1, &command).unwrap().unwrap();
+        counter.1.get()
+    });
+    assert_eq!(scans[1], scans[0]);
 }

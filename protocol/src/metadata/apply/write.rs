@@ -195,6 +195,11 @@ impl Step<'_> {
 
     /// Drops the oldest unlocked versions, keeping the current one and `keep` with content.
     fn trim(&mut self, record: &mut Bucket, key: &ObjectKey, keep: usize) -> Result<(), Stop> {
+        // Every other object has a version too, so this key has at most one more than the bucket's
+        // surplus. That often spares the scan, which no Bloom filter can shorten.
+        if record.versions.saturating_sub(record.objects) < keep as u64 {
+            return Ok(());
+        }
         // Delete markers between versions are rare. A later write trims what they push out of this
         // page.
         let limit = 2 * keep + TRIM_VERSIONS_STEP;
