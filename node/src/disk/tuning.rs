@@ -13,8 +13,9 @@ const DELETIONS_WINDOW: usize = 128;
 const WAL_BYTES_MAX: u64 = 128 << 20;
 /// Size of one partition of a table's index or filter.
 const INDEX_PARTITION_BYTES: usize = 4 << 10;
-/// Index entries per full key. The others are delta-encoded, so more of an index fits in the cache.
-const INDEX_RESTART_INTERVAL: i32 = 16;
+/// Index entries per full key. The others are delta-encoded, so more of an index fits in the cache,
+/// but a lookup decodes them one by one.
+const INDEX_RESTART_INTERVAL: i32 = 4;
 /// Open tables are limited per shard. With the default of 64 shards, some would overflow long before
 /// the total limit is reached, and reads would keep reopening their tables.
 const TABLE_CACHE_SHARD_BITS: i32 = 2;
