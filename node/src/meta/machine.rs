@@ -51,6 +51,7 @@ pub(super) struct MachineView {
     applied: FairReceiver<u64>,
     generations: Arc<AtomicU32>,
     publisher: EffectPublisher,
+    rows: Arc<RowCache>,
 }
 
 impl MachineView {
@@ -76,6 +77,10 @@ impl MachineView {
         self.generations.fetch_add(1, Ordering::Relaxed)
     }
 
+    pub(super) fn rows(&self) -> &Arc<RowCache> {
+        &self.rows
+    }
+
     pub(super) fn publisher(&self) -> &EffectPublisher {
         &self.publisher
     }
@@ -85,7 +90,6 @@ impl MachineView {
 pub(super) struct Machine<E: Env> {
     env: E,
     progress: Mutex<Progress>,
-    rows: Arc<RowCache>,
     applied: FairSender<u64>,
     view: MachineView,
     failure: Failure,
@@ -135,11 +139,11 @@ impl<E: Env> Machine<E> {
             applied,
             generations: Arc::new(AtomicU32::new(progress.generation.saturating_add(1))),
             publisher: EffectPublisher::default(),
+            rows: Arc::new(RowCache::new()),
         };
         Ok(Self {
             env: env.clone(),
             progress: Mutex::new(progress),
-            rows: Arc::new(RowCache::new()),
             applied: sender,
             view,
             failure,
@@ -182,11 +186,15 @@ impl<E: Env> Machine<E> {
         let mut tries = 0;
         let step = loop {
             let (entries, encoded) = (Arc::clone(&entries), encoded.clone());
-            let rows = Arc::clone(&self.rows);
+            let rows = Arc::clone(&self.view.rows);
             let change = move |reader: &dyn MapReader| {
                 let disk = Generation::new(reader, generation);
-                Ok(match apply_all(&rows.over(&disk), &entries) {
-                    Ok(step) => (batch_of(generation, &step.changes, encoded.clone()), Ok(step)),
+                // This task is the only writer, so the snapshot is current.
+                Ok(match apply_all(&rows.over(&disk, rows.epoch()), &entries) {
+                    Ok(step) => {
+                        rows.begin_write(&step.changes);
+                        (batch_of(generation, &step.changes, encoded.clone()), Ok(step))
+                    }
                     Err(reason) => (Batch::default(), Err(reason)),
                 })
             };
@@ -197,7 +205,7 @@ impl<E: Env> Machine<E> {
                 Ok(step) => break step?,
             }
         };
-        self.rows.changed(step.changes);
+        self.view.rows.end_write(step.changes);
         let applied = progress.applied.map_or(0, |id| id.index + 1);
         *self.progress() = progress;
         self.metrics.entries_applied.inc_by(entries.len() as u64);

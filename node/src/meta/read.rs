@@ -98,9 +98,10 @@ impl<E: Env> Meta<E> {
         &self,
         query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
+        let (rows, began) = (Arc::clone(self.machine().rows()), self.machine().rows().epoch());
         let outcome = self.env().disk().query(Database::Metadata, move |reader| {
             let state = Generation::current(reader)?;
-            let result = query_fn(&state);
+            let result = query_fn(&rows.over(&state, began));
             Ok(state.corruption().map_or(Ok(result), Err))
         });
         outcome.await.flatten().map_err(|error| self.read_failed(&error))?.map_err(failed)

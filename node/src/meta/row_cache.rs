@@ -1,22 +1,31 @@
-//! An LRU cache of the rows that the state machine reads repeatedly, such as users, buckets and
-//! usage counters.
+//! An LRU cache of the metadata rows that are read repeatedly, such as users, keys and buckets.
 //!
-//! It is bounded in bytes. Only the state machine's task uses it, and that task is the only writer,
-//! so the cache always matches the disk. A write updates a cached row but does not insert one.
+//! In a large database, each of them would cost every request a lookup in every level. The cache is
+//! bounded in bytes. A write updates a cached row but does not insert one.
+//!
+//! A reader works on a disk snapshot, and the cache must not show it any other state. It therefore
+//! notes the [`Epoch`] before it takes the snapshot, and uses only rows that have not changed since.
 
+use std::cell::Cell;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lru::LruCache;
 use protocol::metadata::{Source, SourceError};
 
+use super::machine::Changes;
 use super::source::Generation;
 
-/// Cache capacity. It must hold the rows of one batch; those that every command reads take a few
-/// hundred bytes.
+/// Cache capacity. The rows that every request reads take a few hundred bytes.
 const CACHE_BYTES_MAX: usize = 4 << 20;
 /// Approximate overhead per cached row.
 const ROW_BYTES: usize = 128;
+/// Rows that one reader may insert, so that a listing or a batch of writes evicts few others.
+const INSERTS_MAX: usize = 32;
+
+/// Counts the starts and ends of the state machine's writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Epoch(u64);
 
 /// The row cache.
 #[derive(Debug)]
@@ -28,40 +37,70 @@ pub(super) struct RowCache {
 struct CacheState {
     /// The generation that the cached rows belong to.
     generation: u32,
-    /// `None` caches the absence of a row.
-    values: LruCache<Bytes, Option<Bytes>>,
+    epoch: Epoch,
+    is_writing: bool,
+    rows: LruCache<Bytes, Row>,
     bytes: usize,
 }
 
-/// A [`Source`] that reads a generation through the cache.
+#[derive(Debug)]
+struct Row {
+    /// `None` caches the absence of a row.
+    value: Option<Bytes>,
+    /// Since when the disk has had this value. `None` while it is being overwritten.
+    since: Option<Epoch>,
+}
+
+/// A [`Source`] that reads a snapshot through the cache.
 pub(super) struct CachedGeneration<'a> {
     disk: &'a Generation<'a>,
     rows: &'a RowCache,
+    began: Epoch,
+    inserts_left: Cell<usize>,
 }
 
 impl RowCache {
     pub(super) fn new() -> Self {
-        let cache = CacheState { generation: 0, values: LruCache::unbounded(), bytes: 0 };
+        let (epoch, rows) = (Epoch(0), LruCache::unbounded());
+        let cache = CacheState { generation: 0, epoch, is_writing: false, rows, bytes: 0 };
         Self { cache: Mutex::new(cache) }
     }
 
-    /// Returns a cached reader of `disk`, which must include every write passed to
-    /// [`Self::changed`].
-    pub(super) fn over<'a>(&'a self, disk: &'a Generation<'a>) -> CachedGeneration<'a> {
-        let mut cache = self.lock();
-        if cache.generation != disk.number() {
-            *cache =
-                CacheState { generation: disk.number(), values: LruCache::unbounded(), bytes: 0 };
-        }
-        drop(cache);
-        CachedGeneration { disk, rows: self }
+    pub(super) fn epoch(&self) -> Epoch {
+        self.lock().epoch
     }
 
-    /// Updates the cached rows after a write to the most recently read generation.
-    pub(super) fn changed(&self, changes: Vec<(Bytes, Option<Bytes>)>) {
+    /// Returns a cached reader of `disk`, a snapshot that was taken no earlier than `began`.
+    pub(super) fn over<'a>(
+        &'a self,
+        disk: &'a Generation<'a>,
+        began: Epoch,
+    ) -> CachedGeneration<'a> {
         let mut cache = self.lock();
+        if cache.generation < disk.number() {
+            (cache.generation, cache.bytes) = (disk.number(), 0);
+            cache.rows.clear();
+        }
+        CachedGeneration { disk, rows: self, began, inserts_left: Cell::new(INSERTS_MAX) }
+    }
+
+    /// Hides the rows that a write is about to change. A write that failed may begin again.
+    pub(super) fn begin_write(&self, changes: &Changes) {
+        let mut cache = self.lock();
+        (cache.epoch, cache.is_writing) = (Epoch(cache.epoch.0 + 1), true);
+        for (key, _) in changes {
+            if let Some(row) = cache.rows.peek_mut(key) {
+                row.since = None;
+            }
+        }
+    }
+
+    /// Updates the cached rows once the write is visible on disk.
+    pub(super) fn end_write(&self, changes: Changes) {
+        let mut cache = self.lock();
+        (cache.epoch, cache.is_writing) = (Epoch(cache.epoch.0 + 1), false);
         for (key, value) in changes {
-            if cache.values.contains(&key) {
+            if cache.rows.contains(&key) {
                 cache.insert(key, value);
             }
         }
@@ -74,28 +113,46 @@ impl RowCache {
 
 impl CacheState {
     fn insert(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.bytes += weight(&key, value.as_ref());
-        if let Some((key, old)) = self.values.push(key, value) {
-            self.bytes -= weight(&key, old.as_ref());
+        let row = Row { value, since: Some(self.epoch) };
+        self.bytes += weight(&key, &row);
+        if let Some((key, old)) = self.rows.push(key, row) {
+            self.bytes -= weight(&key, &old);
         }
         while self.bytes > CACHE_BYTES_MAX {
-            let Some((key, value)) = self.values.pop_lru() else { break };
-            self.bytes -= weight(&key, value.as_ref());
+            let Some((key, row)) = self.rows.pop_lru() else { break };
+            self.bytes -= weight(&key, &row);
         }
     }
 }
 
-fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
-    ROW_BYTES + key.len() + value.map_or(0, Bytes::len)
+fn weight(key: &Bytes, row: &Row) -> usize {
+    ROW_BYTES + key.len() + row.value.as_ref().map_or(0, Bytes::len)
+}
+
+impl CachedGeneration<'_> {
+    /// Locks the cache, unless it belongs to another generation.
+    fn cache(&self) -> Option<MutexGuard<'_, CacheState>> {
+        Some(self.rows.lock()).filter(|cache| cache.generation == self.disk.number())
+    }
 }
 
 impl Source for CachedGeneration<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
-        if let Some(value) = self.rows.lock().values.get(key) {
-            return Ok(value.clone());
+        if let Some(mut cache) = self.cache()
+            && let Some(row) = cache.rows.get(key)
+            && row.since.is_some_and(|since| since <= self.began)
+        {
+            return Ok(row.value.clone());
         }
         let value = self.disk.get(key)?;
-        self.rows.lock().insert(Bytes::copy_from_slice(key), value.clone());
+        if let Some(left) = self.inserts_left.get().checked_sub(1)
+            && let Some(mut cache) = self.cache()
+            && cache.epoch == self.began
+            && !cache.is_writing
+        {
+            self.inserts_left.set(left);
+            cache.insert(Bytes::copy_from_slice(key), value.clone());
+        }
         Ok(value)
     }
 
