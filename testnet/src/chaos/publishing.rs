@@ -88,7 +88,8 @@ async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     fs::write(files.join("charts/chart-0001"), "changed")?;
     fs::remove_file(files.join("charts/chart-0002"))?;
     command(cluster, survivor, "sync charts shoal://atlas --delete").await?;
-    let hit = found_one(ctx, &b0, "lighthouse", "lighthouse").await?;
+    // Each peer pulls catalogs by itself, so wait on the one that reads.
+    let hit = found_one(ctx, &cluster.url("b1")?, "lighthouse", "lighthouse").await?;
     ensure!(
         command(cluster, "b1", &format!("cat {}", hit.cid)).await?.out == "new",
         "wrong content"
