@@ -11,6 +11,8 @@ use shoal_testnet::sim::scenario::catalogs::{Options, form_clusters, run};
 use shoal_testnet::sim::scenario::host::Host;
 use shoal_testnet::sim::{self, CrashKind, World};
 
+use super::helpers::seeds_from;
+
 #[test]
 fn catalogs_converge_under_faults() {
     // The `simulation` step of `testnet/test` runs the seeds before this one.
@@ -27,7 +29,7 @@ fn detects_stale_catalog_from_lagging_peer() {
         outcome.violations.iter().any(|violation| violation.property == Property::Withdrawn)
     };
     // About one seed in 35 detects the bug.
-    assert!((1..=200).any(is_detected));
+    assert!(seeds_from(28, 200).any(is_detected));
 }
 
 /// Returns the status of the only remote cluster, as this peer sees it.

@@ -39,6 +39,12 @@ pub(super) fn on_cluster(
     sim::run(seed, false, body).expect("the runtime starts");
 }
 
+/// Returns the seeds from 1 to `last`, starting at `likely`. Changes to the daemon move the seeds
+/// that detect a bug. The search then takes longer, until `testnet sim --plant` supplies a new one.
+pub(super) fn seeds_from(likely: u64, last: u64) -> impl Iterator<Item = u64> {
+    (likely..=last).chain(1..likely)
+}
+
 /// Polls until `condition` returns true. Fails the test on timeout.
 pub(super) async fn wait_until(cluster: &Cluster, what: &str, condition: impl Fn() -> bool) {
     let clock = cluster.world.clock();
