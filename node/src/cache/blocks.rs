@@ -4,7 +4,7 @@
 //! has no background task and no time-based policy, so the same calls always keep the same blocks.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, TryLockError};
 
 use bytes::Bytes;
 use protocol::Cid;
@@ -13,6 +13,7 @@ use super::metrics::CacheMetrics;
 use super::slot::Slot;
 use super::table::Table;
 use super::verified::VerifiedBlock;
+use crate::env::Env;
 
 /// Memory per entry besides its bytes: the CID, list nodes and a share of the hash table. It is
 /// estimated from the type sizes and rounded up. Caching many empty blocks would measure it.
@@ -43,6 +44,16 @@ impl Enabled {
     fn table(&self) -> Table {
         // The table stays valid even if the lock is poisoned.
         self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns `None` instead of waiting for the lock, because resizing a large table takes seconds.
+    fn try_lock(&self) -> Option<MutexGuard<'_, ()>> {
+        match self.insert_lock.try_lock() {
+            Ok(insert_lock) => Some(insert_lock),
+            // The lock protects no data, so poisoning can be ignored.
+            Err(TryLockError::Poisoned(insert_lock)) => Some(insert_lock.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
     }
 }
 
@@ -89,30 +100,48 @@ impl BlockCache {
     /// Offers a block to the cache. It is admitted if it is read more often than the blocks it
     /// would evict, and is skipped during a concurrent insert.
     ///
-    /// Cost: a copy of a small block, and the bookkeeping for reads since the last call.
+    /// Cost: a copy of a small block, and the bookkeeping for reads since the last call. A few calls
+    /// in a cache's lifetime also rebuild its table.
     pub fn put(&self, block: &VerifiedBlock) {
-        let Some(enabled) = &self.enabled else { return };
+        if self.insert(block) {
+            self.resize();
+        }
+    }
+
+    /// Like [`Self::put`], but rebuilds the table where that does not block other tasks.
+    pub(crate) async fn offer(&self, env: &impl Env, block: &VerifiedBlock) {
+        if self.insert(block) {
+            let cache = self.clone();
+            env.compute(move || cache.resize()).await;
+        }
+    }
+
+    /// Inserts a block, and returns whether the table now needs resizing.
+    fn insert(&self, block: &VerifiedBlock) -> bool {
+        let Some(enabled) = &self.enabled else { return false };
         let bytes = match block.bytes() {
             short if short.len() < COPIED_BELOW_BYTES => Bytes::copy_from_slice(short),
             long => long.clone(),
         };
-        let _insert_lock = match enabled.insert_lock.try_lock() {
-            Ok(insert_lock) => insert_lock,
-            // The lock protects no data, so poisoning can be ignored.
-            Err(TryLockError::Poisoned(insert_lock)) => insert_lock.into_inner(),
-            // Do not wait for the other insert, because resizing a large table takes seconds.
-            Err(TryLockError::WouldBlock) => return,
-        };
-        let mut table = enabled.table();
+        let Some(_insert_lock) = enabled.try_lock() else { return false };
+        let table = enabled.table();
         table.blocks.insert(block.cid(), Arc::new(Slot::new(bytes)));
         // Evict now, or inserts could exceed the capacity during moka's delay of 300 ms.
         table.blocks.run_pending_tasks();
-        if let Some(resized) = table.resized() {
-            *enabled.table.write().unwrap_or_else(PoisonError::into_inner) = resized.clone();
-            table = resized;
-        }
         let held_bytes = i64::try_from(table.blocks.weighted_size()).unwrap_or(i64::MAX);
         self.metrics.held_bytes.set(held_bytes);
+        table.needs_resize()
+    }
+
+    /// Rebuilds the table if it still needs that. After a concurrent insert, the next one retries.
+    fn resize(&self) {
+        let Some(enabled) = &self.enabled else { return };
+        let Some(_insert_lock) = enabled.try_lock() else { return };
+        let table = enabled.table();
+        if table.needs_resize() {
+            let resized = table.resized();
+            *enabled.table.write().unwrap_or_else(PoisonError::into_inner) = resized;
+        }
     }
 
     #[must_use]

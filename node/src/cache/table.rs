@@ -47,16 +47,19 @@ impl Table {
         Self { blocks, capacity, sketch_blocks: 0 }
     }
 
-    /// Returns a rebuilt table if this one is full and its sketch size is off by more than a factor
-    /// of two. Frequencies restart at [`INITIAL_READS`]. It costs a few microseconds per block, and
-    /// happens a few times in a peer's lifetime.
-    pub(super) fn resized(&self) -> Option<Self> {
+    /// Returns whether the table is full and its sketch size is off by more than a factor of two.
+    /// That happens a few times in a peer's lifetime.
+    pub(super) fn needs_resize(&self) -> bool {
         let held = self.blocks.entry_count();
         let is_full = self.blocks.weighted_size() >= self.capacity / 8 * 7;
         let is_near = held <= 2 * self.sketch_blocks && self.sketch_blocks <= 2 * held;
-        if !is_full || is_near {
-            return None;
-        }
+        is_full && !is_near
+    }
+
+    /// Returns a rebuilt table, in which frequencies restart at [`INITIAL_READS`]. It costs a few
+    /// microseconds per block.
+    pub(super) fn resized(&self) -> Self {
+        let held = self.blocks.entry_count();
         let mut resized = Self::new(self.capacity);
         resized.size_sketch(held);
         for (cid, slot) in &self.blocks {
@@ -70,7 +73,7 @@ impl Table {
             }
         }
         resized.blocks.run_pending_tasks();
-        Some(resized)
+        resized
     }
 
     /// Sizes the sketch of an empty table for `blocks` entries. moka sizes it from the entry count

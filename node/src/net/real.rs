@@ -1,7 +1,7 @@
 //! [`RealNet`], the handle that implements [`Net`] by sending commands to the swarm task.
 //!
 //! The connections run on a runtime that the network either owns or shares. In a shared one the
-//! swarm has a thread of its own, so that a flood from non-members cannot occupy the workers.
+//! swarm has a thread of its own, which keeps discovery and gossip off the workers.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 

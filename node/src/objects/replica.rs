@@ -58,7 +58,7 @@ pub(super) async fn read_verified<E: Env>(
                 context.env.hash(bytes.len(), move || VerifiedBlock::check(stored, bytes)).await
             };
             if let Some(block) = checked {
-                context.cache.put(&block);
+                context.cache.offer(&context.env, &block).await;
                 return DownloadInput::Got { cid, peer, bytes: block.into_bytes() };
             }
             context.metrics.corrupt_blocks.inc();

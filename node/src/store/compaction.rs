@@ -260,8 +260,10 @@ impl<E: Env> Writer<E> {
         // deleted.
         self.write(batch, Durability::Synced).await?;
         self.table.segments.remove(&number);
+        // The last reference to a file frees its space, which is slow. Leave that to the disk thread.
+        self.shared.open_files().pop(&number);
         let forgotten = self.delete_segment_file(number).await;
-        // Close any handle that a reader has cached, because an open file keeps its disk space.
+        // A reader may have opened it again meanwhile.
         self.shared.open_files().pop(&number);
         forgotten?;
         self.room = None;
