@@ -41,7 +41,7 @@ pub enum Freshness {
     /// Whatever this peer has applied. It needs no other peer and may be stale.
     Local,
     /// Waits until this peer has applied the entry at this index, such as that of a completed
-    /// command. It sends no request.
+    /// command. It does not depend on a response from the leader.
     Since(u64),
 }
 
@@ -143,7 +143,19 @@ impl<E: Env> Meta<E> {
                 self.read_index().await?
             }
         };
-        if self.machine().wait_applied(index).await {
+        let prompt_leader = async {
+            if freshness != Freshness::Latest {
+                // The leader may be holding back the commit notice. A read index releases it.
+                self.read_index().await.ok();
+            }
+            std::future::pending().await
+        };
+        let is_applied = tokio::select! {
+            biased; // an entry that is already applied needs no request
+            is_applied = self.machine().wait_applied(index) => is_applied,
+            never = prompt_leader => never,
+        };
+        if is_applied {
             Ok(())
         } else {
             Err(Fault::new(Kind::Unavailable, "this peer is stopping"))

@@ -87,8 +87,10 @@ fn a_read_on_a_follower_does_not_wait_for_a_delayed_notice() {
         let clock = cluster.world.clock();
         for number in 1..=WRITES {
             put(&leader, number).await;
+            let written = Freshness::Since(leader.meta().applied() - 1);
+            let freshness = if number % 2 == 0 { Freshness::Latest } else { written };
             let began = clock.nanos();
-            assert!(has(&follower, Freshness::Latest, number).await);
+            assert!(has(&follower, freshness, number).await);
             assert!(Duration::from_nanos(clock.nanos() - began) < NOTICE_DELAY / 2);
         }
     });
