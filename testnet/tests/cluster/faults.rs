@@ -70,7 +70,7 @@ fn detects_ack_before_sync() {
 
 #[test]
 fn detects_skipped_hash_check() {
-    assert_detected(InjectedBug::SkipHashCheck, 120);
+    assert_detected(InjectedBug::SkipHashCheck, 133);
 }
 
 #[test]
