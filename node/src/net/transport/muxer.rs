@@ -2,21 +2,17 @@
 //!
 //! libp2p's wrapper splits writes at 16 KiB, which costs a third more CPU time, and lets one
 //! connection buffer a gigabyte. This one also never drops an accepted stream; it limits their
-//! number instead. Each connection has a task of its own, because libp2p's task polls every protocol
-//! handler whenever it wakes, which would be twice per message.
-#![expect(clippy::disallowed_methods, reason = "a driver spawns its own tasks")]
+//! number instead.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::future::{Ready, poll_fn, ready};
+use std::future::{Ready, ready};
 use std::pin::Pin;
-use std::task::{Context, Poll, ready as ready_or_pending};
+use std::task::{Context, Poll, Waker, ready as ready_or_pending};
 
-use futures::future::Fuse;
-use futures::{AsyncRead, AsyncWrite, FutureExt as _};
+use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
-use tokio::sync::mpsc;
-use tokio_util::task::AbortOnDropHandle;
 use yamux::{Config, Connection, ConnectionError, Mode, Stream};
 
 use super::gather::CoalescedWrites;
@@ -58,83 +54,51 @@ impl UpgradeInfo for YamuxUpgrade {
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C>
-    for YamuxUpgrade
-{
-    type Output = Muxer;
+impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for YamuxUpgrade {
+    type Output = Muxer<C>;
     type Error = Infallible;
-    type Future = Ready<Result<Muxer, Infallible>>;
+    type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_inbound(self, socket: C, _: &'static str) -> Self::Future {
         ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Server))))
     }
 }
 
-impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C>
-    for YamuxUpgrade
-{
-    type Output = Muxer;
+impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for YamuxUpgrade {
+    type Output = Muxer<C>;
     type Error = Infallible;
-    type Future = Ready<Result<Muxer, Infallible>>;
+    type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_outbound(self, socket: C, _: &'static str) -> Self::Future {
         ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Client))))
     }
 }
 
-/// One connection's streams. Dropping it closes the connection.
+/// One connection's streams.
 #[derive(Debug)]
-pub(super) struct Muxer {
-    accepted: mpsc::Receiver<Stream>,
-    /// Asks the task for an outbound stream, which then arrives in `opened`.
-    requests: mpsc::Sender<()>,
-    opened: mpsc::Receiver<Stream>,
-    is_opening: bool,
-    task: Fuse<AbortOnDropHandle<ConnectionError>>,
+pub(super) struct Muxer<C> {
+    connection: Connection<CoalescedWrites<C>>,
+    /// Inbound streams that arrived during `poll`. Yamux counts them as open, so there are at most
+    /// [`STREAMS_MAX`].
+    accepted: VecDeque<Stream>,
+    acceptor: Option<Waker>,
 }
 
-impl Muxer {
-    fn new<C: AsyncRead + AsyncWrite + Send + Unpin + 'static>(connection: Connection<C>) -> Self {
-        // Yamux counts the streams in these channels as open, so they never overflow.
-        let (accepted_in, accepted) = mpsc::channel(STREAMS_MAX);
-        let (opened_in, opened) = mpsc::channel(1);
-        let (requests, requests_out) = mpsc::channel(1);
-        let task = tokio::spawn(drive(connection, accepted_in, requests_out, opened_in));
-        let task = AbortOnDropHandle::new(task).fuse();
-        Self { accepted, requests, opened, is_opening: false, task }
+impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
+    fn new(connection: Connection<CoalescedWrites<C>>) -> Self {
+        Self { connection, accepted: VecDeque::new(), acceptor: None }
+    }
+
+    /// Performs I/O in both directions until an inbound stream arrives. Yamux makes progress only
+    /// through this call. It must run in libp2p's task: otherwise a negotiation could see its stream
+    /// end before the connection fails, and would report that the remote refused the protocol.
+    fn drive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
+        let stream = ready_or_pending!(self.connection.poll_next_inbound(cx));
+        Poll::Ready(stream.unwrap_or(Err(ConnectionError::Closed)))
     }
 }
 
-/// Performs a connection's I/O in both directions, and returns the error that ends it.
-async fn drive<C: AsyncRead + AsyncWrite + Unpin>(
-    mut connection: Connection<C>,
-    accepted: mpsc::Sender<Stream>,
-    mut requests: mpsc::Receiver<()>,
-    opened: mpsc::Sender<Stream>,
-) -> ConnectionError {
-    let mut is_requested = false;
-    loop {
-        let next = poll_fn(|cx| {
-            is_requested = is_requested || requests.poll_recv(cx) == Poll::Ready(Some(()));
-            if is_requested && let Poll::Ready(stream) = connection.poll_new_outbound(cx) {
-                is_requested = false;
-                return Poll::Ready((stream, &opened));
-            }
-            let stream = ready_or_pending!(connection.poll_next_inbound(cx));
-            Poll::Ready((stream.unwrap_or(Err(ConnectionError::Closed)), &accepted))
-        });
-        match next.await {
-            (Ok(stream), channel) => {
-                if channel.send(stream).await.is_err() {
-                    return ConnectionError::Closed;
-                }
-            }
-            (Err(error), _) => return error,
-        }
-    }
-}
-
-impl StreamMuxer for Muxer {
+impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
     type Substream = Stream;
     type Error = ConnectionError;
 
@@ -142,19 +106,21 @@ impl StreamMuxer for Muxer {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        self.accepted.poll_recv(cx).map(|stream| stream.ok_or(ConnectionError::Closed))
+        if let Some(stream) = self.accepted.pop_front() {
+            return Poll::Ready(Ok(stream));
+        }
+        let driven = self.drive(cx);
+        if driven.is_pending() {
+            self.acceptor = Some(cx.waker().clone());
+        }
+        driven
     }
 
     fn poll_outbound(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Stream, ConnectionError>> {
-        if !std::mem::replace(&mut self.is_opening, true) {
-            self.requests.try_send(()).map_err(|_| ConnectionError::Closed)?;
-        }
-        let stream = ready_or_pending!(self.opened.poll_recv(cx));
-        self.is_opening = false;
-        Poll::Ready(stream.ok_or(ConnectionError::Closed))
+        self.connection.poll_new_outbound(cx)
     }
 
     /// Leaves closing to `Drop`. Yamux's graceful close waits for a remote that may be gone, and
@@ -167,6 +133,13 @@ impl StreamMuxer for Muxer {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
-        self.task.poll_unpin(cx).map(|ended| Err(ended.unwrap_or(ConnectionError::Closed)))
+        let stream = ready_or_pending!(self.drive(cx))?;
+        self.accepted.push_back(stream);
+        if let Some(acceptor) = self.acceptor.take() {
+            acceptor.wake();
+        }
+        // More I/O may be ready. Yield first, so that the connection's other work can run.
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }
