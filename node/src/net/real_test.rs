@@ -158,9 +158,10 @@ async fn bootstrap_chain_becomes_a_full_mesh() {
 
 #[tokio::test]
 async fn backpressure_affects_only_its_class() {
-    // Nothing reads `b`'s bulk inbox.
-    let mut a = TestPeer::start(PeerOptions::default()).await;
-    let mut b = TestPeer::start(PeerOptions::default()).await;
+    // Nothing reads `b`'s bulk inbox. The limit keeps all classes on one connection. With a second
+    // one, blocks would move to a new stream during the test and could overtake earlier ones.
+    let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
+    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
     a.connect_as_member(&mut b).await;
     // Send more than the outbox, the streams and the sockets can buffer.
     let sender = {
@@ -199,6 +200,7 @@ async fn backpressure_affects_only_its_class() {
     };
     within_deadline("the rest", futures::future::join(sender, receiver)).await;
     assert!(a.net.metrics().frames_sent(Class::Bulk) >= (400 - OUTBOX_FRAMES_MAX) as u64);
+    assert_eq!(a.net.metrics().connections(), 1);
 }
 
 #[tokio::test]
