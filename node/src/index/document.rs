@@ -255,6 +255,8 @@ impl Fields {
         let json = serde_json::to_vec(document)
             .map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
         doc.add_bytes(self.stored, &json);
+        // The writer queues up to 10,000 documents.
+        doc.shrink_to_fit();
         Ok(doc)
     }
 

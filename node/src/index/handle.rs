@@ -15,6 +15,7 @@ use tracing::warn;
 
 use super::document::{Document, Fields, Id, VERSION};
 use super::integrity::Health;
+use super::removal::Removal;
 use super::storage::Storage;
 use crate::env::MemoryBudget;
 
@@ -149,7 +150,7 @@ impl Index {
                         Term::from_field_text(fields.cluster, &cluster.to_string())
                     }
                 };
-                writer.delete_term(term);
+                writer.delete_query(Box::new(Removal(term))).map_err(|error| failed(&error))?;
                 if let IndexChange::Put(document) = change {
                     let document = fields.document(&document)?;
                     writer.add_document(document).map_err(|error| failed(&error))?;

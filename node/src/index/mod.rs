@@ -12,6 +12,7 @@ mod marks;
 mod parts;
 mod phrase;
 mod query;
+mod removal;
 mod search;
 mod storage;
 mod words;
