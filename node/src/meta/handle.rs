@@ -12,7 +12,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use protocol::fault_injection::{Bug, Bugs};
 use protocol::metadata::{Command, Effect, FeatureLevel, Outcome};
-use protocol::raft::{Identity, decode, encode};
+use protocol::raft::Identity;
 use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, Semaphore};
 use tracing::{info, warn};
@@ -21,7 +21,8 @@ use super::commit_notice::CommitNotices;
 use super::controller;
 use super::effects::Effects;
 use super::flusher::{Failure, Flusher};
-use super::log::{IDENTITY, Log};
+use super::identity::{identify, unreadable};
+use super::log::Log;
 use super::machine::{Machine, MachineView};
 use super::metrics::MetaMetrics;
 use super::network::{MemberClients, RaftTransport};
@@ -38,7 +39,7 @@ use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
 use super::types::{Raft, RaftNode};
 use super::watch::{FairSender, channel};
-use crate::env::{Batch, Database, Disk, Durability, Env, Map, Net};
+use crate::env::{Env, Net};
 use crate::rpc::Rpc;
 use protocol::limits::META_PROPOSALS_MAX;
 
@@ -467,49 +468,4 @@ impl<E: Env> Meta<E> {
     pub(super) async fn on_host<T>(&self, call: impl Future<Output = T>) -> T {
         self.inner.host.scope(call).await
     }
-}
-
-/// Loads the disk's Raft identity, or creates one.
-async fn identify<E: Env>(env: &E, cluster: ClusterId) -> Result<Identity, Fault> {
-    let found = env
-        .disk()
-        .query(Database::Metadata, |reader| reader.get(Map::RaftState, IDENTITY))
-        .await
-        .map_err(unreadable)?;
-    if let Some(bytes) = found {
-        let identity: Identity = decode("identity", &bytes).map_err(unreadable)?;
-        if identity.cluster != *cluster.as_bytes() {
-            let theirs = ClusterId::from_bytes(identity.cluster);
-            return Err(Fault::new(
-                Kind::Conflict,
-                format!("this data directory belongs to cluster {theirs}, not to {cluster}"),
-            ));
-        }
-        return Ok(identity);
-    }
-    let mut random = [0; 8];
-    env.fill_secret(&mut random);
-    // Zero is reserved, so that an unset field never names a member.
-    let raft_id = u64::from_le_bytes(random).max(1);
-    let identity = Identity { raft_id, cluster: *cluster.as_bytes() };
-    let mut batch = Batch::default();
-    batch.put(Map::RaftState, IDENTITY, encode("identity", &identity).map_err(unreadable)?);
-    env.disk().write(batch, Durability::Synced).await.map_err(unreadable)?;
-    Ok(identity)
-}
-
-/// Returns a batch that deletes the Raft identity, so that a disk that never joined its cluster
-/// gets a new one.
-pub(crate) fn forget_identity() -> Batch {
-    let mut batch = Batch::default();
-    batch.delete(Map::RaftState, IDENTITY);
-    batch
-}
-
-fn unreadable(error: impl ToString) -> Fault {
-    let mut detail = format!("cannot open the metadata: {}", error.to_string());
-    if detail.contains("corrupt") && !detail.contains("--rejoin") {
-        detail += "; start this peer with --rejoin TICKET, which keeps its blocks";
-    }
-    Fault::new(Kind::Internal, detail)
 }
