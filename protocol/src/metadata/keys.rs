@@ -84,12 +84,17 @@ pub(super) mod table {
     pub(crate) const QUOTA: u8 = b'8';
 }
 
+/// Room for most keys, so that adding their parts does not reallocate.
+const TYPICAL_KEY_BYTES: usize = 64;
+
 /// Builds one key, part by part.
 pub(super) struct Key(Vec<u8>);
 
 impl Key {
     pub(super) fn of(table: u8) -> Self {
-        Self(vec![table])
+        let mut key = Vec::with_capacity(TYPICAL_KEY_BYTES);
+        key.push(table);
+        Self(key)
     }
 
     pub(super) fn bytes(mut self, bytes: &[u8]) -> Self {
