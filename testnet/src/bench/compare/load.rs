@@ -176,7 +176,8 @@ impl<'a> Load<'a> {
                 objects.unread_from = objects.unread_from.max(working_set);
                 let reads = requests(Request::Get, size, &objects.stored[..working_set]);
                 if !objects.is_warm {
-                    for endpoint in &self.target.endpoints {
+                    // Twice, because Shoal does not cache a large block on its first read.
+                    for endpoint in self.target.endpoints.iter().chain(&self.target.endpoints) {
                         run_untimed(&self.target.through(endpoint), reads.clone()).await?;
                     }
                     self.wait_until_idle().await;

@@ -15,8 +15,6 @@ pub(super) struct Footprint {
     pub(super) resident_bytes: u64,
     /// Resident memory without mapped files, which the kernel can evict.
     pub(super) anonymous_bytes: u64,
-    /// Peak resident memory since the daemon started.
-    pub(super) peak_bytes: u64,
     pub(super) metadata_bytes: u64,
     /// The block index, which contains small blocks, and the segments.
     pub(super) blocks_bytes: u64,
@@ -38,7 +36,6 @@ impl Footprint {
         Ok(Self {
             resident_bytes: memory(process::resident_bytes)?,
             anonymous_bytes: memory(process::anonymous_bytes)?,
-            peak_bytes: memory(process::peak_bytes)?,
             metadata_bytes: disk(&["metadata"]),
             blocks_bytes: disk(&["index", "segments"]),
             search_bytes: disk(&["names"]),

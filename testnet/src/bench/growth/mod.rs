@@ -7,6 +7,7 @@ mod keys;
 mod load;
 mod peers;
 mod results;
+mod sampler;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,6 +28,7 @@ use load::Load;
 use peers::Peers;
 pub(super) use results::Growth;
 use results::Row;
+use sampler::with_peak;
 
 const PEERS: usize = 3;
 
@@ -62,7 +64,7 @@ pub(super) async fn run(
         UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
     let dir = args.keep.clone().unwrap_or_else(|| scratch.path().join("net"));
     let mut net = Testnet::up(&dir, &options).await?;
-    let measured = interrupts.guard(Box::pin(grow(&mut net, scratch.path(), args))).await;
+    let measured = interrupts.guard(Box::pin(grow(&mut net, &dir, scratch.path(), args))).await;
     if args.keep.is_some() {
         for node in net.state().clusters.iter().flat_map(|cluster| &cluster.nodes) {
             net.stop(&node.name)?;
@@ -74,11 +76,16 @@ pub(super) async fn run(
     measured?
 }
 
-async fn grow(net: &mut Testnet, scratch: &Path, args: &GrowthArgs) -> anyhow::Result<Growth> {
+async fn grow(
+    net: &mut Testnet,
+    dir: &Path,
+    scratch: &Path,
+    args: &GrowthArgs,
+) -> anyhow::Result<Growth> {
     let (credentials, endpoints) = s3::enable(net).await?;
     let target = Target { credentials, endpoints, payloads: Payloads::new() };
     target.create_bucket().await?;
-    let mut peers = Peers { net, http: Http::new()?, target: &target };
+    let mut peers = Peers { net, dir, http: Http::new()?, target: &target };
     let mut sizes = args.growth_sizes.clone();
     sizes.sort_unstable();
     sizes.dedup();
@@ -104,7 +111,8 @@ async fn step(
     let report = |figures: String| progress(&format!("{objects} objects: {figures}"));
     let timed_from = objects - ((objects - stored) / 2).clamp(1, TIMED_PUTS_MAX);
     let mut load = Load::new(peers.target);
-    let fill_per_s = load.fill(peers.leader_endpoint().await?, stored..timed_from).await?;
+    let fill = load.fill(peers.leader_endpoint().await?, stored..timed_from);
+    let (fill_per_s, fill_peak_bytes) = with_peak(peers.dir, fill).await?;
     peers.settle(timed_from).await?;
     let put = load.put(timed_from..objects).await?;
     report(format!("PUT {put}"));
@@ -133,6 +141,7 @@ async fn step(
     Ok(Row {
         objects,
         fill_per_s,
+        fill_peak_bytes,
         put,
         get,
         put_ratio: 1.0,

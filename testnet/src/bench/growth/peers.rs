@@ -1,5 +1,6 @@
 //! Restarts and replaces peers, and times how long they take to catch up.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -8,13 +9,13 @@ use reqwest::Method;
 
 use super::keys;
 use super::results::{Join, Startup};
+use super::sampler::with_peak;
 use crate::bench::dataset;
 use crate::bench::report::progress;
 use crate::bench::s3::{Request, Target};
 use crate::chaos::wait::{self, Stopwatch, pause, until};
 use crate::harness::{NodeState, Testnet};
 use crate::http::Http;
-use crate::process;
 
 const TIMEOUT: Duration = Duration::from_secs(3_600);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
@@ -24,6 +25,8 @@ const POLL_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Peers<'a> {
     pub(super) net: &'a mut Testnet,
+    /// The network's directory.
+    pub(super) dir: &'a Path,
     pub(super) http: Http,
     /// Its endpoints are in the order of the nodes.
     pub(super) target: &'a Target,
@@ -92,10 +95,10 @@ impl<'a> Peers<'a> {
         ensure!(status.is_success(), "cannot remove {name}: {}", response.text().await?);
 
         let probe = self.probe(name, objects)?;
-        let ((), startup, blocks_s) =
-            tokio::try_join!(start(self.net, name), probe.startup(), probe.blocks())?;
-        let peak_bytes = process::peak_bytes(self.net.state().node(name)?.pid);
-        Ok(Join { startup, blocks_s, peak_bytes: peak_bytes.context("the new peer exited")? })
+        let (net, dir) = (&mut *self.net, self.dir);
+        let join = async { tokio::try_join!(start(net, name), probe.startup(), probe.blocks()) };
+        let (((), startup, blocks_s), peak_bytes) = with_peak(dir, join).await?;
+        Ok(Join { startup, blocks_s, peak_bytes })
     }
 
     fn probe(&self, name: &str, objects: usize) -> anyhow::Result<Probe> {

@@ -42,6 +42,7 @@ pub(super) struct Join {
     pub(super) startup: Startup,
     /// Seconds from its start until it stores every block.
     pub(super) blocks_s: f64,
+    /// The most memory that any daemon used meanwhile, without mapped files.
     pub(super) peak_bytes: u64,
 }
 
@@ -50,6 +51,8 @@ pub(super) struct Join {
 pub(super) struct Row {
     pub(super) objects: usize,
     pub(super) fill_per_s: f64,
+    /// The most memory that any daemon used during the fill, without mapped files.
+    pub(super) fill_peak_bytes: u64,
     pub(super) put: Rate,
     pub(super) get: Rate,
     /// Throughput divided by that at the first size.
@@ -81,7 +84,6 @@ const MEASURES: &[Measure] = &[
     ("listing page of 1,000, ms", 1, |row| Some(row.list_ms)),
     ("memory, MiB: resident", 0, |row| Some(mib(row.footprint.resident_bytes))),
     ("  without mapped files", 0, |row| Some(mib(row.footprint.anonymous_bytes))),
-    ("  peak resident", 0, |row| Some(mib(row.footprint.peak_bytes))),
     ("disk, MiB: metadata", 0, |row| Some(mib(row.footprint.metadata_bytes))),
     ("  blocks", 0, |row| Some(mib(row.footprint.blocks_bytes))),
     ("  search index", 0, |row| Some(mib(row.footprint.search_bytes))),
@@ -94,8 +96,9 @@ const MEASURES: &[Measure] = &[
     ("empty peer, s: serves reads", 1, |row| Some(row.join?.startup.reads_s)),
     ("  search is current", 1, |row| Some(row.join?.startup.search_s)),
     ("  has every block", 1, |row| Some(row.join?.blocks_s)),
-    ("  peak MiB", 0, |row| Some(mib(row.join?.peak_bytes))),
+    ("  peak MiB without mapped files", 0, |row| Some(mib(row.join?.peak_bytes))),
     ("fill, PUT/s", 0, |row| Some(row.fill_per_s)),
+    ("  peak MiB without mapped files", 0, |row| Some(mib(row.fill_peak_bytes))),
     ("  retried", 0, |row| Some(row.fill_retries as f64)),
     ("failed requests", 0, |row| Some(row.failed_requests as f64)),
 ];
