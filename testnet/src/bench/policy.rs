@@ -18,8 +18,8 @@ use crate::http::Http;
 const OBJECTS: usize = 100;
 const OBJECT_BYTES: usize = 4096;
 const CLIENTS: u16 = 16;
-const READS_PER_TURN: usize = 2_000;
-const ROUNDS: usize = 60;
+const READS_PER_TURN: usize = 500;
+const ROUNDS: usize = 400;
 
 /// Target for the speed with a policy, relative to none.
 const RATIO_MIN: f64 = 0.95;

@@ -7,6 +7,7 @@
 mod action;
 mod condition;
 mod context;
+mod decoded;
 mod json;
 mod network;
 mod operation;

@@ -9,8 +9,9 @@ use std::sync::Arc;
 use super::action::Action;
 use super::condition::{Condition, Request};
 use super::context::RequestContext;
+use super::decoded::shared_settings;
 use super::operation::{Fact, NewVersion, Operation};
-use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock, access_settings};
+use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
 use crate::limits::LIST_ROWS_MAX;
 use crate::metadata::access::Access;
@@ -27,7 +28,7 @@ use crate::metadata::{keys, query, table};
 #[derive(Clone, Debug)]
 pub struct Rights {
     bucket: Bucket,
-    settings: AccessSettings,
+    settings: Arc<AccessSettings>,
     context: Arc<RequestContext>,
     /// `None` for an anonymous client.
     user: Option<UserName>,
@@ -81,7 +82,7 @@ impl Rights {
         context: Arc<RequestContext>,
     ) -> Result<Self, SourceError> {
         Ok(Self {
-            settings: access_settings(source, &bucket.name)?,
+            settings: shared_settings(source, &bucket.name)?,
             bucket,
             context,
             user: None,
@@ -106,7 +107,7 @@ impl Rights {
     }
 
     #[must_use]
-    pub const fn settings(&self) -> &AccessSettings {
+    pub fn settings(&self) -> &AccessSettings {
         &self.settings
     }
 

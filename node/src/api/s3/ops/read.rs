@@ -127,13 +127,13 @@ async fn select(
             Operation::on_object(action.versioned(wanted.version_id.is_some()), &wanted.key);
         opened.rights.allows(&operation.with_existing_tags(Some(&version.object.tags)))
     };
-    let [tags, retention, hold] =
-        [Action::GetObjectTagging, Action::GetObjectRetention, Action::GetObjectLegalHold].map(may);
-    if !tags {
+    let hides_tags = !version.object.tags.as_map().is_empty() && !may(Action::GetObjectTagging);
+    version.attributes.retention.take_if(|_| !may(Action::GetObjectRetention));
+    version.attributes.legal_hold =
+        version.attributes.legal_hold && may(Action::GetObjectLegalHold);
+    if hides_tags {
         version.object.tags = Tags::default();
     }
-    version.attributes.retention.take_if(|_| !retention);
-    version.attributes.legal_hold &= hold;
     let key = encryption::open_to_read(call, &version.attributes)?;
     let readable = Readable::new(&mut version, key)?;
     let content = version.object.content.clone().ok_or(S3Refusal::DeleteMarker)?;
