@@ -2,6 +2,8 @@
 #![no_main]
 #![allow(dead_code, reason = "only the parsers of the included modules are used")]
 
+#[path = "../../../cli/src/args/moment.rs"]
+mod moment;
 #[path = "../../../cli/src/args/target.rs"]
 mod target;
 #[path = "../../../cli/src/args/value.rs"]
@@ -18,6 +20,9 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     }
     if let Ok(condition) = text.parse::<value::Match>() {
         assert!(condition.header().bytes().all(|byte| byte.is_ascii_graphic()));
+    }
+    if let Ok(moment) = text.parse::<moment::Moment>() {
+        drop((moment.utc(), moment.to_string()));
     }
     drop((text.parse::<target::Target>(), text.parse::<target::Destination>()));
     drop((text.parse::<value::Tag>(), value::duration(text), value::bytes(text)));
