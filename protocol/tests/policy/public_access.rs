@@ -103,6 +103,14 @@ fn an_object_acl_opens_that_version_and_no_copy() {
 }
 
 #[test]
+fn enforced_ownership_refuses_a_bucket_acl_from_a_peer() {
+    let mut cluster = cluster();
+    cluster.admin(enforce_ownership());
+    let result = cluster.apply(Actor::System, set(BucketSetting::Acl(Acl::PublicRead)));
+    assert_eq!(result, Err(SettingRefusal::AclsDisabled.into()));
+}
+
+#[test]
 fn new_acls_are_refused_by_a_block_and_by_enforced_ownership() {
     for (setting, refusal) in [
         (block(|it| it.block_public_acls = true), SettingRefusal::PublicAccessBlocked),

@@ -125,10 +125,14 @@ impl Step<'_> {
             rights.check(&operation)?;
             rights.check_acl(acl)?;
         }
+        let mut settings = access_settings(&self.draft, name)?;
+        // A peer has no rights to check, but must not store this combination either.
+        if acl != Acl::Private && settings.ownership == Some(Ownership::BucketOwnerEnforced) {
+            return Err(SettingRefusal::AclsDisabled.into());
+        }
         let public_read = acl.lets_read(false);
         let config = BucketConfig { public_read, ..s3::query::config(&self.draft, name)? };
         self.set_section(Section::Config, name, &config, config == BucketConfig::default())?;
-        let mut settings = access_settings(&self.draft, name)?;
         let extended = Some(acl).filter(|acl| ![Acl::Private, Acl::PublicRead].contains(acl));
         if core::mem::replace(&mut settings.acl, extended) != extended {
             self.set_access_settings(name, &settings)?;
