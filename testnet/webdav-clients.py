@@ -133,10 +133,12 @@ def mounted(cluster: Cluster, peer: int) -> Iterator[Path]:
     point, cache, config = (cluster.scratch / f"{name}{peer}" for name in ("mount", "cache", "davfs2.conf"))
     point.mkdir()
     cache.mkdir()
-    # The daemon runs as this user.
-    shutil.chown(cache, "davfs2", "davfs2")
+    # mount.davfs checks these permissions as root, and then runs in this group.
+    shutil.chown(cache, "root", "davfs2")
+    cache.chmod(0o770)
     cluster.scratch.chmod(0o711)
-    config.write_text(f"cache_dir {cache}\ndelay_upload 0\n")
+    # With the default buffer, davfs2 1.6 rejects the larger directory reads of recent kernels.
+    config.write_text(f"cache_dir {cache}\ndelay_upload 0\nbuf_size 256\n")
     options = f"conf={config},username=admin"
     run("mount", "-t", "davfs", "-o", options, f"{cluster.urls[peer]}davfs/", point, stdin=f"{cluster.token}\n")
     try:
