@@ -259,7 +259,7 @@ proptest! {
 #[test]
 fn ordinary_users_succeed_and_fail_with_every_kind_of_command() {
     let mut outcomes = BTreeSet::new();
-    for (op, is_accepted) in (0..40).flat_map(|seed| run(seed, FeatureLevel::LATEST)) {
+    for (op, is_accepted) in (0..80).flat_map(|seed| run(seed, FeatureLevel::LATEST)) {
         let text = format!("{op:?}");
         let kind: Vec<&str> = text.split(['(', ' ']).take(2).collect();
         outcomes.insert((kind.join("::"), is_accepted));
