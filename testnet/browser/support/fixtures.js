@@ -26,6 +26,17 @@ function collectErrors(context, expectedErrors) {
   return errors;
 }
 
+/** With `CONSOLE_FROM_DISK`, replaces the scripts and styles that are embedded in every peer. */
+async function serveFromDisk(context, cluster) {
+  if (!process.env.CONSOLE_FROM_DISK) return;
+  for (const node of cluster.nodes) {
+    await context.route(`${node.http}/console/**`, (route, request) => {
+      const path = new URL(request.url()).pathname.replace("/console", "");
+      return route.fulfill({ path: join(SOURCE_DIR, path) });
+    });
+  }
+}
+
 export const test = base.extend({
   // Shared by all tests, which must use their own buckets and leave every peer running.
   clusters: [({}, use) => withClusters([3, 1], 0, use), { scope: "worker" }],
@@ -37,12 +48,7 @@ export const test = base.extend({
 
   async ui({ cluster, context, page, expectedErrors }, use) {
     const errors = collectErrors(context, expectedErrors);
-    if (process.env.CONSOLE_FROM_DISK) {
-      await context.route(`${cluster.url}/console/**`, (route, request) => {
-        const path = new URL(request.url()).pathname.replace("/console", "");
-        return route.fulfill({ path: join(SOURCE_DIR, path) });
-      });
-    }
+    await serveFromDisk(context, cluster);
     await use(new Console(page, cluster));
     expect(errors).toEqual([]);
   },
@@ -51,6 +57,7 @@ export const test = base.extend({
   async visitor({ cluster, browser, expectedErrors }, use) {
     const context = await browser.newContext();
     const errors = collectErrors(context, expectedErrors);
+    await serveFromDisk(context, cluster);
     await use(new Console(await context.newPage(), cluster));
     await context.close();
     expect(errors).toEqual([]);
