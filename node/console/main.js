@@ -26,6 +26,7 @@ import { trashPage } from "./pages/trash/page.js";
 import { shell } from "./shell.js";
 import { closeDialogs } from "./ui/dialog.js";
 import { emptyState, pageHeader, spinner } from "./ui/elements.js";
+import { closeMenus } from "./ui/menu.js";
 import { toastError, toastView } from "./ui/toast.js";
 import { unfinishedUploads } from "./uploads/queue.js";
 import { refuseStrayDrops } from "./uploads/sources.js";
@@ -86,6 +87,7 @@ function findRoute(name) {
 
 function openPage() {
   closeDialogs();
+  closeMenus();
   pageLifetime.abort();
   pageLifetime = new AbortController();
 
@@ -96,7 +98,10 @@ function openPage() {
   document.title = `${section} · Shoal`;
   mount(root, () => {
     const content = keyed(view, view());
-    return [session && page !== invitationPage ? shell(session, section, content) : content, toastView()];
+    return [
+      session && page !== invitationPage ? shell(session, section, content) : content,
+      toastView(),
+    ];
   });
 
   window.scrollTo(0, 0);

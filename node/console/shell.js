@@ -67,12 +67,13 @@ export function shell({ user, cluster }, section, content) {
         </button>
       </div>
       <nav aria-label="Main">
-        ${link("Files", "folder")} ${link("Links", "link")} ${link("Trash", "trash")} ${link("Pins", "pin")} ${link("Search", "search")}
-        ${link("Cluster", "cluster")}
+        ${link("Files", "folder")} ${link("Links", "link")} ${link("Trash", "trash")}
+        ${link("Pins", "pin")} ${link("Search", "search")} ${link("Cluster", "cluster")}
         <small>${isAdmin() ? "Administration" : "Settings"}</small>
-        ${link("Buckets", "bucket")} ${isAdmin() ? [link("Users", "user"), link("Groups", "group")] : nothing}
+        ${link("Buckets", "bucket")}
+        ${isAdmin() ? [link("Users", "user"), link("Groups", "group")] : nothing}
         ${link("Tokens", "key")} ${isAdmin() ? link("Audit", "file") : nothing}
-        ${link("Account", "user")}
+        ${link("Account", "account")}
       </nav>
       <div class="account">
         <div class="grow">

@@ -65,3 +65,12 @@ export function baseName(key) {
 export function errorText(error) {
   return visible(error instanceof Error ? error.message : String(error));
 }
+
+/**
+ * Turns a message of the daemon into a sentence, unless it may start with a name.
+ * @param {string} text
+ */
+export function asSentence(text) {
+  if (!/^(an?|cannot|no|only|that|the|there|this|too) /.test(text)) return text;
+  return text.charAt(0).toUpperCase() + text.slice(1) + (/[a-z]$/.test(text) ? "." : "");
+}

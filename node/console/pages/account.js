@@ -25,6 +25,7 @@ import {
   pageHeader,
   userText,
 } from "../ui/elements.js";
+import { copyField } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
@@ -99,10 +100,25 @@ export function accountPage(params, signal) {
   const title = name === own ? "Account" : userText(`Account of ${name}`);
   const revokeAll = action("Revoke all", () => revokeAllDialog(name));
   return () => html`
-    ${pageHeader(title, "A password works in the console, with shoal login and for network drives.")}
+    ${pageHeader(title, html`A password works in the console, with <code>shoal login</code> and for network drives.`)}
     ${card("Sign-in", loaded(account, "the account", signInView))}
+    ${name === own ? driveCard() : nothing}
     ${card("Sessions", loaded(sessions, "sessions", sessionsView), revokeAll)}
   `;
+}
+
+function driveCard() {
+  return card(
+    "Network drive",
+    html`<div class="padded stack drive">
+      <p class="muted">
+        Open this WebDAV address in a file manager, and sign in with your user name and your
+        password or a token.
+        ${location.protocol === "https:" ? nothing : "Without HTTPS, they are sent unencrypted."}
+      </p>
+      ${copyField("WebDAV address", `${location.origin}/dav/`)}
+    </div>`,
+  );
 }
 
 /** @param {BrowserSession} session */
@@ -119,7 +135,9 @@ async function passwordDialog({ name, password_changed }) {
     body: () => [
       needsCurrent ? passwordField("Current password", "current") : nothing,
       newPasswordFields(name),
-      html`<p>This signs <b>${name}</b> out of all other browsers. Their tokens stay valid.</p>`,
+      name === currentSession()?.user.name
+        ? html`<p>This signs you out of all other browsers. Your tokens stay valid.</p>`
+        : html`<p>This signs <b>${name}</b> out of every browser. Their tokens stay valid.</p>`,
     ],
     submit: (value) =>
       setPassword(name, {

@@ -1,6 +1,6 @@
 // Modal dialogs. The native element traps focus, closes on Escape and returns focus to its opener.
 
-import { errorText } from "../lib/format.js";
+import { asSentence, errorText } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { mount, redraw } from "../lib/view.js";
 import { button, notice } from "./elements.js";
@@ -22,7 +22,13 @@ function open(title, view) {
         ${view(() => dialog.close())}`,
   );
   dialog.showModal();
-  dialog.querySelector("input")?.select();
+  const input = dialog.querySelector("input");
+  input?.select();
+  // Shows the start of a link or a secret that is wider than its field.
+  if (input?.readOnly) {
+    input.setSelectionRange(0, input.value.length, "backward");
+    input.scrollLeft = 0;
+  }
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => resolve(dialog.remove()));
   });
@@ -67,7 +73,7 @@ export async function formDialog({ title, body, action, danger, submit }) {
       completed = true;
       close();
     } catch (error) {
-      if (!closed.signal.aborted) failure = errorText(error);
+      if (!closed.signal.aborted) failure = asSentence(errorText(error));
       else if (error !== closed.signal.reason) toastError(`${title} failed`, error);
     }
     busy = false;

@@ -71,6 +71,15 @@ export function notice(tone, content) {
   </div>`;
 }
 
+/** Warns that a link to this page's origin is useless to others, if that is a loopback address. */
+export function loopbackNotice() {
+  if (!/^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)) return nothing;
+  return notice(
+    "warn",
+    "This address works only on this computer. For others, replace its host with a peer's address.",
+  );
+}
+
 /**
  * @param {string} label
  * @param {number} used

@@ -55,6 +55,18 @@ export class Console {
     return this.button(name, scope).click();
   }
 
+  /** Opens the menu of a row or a tile, or without a name that of the page. Returns its items. */
+  async openMenu(name) {
+    await this.click(name === undefined ? "More actions" : `Actions for ${name}`);
+    return this.page.getByRole("menuitem");
+  }
+
+  /** Chooses an action from the menu of a row, a tile or the page. */
+  async act(action, name) {
+    await this.openMenu(name);
+    await this.page.getByRole("menuitem", { name: action, exact: true }).click();
+  }
+
   /** Fills in the top dialog and presses one of its buttons. */
   async submit(action, fields = {}) {
     for (const [label, value] of Object.entries(fields)) {
@@ -81,7 +93,7 @@ export class Console {
   async choose(button, files) {
     const [chooser] = await Promise.all([
       this.page.waitForEvent("filechooser"),
-      this.click(button),
+      button === "Upload folder" ? this.act(button) : this.click(button),
     ]);
     await chooser.setFiles(files);
   }
@@ -117,7 +129,9 @@ export class Console {
   }
 
   async expectAccessible() {
-    await expect(this.page.locator('.spinner, [aria-busy="true"]')).toHaveCount(0);
+    // A dialog that another one covers stays busy until that one is answered.
+    const busy = '.spinner:not(dialog:has(~ dialog) *), [aria-busy="true"]';
+    await expect(this.page.locator(busy)).toHaveCount(0);
     if (!(await this.page.evaluate(() => "axe" in window))) await this.page.evaluate(axe.source);
     const findings = await this.page.evaluate(async () => {
       const { violations } = await window.axe.run({

@@ -26,8 +26,11 @@ test("an invited user chooses a password, and the link works once", async ({
   await ui.click("Invite", ui.row("ingrid"));
   await ui.submit("Create link");
   const link = await page.getByLabel("Invitation link").inputValue();
+  await expect(ui.dialog.getByRole("alert")).toContainText("works only on this computer");
+  await ui.inspect("invitation-link");
   await ui.complete("Done");
   await expect(ui.row("ingrid")).toContainText("Invited");
+  await ui.openMenu("ingrid");
   await ui.inspect("users");
 
   // The administrator is still signed in, and the invitation replaces that session.
@@ -72,6 +75,7 @@ test("a user changes their password and revokes sessions", async ({
   await ui.open("account");
   await enterPassword(ui, "jonas", PASSWORD);
   await expect(ui.row("This browser")).toContainText("Password");
+  await expect(page.getByLabel("WebDAV address")).toHaveValue(`${cluster.url}/dav/`);
   await ui.inspect("account");
   await ui.click("Revoke", ui.row("Safari on iPhone"));
   await ui.complete("Revoke");
@@ -82,7 +86,7 @@ test("a user changes their password and revokes sessions", async ({
   const fields = { "New password": "battery staple", "Repeat it": "battery staple" };
   await ui.click("Change password");
   await ui.submit("Save", { "Current password": "not the one", ...fields });
-  await expect(ui.dialog).toContainText("missing or wrong");
+  await expect(ui.dialog).toContainText("The current password is missing or wrong");
   await ui.inspect("password");
   await ui.complete("Save", { "Current password": PASSWORD });
   await expect(page.getByText("Password saved")).toBeVisible();
@@ -113,6 +117,7 @@ test("one grant serves a group", async ({ ui, page, cluster }) => {
   await ui.complete("Save", { Bucket: "recipes" });
   await ui.open("grants", { user: "karin" });
   await expect(ui.row("recipes")).toContainText("through @household");
+  await ui.inspect("grants");
 
   await ui.click("Sign out");
   await ui.open("folder", { bucket: "recipes" });

@@ -30,7 +30,7 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.signIn("users");
   await ui.click("New user");
   await ui.complete("Create", { Name: "builder" });
-  await ui.click("New token", ui.row("builder"));
+  await ui.act("New token", "builder");
   await ui.submit("Create", { Label: "pipeline" });
   const headers = {
     Authorization: `Bearer ${await page.getByLabel("Token", { exact: true }).inputValue()}`,
@@ -66,7 +66,7 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.complete("Revoke");
   expect(await whoami()).toMatchObject({ status: 401 });
   await ui.link("Users").click();
-  await ui.click("Delete builder");
+  await ui.act("Delete", "builder");
   await ui.complete("Delete");
   await expect(ui.row("builder")).toBeHidden();
 });
@@ -90,6 +90,14 @@ test("a user sees only the controls they may use", async ({
   await expect(ui.link("Users")).toBeHidden();
   await ui.open("folder", { bucket: "reference" });
   await expect(page.getByText("Read-only")).toBeVisible();
+  await expect(await ui.openMenu("guide.txt")).toHaveText(["Download", "Share", "Copy"]);
+  await page.keyboard.press("Escape");
+  await expect(await ui.openMenu()).toHaveText([
+    "Download as ZIP",
+    "Deleted files",
+    "Bucket settings",
+  ]);
+  await ui.inspect("read-only");
   await expect(buttons.and(page.getByRole("button", { name: /Upload|Delete|Rename/ }))).toHaveCount(
     0,
   );
@@ -106,7 +114,7 @@ test("a user sees only the controls they may use", async ({
   await page.getByLabel("Owner").fill("analyst");
   await expect(ui.link("seed.txt")).toBeHidden();
   await ui.link("analysis").click();
-  await ui.click("Delete runs/");
+  await ui.act("Delete", "runs/");
   await ui.complete("Delete");
   await expect(page.getByText("No matching files")).toBeVisible();
   expect(await cluster.keys("analysis")).toEqual(["runs/seed.txt"]);

@@ -74,7 +74,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await expect(ui.dialog).toContainText("30 days");
     await ui.complete("Delete");
     expect(await cluster.keys("family")).toEqual(others);
-    await ui.click("Trash");
+    await ui.act("Deleted files");
     await expect(ui.button("Restore beach/")).toBeVisible();
     await ui.expectAccessible();
     await ui.click("Restore beach/");

@@ -22,7 +22,7 @@ test("overwrite, restore, tag, publish, and open the link signed out", async ({
   await ui.click("Restore");
   await ui.complete("Restore");
   await expect(ui.region("Preview")).toContainText("first");
-  await ui.click("Download as…");
+  await ui.act("Download as…");
   const saved = await ui.download(() => ui.complete("Download", { "File name": "Plän 2.txt" }));
   expect(saved).toEqual({ name: "Plän 2.txt", bytes: Buffer.from("first") });
   await page.getByRole("button", { name: "Delete version" }).first().click();
@@ -113,24 +113,25 @@ test("rename and delete ask first and touch only what was chosen", async ({
 }) => {
   for (const key of ["a", "b", "dir/1", "dir/sub/2", "dir2/1"]) await cluster.put("tidy", key, key);
   await ui.signIn("folder", { bucket: "tidy" });
-  await ui.click("Rename a");
+  await ui.act("Rename", "a");
   await ui.submit("Rename", { "New path": "b" });
   await expect(ui.dialog).toContainText("already exists");
   expect(await cluster.text("tidy", "b")).toBe("b");
   await ui.complete("Replace");
   expect(await cluster.text("tidy", "b")).toBe("a");
 
-  await ui.click("Rename dir/");
+  await ui.act("Rename", "dir/");
   await ui.submit("Rename", { "New path": "dir/inner" });
   await expect(ui.dialog).toContainText("inside the folder being moved");
   await ui.submit("Rename", { "New path": "dir2" });
   await expect(ui.dialog).toContainText("dir2/1 already exists");
   await ui.complete("Rename", { "New path": "new" });
 
-  await ui.button("Delete new/").press("Enter");
+  await ui.button("Actions for new/").press("Enter");
+  for (const key of ["End", "Enter"]) await page.keyboard.press(key);
   await expect(ui.button("Cancel")).toBeFocused();
   await page.keyboard.press("Escape");
-  await expect(ui.button("Delete new/")).toBeFocused();
+  await expect(ui.button("Actions for new/")).toBeFocused();
   expect(await cluster.keys("tidy")).toEqual(["b", "dir2/1", "new/1", "new/sub/2"]);
 
   await page.getByLabel("Select all").check();

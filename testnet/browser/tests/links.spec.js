@@ -22,6 +22,7 @@ test("a file is shared, opened through another peer and revoked", async ({
   await ui.submit("Create link", { Label: "For Kim" });
   const field = ui.dialog.getByRole("textbox", { name: "Link", exact: true });
   const url = cluster.nodes[1].http + new URL(await field.inputValue()).pathname;
+  await expect(field).toHaveJSProperty("scrollLeft", 0);
   await ui.inspect("share-created");
   await ui.complete("Done");
   await ui.link("1 link").click();
@@ -103,6 +104,22 @@ test("a drop box takes files up to its limit", async ({ ui, page, cluster }) => 
   await ui.inspect("visitor-drop-box");
   expect(await cluster.keys("letterbox")).toEqual(["in/cv (2).txt", "in/cv.txt"]);
   expect(await cluster.text("letterbox", "in/cv (2).txt")).toBe("a visitor's");
+});
+
+test("a folder becomes a drop box", async ({ ui, cluster }) => {
+  await cluster.put("homework", "week 1/task.txt", "task");
+  await share(cluster, { bucket: "homework", key: "week 1/", password: "for the class" });
+  await ui.signIn("folder", { bucket: "homework" });
+  await ui.act("Share", "week 1/");
+  await ui.dialog.getByLabel("Visitors can").selectOption("upload");
+  await expect(ui.dialog.getByLabel("File limit")).toBeVisible();
+  await ui.inspect("share-drop-box");
+  await ui.submit("Create link", { "Size limit in GiB": "0.5", Label: "Answers" });
+  await expect(ui.dialog).toContainText("add up to 512 MiB");
+  await ui.complete("Done");
+  await ui.open("links", { bucket: "homework" });
+  await expect(ui.row("Answers")).toContainText("0 files, 0 B of 512 MiB");
+  await ui.inspect("links-folder");
 });
 
 test("a password and a drop box work without JavaScript", async ({ browser, cluster }) => {

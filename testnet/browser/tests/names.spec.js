@@ -29,11 +29,11 @@ async function expectRefused(ui, action, label, cases) {
 test("renames, new folders and uploads refuse such names", async ({ ui, cluster }, info) => {
   for (const key of KEYS) await cluster.put("naming", key, key);
   await ui.signIn("folder", { bucket: "naming" });
-  await ui.click("Rename other");
+  await ui.act("Rename", "other");
   await expect(ui.dialog).toContainText("whole version history moves with it");
   await ui.capture("rename");
   await expectRefused(ui, "Rename", "New path", BAD_FILES);
-  await ui.click("Rename dir/");
+  await ui.act("Rename", "dir/");
   await expectRefused(ui, "Rename", "New path", BAD_FOLDERS);
   await ui.click("New folder");
   await expectRefused(ui, "Create", "Name", BAD_FOLDERS);
@@ -50,7 +50,7 @@ test("renames, new folders and uploads refuse such names", async ({ ui, cluster 
   // A file is not in its own way.
   await ui.open("object", { bucket: "naming", key: "other" });
   for (const path of ["other/inner", "other"]) {
-    await ui.click("Rename");
+    await ui.act("Rename");
     await ui.complete("Rename", { "New path": path });
     await expect(ui.page.getByRole("heading", { level: 1 })).toHaveText(path.split("/").at(-1));
     expect(await cluster.text("naming", path)).toBe("other");

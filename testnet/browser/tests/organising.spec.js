@@ -65,6 +65,7 @@ test("a selection moves and copies across buckets, and overwrites only on reques
     await ui.pickFolder("All buckets", "shelf", "2024");
     await ui.submit(`${operation} here`);
     await ui.dialog.getByLabel("What to do").selectOption(choice);
+    if (choice === "both") await ui.inspect("conflict");
     expect(await cluster.text("shelf", "2024/a.txt")).toBe("shelf/2024/a.txt");
     await ui.complete("Continue");
     await expect(ui.button("Clear selection")).toBeHidden();
@@ -145,13 +146,94 @@ test("an empty folder is stored, moved and deleted", async ({ ui, page, cluster 
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("later");
   await expect(page.getByText("This folder is empty")).toBeVisible();
   await ui.link("hollow").click();
-  await ui.click("Rename later/");
+  await ui.act("Rename", "later/");
   await ui.complete("Rename", { "New path": "soon" });
   expect(await cluster.keys("hollow")).toEqual(["soon/"]);
   await ui.select("soon/");
   await page.keyboard.press("Delete");
   await ui.complete("Delete");
   expect(await cluster.keys("hollow")).toEqual([]);
+});
+
+test("a menu works by mouse and keyboard, and stays within the window", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  await fill(cluster, "menus", ["a.txt", "b.txt", "c.txt", "to/other"]);
+  await ui.signIn("folder", { bucket: "menus" });
+  const [menu, opener] = [page.getByRole("menu"), ui.button("Actions for a.txt")];
+  const items = await ui.openMenu("a.txt");
+  await expect(items).toHaveText(["Download", "Share", "Copy", "Move", "Rename", "Delete"]);
+  await expect(opener).toHaveAttribute("aria-expanded", "true");
+  await ui.inspect("menu");
+  for (const [key, index] of [
+    ["ArrowUp", 5],
+    ["ArrowDown", 0],
+    ["ArrowDown", 1],
+    ["End", 5],
+    ["Home", 0],
+  ]) {
+    await page.keyboard.press(key);
+    await expect(items.nth(index)).toBeFocused();
+  }
+  await page.keyboard.press("Escape");
+  await expect(opener).toBeFocused();
+  for (const close of [
+    () => opener.click(),
+    () => page.getByRole("heading", { level: 1 }).click(),
+    () => page.keyboard.press("Tab"),
+  ]) {
+    await opener.click();
+    await expect(menu).toBeVisible();
+    await close();
+    await expect(page.locator(".menu")).toHaveCount(0);
+    await expect(opener).toHaveAttribute("aria-expanded", "false");
+  }
+
+  await page.setViewportSize({ width: 390, height: 600 });
+  await ui.openMenu("c.txt");
+  await expect(menu).toBeInViewport({ ratio: 1 });
+  await ui.open("files");
+  await expect(menu).toBeHidden();
+  await page.goBack();
+
+  await ui.click("Show as grid");
+  await ui.act("Move", "b.txt");
+  await ui.pickFolder("to");
+  await ui.complete("Move here");
+  await expect(ui.link("b.txt")).toBeHidden();
+  await ui.link("c.txt").click();
+  await expect(ui.region("Preview")).toContainText("menus/c.txt");
+  await ui.act("Copy");
+  await ui.pickFolder("to");
+  await ui.complete("Copy here");
+  expect(await cluster.keys("menus")).toEqual([
+    "a.txt",
+    "c.txt",
+    "to/b.txt",
+    "to/c.txt",
+    "to/other",
+  ]);
+  await ui.open("folder", { bucket: "menus", prefix: "to/" });
+  expect((await ui.download(() => ui.act("Download as ZIP"))).name).toBe("to.zip");
+});
+
+test("the header of a folder takes one row of buttons on a phone", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  await fill(cluster, "narrow", ["a.txt"]);
+  await page.setViewportSize({ width: 390, height: 900 });
+  await ui.signIn("folder", { bucket: "narrow" });
+  await expect(ui.link("a.txt")).toBeVisible();
+  const tops = await page
+    .locator(".page-header button")
+    .evaluateAll((buttons) => buttons.map((button) => button.offsetTop));
+  expect(new Set(tops).size).toBe(1);
+  await ui.select("a.txt");
+  await ui.capture("one-selected");
 });
 
 test("every page warns when the cluster is full", async ({ ui, page, cluster }) => {

@@ -13,13 +13,13 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await ui.complete("Create", { Name: "contractor" });
   const row = ui.row("contractor");
   await expect(row).toContainText("Restricted");
-  await ui.click("Unrestrict", row);
+  await ui.act("Unrestrict", "contractor");
   await ui.complete("Unrestrict");
   await expect(row).toContainText("Unrestricted");
-  await ui.click("Restrict", row);
+  await ui.act("Restrict", "contractor");
   await ui.complete("Restrict");
 
-  await ui.click("New token", row);
+  await ui.act("New token", "contractor");
   await ui.dialog.getByLabel("Expires").selectOption("In 30 days");
   await ui.submit("Create", { Label: "temporary" });
   await expect(page.getByLabel("Token", { exact: true })).toBeVisible();
@@ -28,7 +28,7 @@ test("an administrator restricts a user, grants access and reads the audit log",
   const { created, expires } = tokens.find(({ label }) => label === "temporary");
   expect(Date.parse(expires) - Date.parse(created)).toBe(30 * 86_400_000);
 
-  await ui.click("Grants", row);
+  await ui.act("Grants", "contractor");
   await ui.click("New grant");
   await ui.complete("Save", { Bucket: "contracts" });
   await ui.link("Buckets").click();
@@ -68,11 +68,11 @@ test("an administrator sets and removes a user's quota", async ({ ui, page, clus
   await cluster.api("POST", "users", { name: "tenant", restricted: true });
   const quota = () => cluster.api("GET", "users/tenant/quota");
   await ui.signIn("users");
-  await ui.click("Quota", ui.row("tenant"));
+  await ui.act("Quota", "tenant");
   await ui.complete("Save", { "Size quota": "1.5", "Bucket quota": "0" });
   expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: 0 });
 
-  await ui.click("Quota", ui.row("tenant"));
+  await ui.act("Quota", "tenant");
   await expect(ui.dialog.getByLabel("Bucket quota")).toHaveValue("0");
   await ui.expectAccessible();
   await page.screenshot({ path: test.info().outputPath("quota.png") });

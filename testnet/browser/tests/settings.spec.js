@@ -153,7 +153,7 @@ test("a user works in the one folder that a policy allows", async ({
   await expect(ui.region("Preview")).toContainText("my notes");
   await expect(ui.region("Versions")).toBeHidden();
   expect((await ui.download(() => ui.click("Download"))).bytes.toString()).toBe("my notes");
-  await ui.click("Delete");
+  await ui.act("Delete");
   await ui.complete("Delete");
   expect(await cluster.keys("homes")).toEqual(["home/other/secret.txt"]);
   await ui.open("bucket", { name: "homes" });
@@ -227,8 +227,12 @@ own("a file with a customer key has no preview and no download", async ({ ui, pa
   await ui.signIn("folder", { bucket: "vault" });
   await expect(ui.row("sealed.txt")).toContainText("Customer key");
   await expect(downloads).toHaveCount(0);
+  const actions = ["Copy", "Move", "Rename", "Delete"];
+  await expect(await ui.openMenu("sealed.txt")).toHaveText(actions);
+  await page.keyboard.press("Escape");
   await ui.link("sealed.txt").click();
   await expect(ui.region("Preview")).toContainText("encrypted with a customer key");
   await expect(downloads).toHaveCount(0);
   await ui.inspect("customer-key");
+  await expect(await ui.openMenu()).toHaveText(actions);
 });

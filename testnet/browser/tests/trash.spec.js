@@ -83,7 +83,7 @@ test("a folder returns to an earlier time after a preview", async ({ ui, cluster
   await cluster.api("POST", `trash/${bucket}`, { op: "purge", key: "work/lost.txt", marker });
 
   await ui.signIn("folder", { bucket, prefix: "work/" });
-  await ui.click("Restore to a time");
+  await ui.act("Restore to a time");
   await ui.inspect("rewind-time");
   await ui.submit("Preview", { Time: time });
   await expect(ui.dialog).toContainText("2 files to restore");

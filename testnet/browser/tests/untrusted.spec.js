@@ -26,7 +26,7 @@ test("markup in names, tags and catalog entries stays text", async ({
   await ui.signIn("folder", { bucket: "markup" });
   await ui.upload(MARKUP, "x");
   await expectText(ui.uploads, MARKUP);
-  await ui.click(`Delete ${key}`);
+  await ui.act("Delete", key);
   await expectText(ui.dialog, key);
   await ui.complete("Cancel");
   await ui.link(key).click();
@@ -94,7 +94,7 @@ test("awkward keys address the right object", async ({ ui, page, cluster }) => {
     expect((await ui.download(() => ui.click("Download"))).bytes.toString()).toBe(content);
     const link = await page.getByLabel("Public link").inputValue();
     expect(await (await fetch(link)).text()).toBe(content);
-    await ui.click("Delete");
+    await ui.act("Delete");
     await ui.complete("Delete");
     await expect(ui.button("Upload files")).toBeVisible();
     expect(await cluster.keys("awkward")).toEqual(["x"]);
@@ -117,11 +117,11 @@ test("a key that browsers cannot address is refused, and can be renamed", async 
   await ui.signIn("object", { bucket: "dots", key: ".." });
   await expect(ui.page.getByRole("alert")).toContainText("Browsers cannot address");
   await ui.open("folder", { bucket: "dots" });
-  await ui.click("Delete ..");
+  await ui.act("Delete", "..");
   await ui.submit("Delete");
   await expect(ui.dialog).toContainText("Browsers cannot address");
   await ui.complete("Cancel");
-  await ui.click("Rename ..");
+  await ui.act("Rename", "..");
   await ui.complete("Rename", { "New path": "plain" });
   expect(await cluster.text("dots", "plain")).toBe("dots");
 });

@@ -38,7 +38,7 @@ test("a deleted file's public versions are shown and revoked", async ({ ui, page
   await s3.put("editions", "", OBJECT_LOCK);
   const id = (await s3.put("editions/a", "first", PUBLIC_READ)).get("x-amz-version-id");
   await ui.signIn("folder", { bucket: "editions" });
-  await ui.click("Delete a");
+  await ui.act("Delete", "a");
   await expect(ui.dialog).toContainText("All versions stay");
   await ui.complete("Delete");
   await ui.open("object", { bucket: "editions", key: "a" });
@@ -96,7 +96,7 @@ test("an unversioned bucket promises no versions and no grace period", async ({ 
     await ui.complete("Cancel");
   }
   await ui.link("scratch").click();
-  await ui.click("Delete a");
+  await ui.act("Delete", "a");
   await expect(ui.dialog).toContainText("a deleted file cannot be restored");
   await ui.complete("Cancel");
   await ui.upload("a", "new");

@@ -3,6 +3,7 @@
 import { createInvitation } from "../../api/access.js";
 import { html } from "../../lib/lit.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
+import { loopbackNotice } from "../../ui/elements.js";
 import { select } from "../../ui/forms.js";
 
 const DAY_MS = 86_400_000;
@@ -36,6 +37,7 @@ export async function inviteDialog(user) {
       title: "Invitation created",
       hint: `Send this link to ${user}. Whoever opens it first gets the account.`,
       label: "Invitation link",
+      usage: loopbackNotice,
       secret: location.origin + path,
     });
   }

@@ -2,13 +2,14 @@
 
 import { createUser, deleteUser, listUsers, setRestricted } from "../../api/access.js";
 import { date } from "../../lib/format.js";
-import { html, nothing } from "../../lib/lit.js";
+import { html } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
 import { grantsLink, withQuery } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
-import { badge, button, iconButton, loaded, pageHeader } from "../../ui/elements.js";
+import { badge, button, loaded, pageHeader } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
+import { menuButton } from "../../ui/menu.js";
 import { pager, table } from "../../ui/table.js";
 import { inviteDialog } from "./invite.js";
 import { quotaDialog } from "./quota.js";
@@ -48,28 +49,33 @@ export function usersPage(_params, signal) {
       kind: "controls",
       cell: ({ name, role, restricted }) => [
         button("Invite", () => inviteDialog(name).then(pages.reload), { style: "small" }),
-        role === "admin"
-          ? nothing
-          : [
-              button("Grants", () => location.assign(grantsLink({ user: name })), {
-                style: "small",
-              }),
-              button(
-                restricted ? "Unrestrict" : "Restrict",
-                () => restrictDialog(name, !restricted).then(pages.reload),
-                { style: "small" },
-              ),
-            ],
-        button("Quota", () => quotaDialog(name), { style: "small" }),
-        button("New token", () => newTokenDialog(name), { style: "small" }),
-        iconButton("trash", `Delete ${name}`, () => deleteDialog(name).then(pages.reload)),
+        menuButton(`Actions for ${name}`, [
+          role !== "admin" && {
+            label: "Grants",
+            icon: "bucket",
+            run: () => location.assign(grantsLink({ user: name })),
+          },
+          { label: "Quota", icon: "gauge", run: () => quotaDialog(name) },
+          { label: "New token", icon: "key", run: () => newTokenDialog(name) },
+          role !== "admin" && {
+            label: restricted ? "Unrestrict" : "Restrict",
+            icon: restricted ? "unlock" : "lock",
+            run: () => restrictDialog(name, !restricted).then(pages.reload),
+          },
+          {
+            label: "Delete",
+            icon: "trash",
+            danger: true,
+            run: () => deleteDialog(name).then(pages.reload),
+          },
+        ]),
       ],
     },
   ];
 
   return () => html`
     ${pageHeader("Users", "Restricted users see only the buckets that they own or were granted. Invite a user to let them choose a password.", create)}
-    <div class="card users">
+    <div class="card">
       ${loaded(pages, "users", ({ users }) => table(users, ({ name }) => name, columns))}
       ${pager(pages)}
     </div>

@@ -41,8 +41,31 @@ export function shareEntry(entry) {
  * @param {Entry} entry
  * @param {Bucket} bucket
  */
-export function renameEntry(entry, bucket) {
+function renameEntry(entry, bucket) {
   return "key" in entry ? renameDialog(entry, bucket, () => {}) : renameFolderDialog(entry, bucket);
+}
+
+/**
+ * The menu of one entry.
+ * @param {Entry} entry
+ * @param {Bucket} bucket
+ * @param {() => unknown} reload
+ * @returns {(import("../../ui/menu.js").Action | false)[]}
+ */
+export function entryActions(entry, bucket, reload) {
+  const [isReadable, isWritable] = [canDownload(entry), canWrite(bucket)];
+  /** @param {"Copy" | "Move"} operation */
+  const transfer = (operation) => () => transferDialog(operation, [entry], bucket).then(reload);
+  const rename = () => renameEntry(entry, bucket).then(reload);
+  const remove = () => deleteDialog([entry], bucket).then(reload);
+  return [
+    isReadable && { label: "Download", icon: "download", run: () => downloadEntries([entry]) },
+    isReadable && { label: "Share", icon: "link", run: () => shareEntry(entry) },
+    { label: "Copy", icon: "copy", run: transfer("Copy") },
+    isWritable && { label: "Move", icon: "move", run: transfer("Move") },
+    isWritable && { label: "Rename", icon: "edit", run: rename },
+    isWritable && { label: "Delete", icon: "trash", danger: true, run: remove },
+  ];
 }
 
 /**

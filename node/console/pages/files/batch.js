@@ -134,9 +134,12 @@ export class Batch {
     }
     if (!this.#failures.length) return nothing;
     const more = this.#failures.length - FAILURES_SHOWN;
-    return html`<ul class="failures" tabindex="0" aria-label="Failures">
-      ${this.#failures.slice(0, FAILURES_SHOWN).map(({ key, reason }) => html`<li>${userText(key)}<small>${reason}</small></li>`)}
-      ${more > 0 ? html`<li>and ${number(more)} more</li>` : nothing}
-    </ul>`;
+    return html`<div>
+      <strong>${count(this.#failures.length, this.#noun)} failed</strong>
+      <ul class="failures" tabindex="0" aria-label="Failures">
+        ${this.#failures.slice(0, FAILURES_SHOWN).map(({ key, reason }) => html`<li>${userText(key)}<small>${reason}</small></li>`)}
+        ${more > 0 ? html`<li>and ${number(more)} more</li>` : nothing}
+      </ul>
+    </div>`;
   }
 }

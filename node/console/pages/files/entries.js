@@ -1,15 +1,14 @@
 // The files and subfolders of a folder, as a table or a grid.
 
-import { canWrite } from "../../api/session.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { redrawNow } from "../../lib/view.js";
 import { iconButton, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
+import { menuButton } from "../../ui/menu.js";
 import { table } from "../../ui/table.js";
-import { canDownload, downloadEntries, renameEntry, shareEntry } from "./actions.js";
+import { canDownload, downloadEntries, entryActions, shareEntry } from "./actions.js";
 import { objectBadges } from "./badges.js";
-import { deleteDialog } from "./dialogs.js";
 import { entryLink, nameOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
 
@@ -58,6 +57,15 @@ function entryCheckbox(entry, entries, selection) {
 }
 
 /**
+ * @param {Entry} entry
+ * @param {Bucket} bucket
+ * @param {() => unknown} reload
+ */
+function entryMenu(entry, bucket, reload) {
+  return menuButton(`Actions for ${labelOf(entry)}`, entryActions(entry, bucket, reload));
+}
+
+/**
  * @param {Entry[]} entries
  * @param {{ bucket: Bucket, selection: Selection, reload: () => unknown, order: Order,
  *   sortBy: (order: Order) => unknown }} folder
@@ -77,18 +85,13 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
   /** @param {Entry} entry */
   function controls(entry) {
     const name = labelOf(entry);
-    const buttons = [];
-    if (canDownload(entry)) {
-      buttons.push(iconButton("download", `Download ${name}`, () => downloadEntries([entry])));
-      buttons.push(iconButton("link", `Share ${name}`, () => shareEntry(entry)));
-    }
-    if (canWrite(bucket)) {
-      buttons.push(
-        iconButton("edit", `Rename ${name}`, () => renameEntry(entry, bucket).then(reload)),
-        iconButton("trash", `Delete ${name}`, () => deleteDialog([entry], bucket).then(reload)),
-      );
-    }
-    return buttons;
+    const shortcuts = html`<span class="shortcuts"
+      >${[
+        iconButton("download", `Download ${name}`, () => downloadEntries([entry])),
+        iconButton("link", `Share ${name}`, () => shareEntry(entry)),
+      ]}</span
+    >`;
+    return [canDownload(entry) ? shortcuts : nothing, entryMenu(entry, bucket, reload)];
   }
 
   /**
@@ -141,9 +144,9 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
 
 /**
  * @param {Entry[]} entries
- * @param {Selection} selection
+ * @param {{ bucket: Bucket, selection: Selection, reload: () => unknown }} folder
  */
-export function entryGrid(entries, selection) {
+export function entryGrid(entries, { bucket, selection, reload }) {
   /** @param {Entry} entry */
   function tile(entry) {
     /**
@@ -164,7 +167,7 @@ export function entryGrid(entries, selection) {
         <small>${"key" in entry ? bytes(entry.size) : "Folder"}</small>
         ${"key" in entry ? objectBadges(entry) : nothing}
       </div>
-      ${entryCheckbox(entry, entries, selection)}
+      ${entryCheckbox(entry, entries, selection)} ${entryMenu(entry, bucket, reload)}
     </li>`;
   }
   return html`<ul class="grid" aria-label="Folder contents">

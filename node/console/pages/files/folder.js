@@ -19,11 +19,12 @@ import {
   pageHeader,
   userText,
 } from "../../ui/elements.js";
+import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
 import { enqueue, uploadEvents } from "../../uploads/queue.js";
 import { acceptDrops, pick } from "../../uploads/sources.js";
 import { shareDialog } from "../links/dialog.js";
-import { folderHistoryButtons } from "../trash/links.js";
+import { folderHistoryActions } from "../trash/links.js";
 import { selectionBar } from "./actions.js";
 import { bucketBadges, ruleBadges } from "./badges.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
@@ -110,24 +111,39 @@ export function folderPage(params, signal) {
   }
 
   function actions() {
-    if (!canUpload()) return pages.value && badge("Read-only");
-    return [
-      button("New folder", () => newFolderDialog(bucket, prefix)),
-      button("Upload folder", () => pick("folder", upload)),
-      button("Upload files", () => pick("files", upload), { icon: "upload", style: "primary" }),
-    ];
-  }
-
-  function bucketSummary() {
     if (!pages.value) return nothing;
     const { settings } = pages.value;
-    const open = () => location.assign(bucketLink(bucket));
-    return [
-      bucketBadges(settings),
-      ruleBadges(settings),
-      iconButton("bucket", "Bucket settings", open),
-      folderHistoryButtons(settings, prefix, pages.reload),
+    const writing = [
+      button("New folder", () => newFolderDialog(bucket, prefix)),
+      button("Upload files", () => pick("files", upload), { icon: "upload", style: "primary" }),
     ];
+    const menu = menuButton(
+      "More actions",
+      [
+        canUpload() && {
+          label: "Upload folder",
+          icon: "upload",
+          run: () => pick("folder", upload),
+        },
+        { label: "Download as ZIP", icon: "download", run: () => downloadZip(bucket, prefix) },
+        ...folderHistoryActions(settings, prefix, pages.reload),
+        {
+          label: "Bucket settings",
+          icon: "bucket",
+          run: () => location.assign(bucketLink(bucket)),
+        },
+      ],
+      "square",
+    );
+    return [canUpload() ? writing : nothing, menu];
+  }
+
+  function description() {
+    const settings = pages.value?.settings;
+    return html`<div class="tags">
+      ${breadcrumbs(bucket, prefix, filters.owner)}
+      ${settings && [bucketBadges(settings), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
+    </div>`;
   }
 
   function toolbar() {
@@ -145,7 +161,6 @@ export function folderPage(params, signal) {
           ${options}
         </select>
         ${iconButton(other, `Show as ${other}`, () => prefer({ layout: other }))}
-        ${iconButton("download", "Download this folder", () => downloadZip(bucket, prefix))}
         ${iconButton("link", "Share this folder", () => shareDialog(bucket, prefix))}
         ${iconButton("refresh", "Refresh", pages.reload)}
       </div>
@@ -193,7 +208,7 @@ export function folderPage(params, signal) {
     return [
       order === preferences.order || pages.loading ? nothing : notice("info", refusal),
       preferences.layout === "grid"
-        ? entryGrid(entries, selection)
+        ? entryGrid(entries, { bucket: settings, selection, reload: pages.reload })
         : entryTable(entries, { bucket: settings, selection, reload: pages.reload, order, sortBy }),
     ];
   }
@@ -213,8 +228,8 @@ export function folderPage(params, signal) {
   }
 
   return () => html`
-    ${pageHeader(userText(baseName(prefix) || bucket), breadcrumbs(bucket, prefix, filters.owner), [bucketSummary(), actions()])}
-    <div class="card files" @keydown=${onKey}>
+    ${pageHeader(userText(baseName(prefix) || bucket), description(), actions())}
+    <div class="card files folder" @keydown=${onKey}>
       ${bars()} ${loaded(pages, "this folder", content)} ${pager(pages)}
     </div>
     ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing}

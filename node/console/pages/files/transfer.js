@@ -129,7 +129,7 @@ async function resolveConflicts(batch, bucket, steps, signal) {
     body: () => [
       sample(conflicts, ({ key }) => html`<b>${userText(key)}</b>`),
       select("What to do", "choice", [
-        ["both", "Keep both, and number the new name"],
+        ["both", "Keep both, adding a number"],
         ["skip", "Skip these files"],
         ["replace", "Replace the existing files"],
       ]),

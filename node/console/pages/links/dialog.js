@@ -5,7 +5,7 @@ import { baseName, bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { notice, userText } from "../../ui/elements.js";
+import { loopbackNotice, userText } from "../../ui/elements.js";
 import { copyField, field, select } from "../../ui/forms.js";
 
 /** @import { Share } from "../../api/shares.js" */
@@ -24,7 +24,7 @@ const LIFETIMES = [
 
 /** @type {[value: string, label: string][]} */
 const PURPOSES = [
-  ["download", "View and download everything in it"],
+  ["download", "View and download its files"],
   ["upload", "Add files, without seeing any"],
 ];
 
@@ -63,10 +63,10 @@ export async function shareDialog(bucket, key) {
         ? html`<div @change=${choosePurpose}>${select("Visitors can", "purpose", PURPOSES)}</div>`
         : nothing,
       isDropBox
-        ? [
-            field("Size limit in GiB", "gib", { type: "number", step: "any", value: 1 }),
-            field("File limit", "files", { type: "number", value: 1000 }),
-          ]
+        ? html`<div class="field-row even">
+            ${field("Size limit in GiB", "gib", { type: "number", step: "any", value: 1 })}
+            ${field("File limit", "files", { type: "number", value: 1000 })}
+          </div>`
         : nothing,
       select("Expires", "days", LIFETIMES, 30),
       passwordField(),
@@ -109,19 +109,13 @@ export function showLink(share) {
   const effect = upload
     ? html`add up to ${bytes(upload.max_bytes)} to ${name}`
     : html`download ${name}`;
-  const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname);
   return infoDialog("Share link", [
     html`<p>
       Anyone who has this link ${password ? "and its password" : ""} can ${effect}.
       ${expires ? `It expires on ${date(expires)}.` : "It does not expire."}
     </p>`,
     copyField("Link", location.origin + path),
-    isLocal
-      ? notice(
-          "warn",
-          "This address works only on this computer. For others, replace its host with a peer's address.",
-        )
-      : nothing,
+    loopbackNotice(),
   ]);
 }
 

@@ -17,6 +17,7 @@ import { PagedResource } from "../../lib/resource.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { download, downloadAs } from "../../ui/download.js";
 import { button, card, facts, loaded, notice, pageHeader, userText } from "../../ui/elements.js";
+import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
 import { isRetained } from "../files/badges.js";
 import { deleteDialog, renameDialog } from "../files/dialogs.js";
@@ -25,7 +26,7 @@ import { breadcrumbs } from "../files/location.js";
 import { transferDialog } from "../files/transfer.js";
 import { createNeighbours } from "./neighbours.js";
 import { createPreview } from "./preview.js";
-import { sharingCard } from "./sharing.js";
+import { shareButton, sharingCard } from "./sharing.js";
 import { tagsCard } from "./tags.js";
 import { versionTable } from "./versions.js";
 
@@ -90,22 +91,36 @@ export function objectPage(params, signal) {
 function actions(object, bucket, reload) {
   /** @param {string} download */
   const urlFor = (download) => objectUrl(object, { download, version: object.version });
-  const fileButtons = [
-    button("Download as…", () => downloadAs(object.key, urlFor)),
-    button("Download", () => download(object.key, urlFor), { icon: "download", style: "primary" }),
-  ];
-  const downloads = isDownloadable(object) ? fileButtons : [];
-  if (!canWrite(bucket)) return downloads;
+  const [isReadable, isWritable] = [isDownloadable(object), canWrite(bucket)];
   /** @param {boolean} isGone */
   const leave = (isGone) =>
     isGone ? location.assign(folderLink(object.bucket, parentOf(object))) : reload();
+  const save = () => download(object.key, urlFor);
+  const move = () => transferDialog("Move", [object], bucket).then(leave);
+  const rename = () => renameDialog(object, bucket, (name) => location.replace(objectLink(name)));
+  const remove = () => deleteDialog([object], bucket).then(leave);
   return [
-    button("Delete", () => deleteDialog([object], bucket).then(leave)),
-    button("Move", () => transferDialog("Move", [object], bucket).then(leave)),
-    button("Rename", () =>
-      renameDialog(object, bucket, (name) => location.replace(objectLink(name))),
+    shareButton(object),
+    isReadable ? button("Download", save, { icon: "download", style: "primary" }) : nothing,
+    menuButton(
+      "More actions",
+      [
+        isReadable && {
+          label: "Download as…",
+          icon: "download",
+          run: () => downloadAs(object.key, urlFor),
+        },
+        {
+          label: "Copy",
+          icon: "copy",
+          run: () => transferDialog("Copy", [object], bucket).then(reload),
+        },
+        isWritable && { label: "Move", icon: "move", run: move },
+        isWritable && { label: "Rename", icon: "edit", run: rename },
+        isWritable && { label: "Delete", icon: "trash", danger: true, run: remove },
+      ],
+      "square",
     ),
-    ...downloads,
   ];
 }
 

@@ -92,16 +92,22 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
       ),
     );
   }
-  const share = () =>
-    shareDialog(name.bucket, name.key).then(() => current && linksOf(current).reload());
   return card("Sharing", html`<div class="padded stack">${statements}</div>`, [
-    current && !current.customer_key && !isTree(current)
-      ? button("Share", share, { style: "small", icon: "link" })
-      : nothing,
+    current ? shareButton(current, "small") : nothing,
     writable && !bucket.public && (isPublic || !current?.customer_key)
       ? button(action, toggle, { style: "small" })
       : nothing,
   ]);
+}
+
+/**
+ * @param {StoredObject} object
+ * @param {"small"} [style]
+ */
+export function shareButton(object, style) {
+  if (object.customer_key || isTree(object)) return nothing;
+  const share = () => shareDialog(object.bucket, object.key).then(() => linksOf(object).reload());
+  return button("Share", share, { style, icon: "link" });
 }
 
 /** @param {unknown} text */

@@ -13,13 +13,18 @@ export function trashLink(bucket, prefix = "") {
   return withQuery("#/trash", { bucket, prefix });
 }
 
+/** @param {Bucket} bucket */
+function canRewind(bucket) {
+  return canWrite(bucket) && ["native", "enabled"].includes(bucket.versioning);
+}
+
 /**
  * @param {Bucket} bucket
  * @param {string} prefix
  * @param {() => unknown} reload
  */
 export function rewindButton(bucket, prefix, reload) {
-  if (!canWrite(bucket) || !["native", "enabled"].includes(bucket.versioning)) return nothing;
+  if (!canRewind(bucket)) return nothing;
   return button("Restore to a time", () => rewindDialog(bucket, prefix).then(reload), {
     style: "small",
   });
@@ -29,9 +34,13 @@ export function rewindButton(bucket, prefix, reload) {
  * @param {Bucket} bucket
  * @param {string} prefix
  * @param {() => unknown} reload
+ * @returns {(import("../../ui/menu.js").Action | false)[]}
  */
-export function folderHistoryButtons(bucket, prefix, reload) {
-  if (bucket.versioning === "unversioned") return nothing;
+export function folderHistoryActions(bucket, prefix, reload) {
   const open = () => location.assign(trashLink(bucket.name, prefix));
-  return [button("Trash", open, { style: "small" }), rewindButton(bucket, prefix, reload)];
+  const rewind = () => rewindDialog(bucket, prefix).then(reload);
+  return [
+    bucket.versioning !== "unversioned" && { label: "Deleted files", icon: "trash", run: open },
+    canRewind(bucket) && { label: "Restore to a time", icon: "restore", run: rewind },
+  ];
 }

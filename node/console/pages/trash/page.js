@@ -102,9 +102,9 @@ function folderView(bucket, prefix, signal) {
 
   return () => html`
     ${pageHeader("Trash", path(bucket, prefix), actions())}
-    <div class="card files">
+    <div class="card files trash">
       <div class="toolbar">
-        <span class="muted">${pages.value && retention(pages.value.settings)}</span>
+        <span class="muted grow">${pages.value && retention(pages.value.settings)}</span>
         <div class="actions">
           ${pages.value && rewindButton(pages.value.settings, prefix, pages.first)}
           ${iconButton("refresh", "Refresh", pages.reload)}

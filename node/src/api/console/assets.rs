@@ -137,6 +137,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "ui/elements.js",
     "ui/forms.js",
     "ui/icons.js",
+    "ui/menu.js",
     "ui/passwords.js",
     "ui/table.js",
     "ui/toast.js",
