@@ -224,7 +224,7 @@ pub(crate) struct Allowance {
     /// Let anyone download its objects over S3 and from the website, but not list them
     #[arg(long, group = "audience")]
     public: bool,
-    /// Let this user list and download its objects
+    /// Let this user list and download its objects and their versions
     #[arg(long, value_name = "NAME", group = "audience", value_parser = identifier)]
     pub(crate) user: Option<String>,
     /// Also let the user upload and delete

@@ -147,14 +147,14 @@ fn allow_adds_statements_for_exactly_one_folder() {
     };
     assert_eq!((kept, policy.get("Version")), (&deny, None));
     assert_eq!(objects["Resource"], "arn:aws:s3:::b/home/ann/*");
-    assert_eq!(objects["Action"][1], "s3:PutObject");
+    assert_eq!(objects["Action"][2], "s3:PutObject");
     assert_eq!(listing["Condition"]["StringLike"]["s3:prefix"], "home/ann/*");
     assert_eq!(
         edited(&policy, "policy rm b --id user:ann:home/ann/"),
         json!({ "Statement": [deny] })
     );
     let reader = edited(&Value::Null, "policy allow b --user ann");
-    assert_eq!(reader["Statement"][0]["Action"], json!(["s3:GetObject"]));
+    assert_eq!(reader["Statement"][0]["Action"], json!(["s3:GetObject", "s3:GetObjectVersion"]));
 
     let f = with("policy", &Value::Null);
     assert_exit(&f.run("bucket policy allow b/press/* --public"), 2, "without them");

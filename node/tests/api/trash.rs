@@ -12,11 +12,15 @@ use super::policy_documents::{allow, document, when};
 
 /// Runs the client, which the workspace builds beside the daemon. Returns its standard output.
 async fn shoal(daemon: &Daemon, arguments: &str, status: i32) -> String {
+    shoal_as(daemon, &daemon.token, arguments, status).await
+}
+
+async fn shoal_as(daemon: &Daemon, token: &str, arguments: &str, status: i32) -> String {
     let (home, url) = (tempfile::tempdir().unwrap(), daemon.guest("GET /").build().unwrap());
     let output = Command::new(Path::new(env!("CARGO_BIN_EXE_shoald")).with_file_name("shoal"))
         .args(arguments.split(' '))
         .env("SHOAL_ENDPOINT", url.url().as_str())
-        .env("SHOAL_TOKEN", &daemon.token)
+        .env("SHOAL_TOKEN", token)
         .env("XDG_CONFIG_HOME", home.path())
         .env_remove("SHOAL_PROFILE")
         .output()
@@ -216,4 +220,21 @@ async fn a_user_who_is_allowed_one_folder_sees_only_its_trash() {
         let restore = json!({ "op": "restore", "key": entry["key"], "version": entry["version"] });
         ann.request("POST trash/docs").json(&restore).expect(status).await;
     }
+}
+
+#[tokio::test]
+async fn a_user_with_one_allowed_folder_renames_edited_files_and_uses_the_trash() {
+    let daemon = &Daemon::start(&[]).await;
+    let ann = daemon.restricted("ann").await;
+    for key in ["ann/draft", "bob/notes"] {
+        daemon.put(&format!("docs/{key}"), "first").await;
+    }
+    shoal(daemon, "bucket policy allow docs/ann/ --user ann --write", 0).await;
+    ann.request("PUT objects/docs/ann/draft").body("second").expect(200).await;
+    let as_ann = async |line, status| shoal_as(daemon, &ann.token, line, status).await;
+    as_ann("mv docs/ann/draft docs/ann/letter", 0).await;
+    as_ann("rm docs/ann/letter", 0).await;
+    as_ann("restore -r docs/ann/", 0).await;
+    assert_eq!(as_ann("cat docs/ann/letter", 0).await, "second");
+    as_ann("ls --deleted docs/bob/", 5).await;
 }

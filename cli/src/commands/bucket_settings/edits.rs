@@ -130,11 +130,13 @@ pub(super) fn statements(allowance: &Allowance) -> Result<Addition, Fault> {
         let statement = json!({ "Effect": "Allow", "Principal": "*", "Action": ["s3:GetObject"], "Resource": objects });
         return Ok(Addition::new(STATEMENTS, id_of("public-read", &prefix), vec![statement]));
     };
-    let mut actions = vec!["s3:GetObject"];
+    // Like a grant, this covers versions. The trash and renaming an edited file need them.
+    let mut actions = vec!["s3:GetObject", "s3:GetObjectVersion"];
     if allowance.write {
         actions.extend([
             "s3:PutObject",
             "s3:DeleteObject",
+            "s3:DeleteObjectVersion",
             "s3:AbortMultipartUpload",
             "s3:ListMultipartUploadParts",
         ]);
@@ -144,7 +146,7 @@ pub(super) fn statements(allowance: &Allowance) -> Result<Addition, Fault> {
     let listing = json!({
         "Effect": "Allow",
         "Principal": principal,
-        "Action": ["s3:ListBucket"],
+        "Action": ["s3:ListBucket", "s3:ListBucketVersions"],
         "Resource": format!("arn:aws:s3:::{bucket}"),
         "Condition": { "StringLike": { "s3:prefix": format!("{prefix}*") } },
     });
