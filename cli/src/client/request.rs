@@ -7,8 +7,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::Fault;
 use protocol::api::ObjectOp;
+use protocol::{Fault, Kind};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -33,6 +33,7 @@ pub(crate) struct ApiRequest {
     timeout: Duration,
     /// How long to retry `Unavailable` errors without a `Retry-After`.
     unavailable_timeout: Duration,
+    has_password: bool,
     /// The operation, for error messages: `read photos/oslo.jpg`.
     pub(crate) operation: String,
 }
@@ -48,6 +49,7 @@ impl ApiRequest {
             body: Bytes::new(),
             timeout: REQUEST_TIMEOUT,
             unavailable_timeout: UNAVAILABLE_TIMEOUT,
+            has_password: false,
             operation: operation.into(),
         }
     }
@@ -138,6 +140,12 @@ impl ApiRequest {
         self
     }
 
+    /// Reports throttling at once. After wrong passwords it lasts longer than a user would wait.
+    pub(crate) const fn with_password(mut self) -> Self {
+        self.has_password = true;
+        self
+    }
+
     /// Returns the request to `peer`, without a body.
     pub(crate) fn build(&self, endpoints: &Endpoints, peer: &Endpoint) -> RequestBuilder {
         let mut url = peer.url_of(&format!("api/v1/{}", self.path));
@@ -170,7 +178,14 @@ impl ApiRequest {
         if self.method != Method::GET {
             request = request.body(self.body.clone());
         }
-        send_request(peer, &self.operation, request, self.timeout).await
+        match send_request(peer, &self.operation, request, self.timeout).await {
+            Err(EndpointError::Response(fault))
+                if self.has_password && fault.kind == Kind::Busy =>
+            {
+                Err(EndpointError::Final(fault))
+            }
+            result => result,
+        }
     }
 
     /// Sends the request with failover, and returns the status and the JSON body.

@@ -106,7 +106,7 @@ async fn set_password(
     let body = SetPassword { password: SecretText(new), current_password: current.map(SecretText) };
     let path = format!("users/{}/password", segment(name));
     let request = ApiRequest::write(Method::PUT, path, format!("set the password of {name}"));
-    request.json(&body).execute(endpoints).await?;
+    request.with_password().json(&body).execute(endpoints).await?;
     done(name, &format!("set the password of {name} and ended their browser sessions"), json)
 }
 

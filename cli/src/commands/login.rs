@@ -84,7 +84,8 @@ async fn exchange_password(
     let label = format!("shoal login on {}", rustix::system::uname().nodename().to_string_lossy());
     let body = Login { user: user.to_owned(), password, label, expires_in_ms: None };
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");
-    let created: Result<SecretDetails, Fault> = request.json(&body).send(&endpoints).await;
+    let created: Result<SecretDetails, Fault> =
+        request.with_password().json(&body).send(&endpoints).await;
     // The client's usual advice after a 401 response is about tokens.
     let advice = format!("; {}", Token::None.rejection(&endpoints.last_used().url_of("")));
     created
