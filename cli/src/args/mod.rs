@@ -236,6 +236,9 @@ pub(crate) enum Command {
     Versions(Versions),
     /// Restore an older version, deleted objects, or the state of a folder at an earlier time
     #[command(
+        override_usage = "shoal restore [OPTIONS] <TARGET> <V>          an older version\n       \
+                          shoal restore [OPTIONS] -r <TARGET>           a deleted file or folder\n       \
+                          shoal restore [OPTIONS] -r <TARGET> --at <TIME>",
         after_help = "Examples:\n  shoal restore photos/oslo.jpg 17\n  shoal restore -r photos/2024/\n  \
                       shoal restore -r photos --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
@@ -497,6 +500,7 @@ mod tests {
             "shoal restore -r b --at 2h",
             "shoal ls --deleted",
             "shoal bucket set b --keep-deleted 30",
+            "shoal share create b/k --expires 7",
             "shoal tag b/k novalue",
             "shoal lock n make",
             "shoal lock n --ttl 0 -- make",

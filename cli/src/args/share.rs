@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::target::BucketPrefix;
-use super::value::{bytes, duration, identifier};
+use super::value::{bytes, identifier};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
@@ -39,7 +39,7 @@ pub(crate) struct NewShare {
     #[arg(value_name = "TARGET")]
     pub(crate) target: BucketPrefix,
     /// Lifetime, such as 12h or 7d [default: no expiry]
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,
     /// Require a password, which is read from a hidden prompt or from standard input
     #[arg(long)]
@@ -56,4 +56,10 @@ pub(crate) struct NewShare {
     /// The link's purpose, which visitors do not see
     #[arg(long, value_name = "TEXT")]
     pub(crate) label: Option<String>,
+}
+
+/// The unit is required, because a user who types `7` means days and not seconds.
+fn lifetime(text: &str) -> Result<Duration, String> {
+    protocol::duration::parse(text)
+        .ok_or_else(|| "expected a duration with a unit, such as 12h or 7d".to_owned())
 }

@@ -60,7 +60,8 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
         None => (plan_for_trash(endpoints, target).await?, Vec::new()),
     };
     if args.at.is_none() && restores.is_empty() {
-        let reason = "the trash holds nothing there; --at TIME also undoes renames and overwrites";
+        let reason = "the trash holds nothing there; in a bucket that keeps versions, --at TIME \
+                      also undoes renames and overwrites";
         return Err(fault(Kind::NotFound, reason).into());
     }
     let runner = Runner { endpoints, args, json, report: Report::new(true) };
@@ -89,6 +90,9 @@ async fn plan_for_trash(
 ) -> Result<Vec<Change>, Fault> {
     let entries = trash::entries(endpoints, target, true).await?.into_iter();
     let changes = entries.filter_map(|entry| {
+        if entry.version.is_none() {
+            output::warning(&format!("{}/{} has no version left", target.bucket, entry.key));
+        }
         Some((entry.key.clone(), TrashRequest::Restore { key: entry.key, version: entry.version? }))
     });
     Ok(changes.collect())
@@ -111,6 +115,11 @@ async fn plan_for_time(
     let mut steps: Vec<RestoreStep> = pages.into_iter().flat_map(|page| page.steps).collect();
     steps.retain(|step| trash::covers(target, *recursive, &step.key));
     steps.dedup_by(|one, other| one.key == other.key);
+    if steps.is_empty() {
+        output::warning(&format!(
+            "nothing in {target} has changed since then, or it does not exist"
+        ));
+    }
     let (mut restores, mut deletes) = (Vec::new(), Vec::new());
     for RestoreStep { key, action, current } in steps {
         let request = TrashRequest::Revert { key: key.clone(), at: at.utc(), current };

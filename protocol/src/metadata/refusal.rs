@@ -447,9 +447,9 @@ const fn bounded(what: Bounded) -> &'static str {
 const fn quota_advice(quota: Quota) -> &'static str {
     match quota {
         Quota::Bytes => {
-            "bytes, which also counts old versions, deleted objects in their grace period and \
-             unfinished multipart uploads; list a key's versions with `shoal versions` and free \
-             them with `shoal rm --version`, or raise the quota with `shoal bucket set --quota`"
+            "bytes, which also counts old versions, deleted objects in the trash and unfinished \
+             multipart uploads; raise the quota with `shoal bucket set --quota`, or remove data \
+             permanently with `shoal rm --deleted` or `shoal rm --version`"
         }
         Quota::Objects => {
             "objects; remove objects, or raise the quota with `shoal bucket set --quota-objects`"
