@@ -79,6 +79,7 @@ impl Step<'_> {
         self.delete_s3_bucket(name)?;
         self.delete_bucket_class(name)?;
         self.delete_bucket_trash(name)?;
+        self.delete_notification_rules(name)?;
         self.delete(keys::public_bucket(name));
         self.delete(keys::bucket_scan(name));
         self.delete(keys::bucket(name));

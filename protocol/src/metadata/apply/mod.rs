@@ -15,6 +15,7 @@ mod clock;
 mod cluster;
 mod control;
 mod due;
+mod events;
 mod grant;
 mod group;
 mod history;
@@ -22,6 +23,7 @@ mod leases;
 mod lock;
 mod login;
 mod member;
+mod notification;
 mod object;
 mod pin;
 mod public_bucket;
@@ -51,6 +53,7 @@ use super::s3::{Attributes, S3Op};
 use super::source::{Draft, Source, SourceError};
 use super::table::corrupt;
 use crate::limits::REQUESTS_REMEMBERED;
+use events::Cause;
 use step::{Step, Stop};
 
 pub use access::may_write;
@@ -203,6 +206,7 @@ impl Step<'_> {
             return self.create_cluster(&command.op);
         }
         self.is_s3 = is_s3_write(&command.op);
+        self.cause = Cause::of(&command.op);
         self.authenticate(&command.actor)?;
         let outcome = self.dispatch(command)?;
         self.settle_quotas(&command.op)?;
@@ -283,6 +287,7 @@ impl Step<'_> {
             Op::Group(op) => self.change_group(op),
             Op::Setting(op) => self.setting(op),
             Op::Trash(op) => self.trash(op),
+            Op::Notification(op) => self.notification(op),
         }
     }
 }

@@ -4,11 +4,13 @@
 //! Checks run in this order: existence, permission, precondition, upload, quotas.
 
 use super::authorize::on_object;
+use super::events::tagging;
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::limits::MATCH_TAGS_MAX;
 use crate::metadata::command::{Match, ObjectName, Op, Precondition, Tag};
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
+use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::policy::{self, Acl, Action};
 use crate::metadata::refusal::Refusal;
@@ -73,6 +75,7 @@ impl Step<'_> {
         let version = self.version_of(record, Some(new));
         self.add_version(&record.name, key, &version, attributes)?;
         self.check_quotas(record)?;
+        self.notify_created(&record.name, key, &version)?;
         let (version, modified) = (self.index, self.at);
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
     }
@@ -96,6 +99,7 @@ impl Step<'_> {
     pub(super) fn mark_deleted(&mut self, record: &Bucket, key: &ObjectKey) -> Result<u64, Stop> {
         let marker = self.version_of(record, None);
         self.add_version(&record.name, key, &marker, Attributes::default())?;
+        self.notify_deleted(&record.name, key, &marker)?;
         Ok(marker.version)
     }
 
@@ -130,6 +134,7 @@ impl Step<'_> {
         if self.is_locked(bucket, key, version)? {
             return Err(S3Refusal::Locked.into());
         }
+        self.notify_removing(bucket, key, &found)?;
         self.remove_version(bucket, key, &found, Release::AfterGrace)?;
         Ok(Outcome::Deleted { version: Some(version) })
     }
@@ -240,6 +245,11 @@ impl Step<'_> {
         }
         let Content { root, size, .. } = new.content;
         let version = self.version_of(&record, Some(new));
+        let events = [
+            (current.content != version.content).then_some(EventKind::Copy),
+            (current.tags != version.tags).then(|| tagging(&version.tags)),
+            (current.public != version.public).then_some(EventKind::PutAcl),
+        ];
         let (version, replaced) = if self.is_unchanged(&current, &version)? {
             (current, None)
         } else if (&current.content, &current.tags) == (&version.content, &version.tags)
@@ -254,6 +264,9 @@ impl Step<'_> {
             self.amend_version(bucket, key, &current, &version)?;
             (version, Some(current.version))
         };
+        for kind in events.into_iter().flatten() {
+            self.notify(kind, bucket, key, Some(&version))?;
+        }
         let ObjectVersion { version, modified, .. } = version;
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
     }

@@ -9,6 +9,7 @@ use crate::metadata::clock::VersionTimes;
 use crate::metadata::command::{ObjectName, Precondition};
 use crate::metadata::keys;
 use crate::metadata::level::FeatureLevel;
+use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
 use crate::metadata::s3::{Attributes, Version, VersionId, Versioning, query};
@@ -42,6 +43,7 @@ impl Step<'_> {
                 self.record_move(from, to, &history)?;
                 let older = self.take_history(from, history)?;
                 self.merge_history(to, older)?;
+                self.notify(EventKind::Delete, &from.bucket, &from.key, None)?;
             }
             None => _ = self.mark_deleted(&source, &from.key)?,
         }

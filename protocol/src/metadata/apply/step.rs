@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::ApplyError;
+use super::events::Cause;
 use crate::WallTime;
 use crate::metadata::access::Access;
 use crate::metadata::accounts::{self, AccountRefusal};
@@ -78,6 +79,7 @@ pub(super) struct Step<'a> {
     pub(super) client: Arc<RequestContext>,
     /// Whether the command is an S3 request on an object.
     pub(super) is_s3: bool,
+    pub(super) cause: Cause,
 }
 
 impl<'a> Step<'a> {
@@ -93,6 +95,7 @@ impl<'a> Step<'a> {
             principal: None,
             client: Arc::default(),
             is_s3: false,
+            cause: Cause::Upload,
         }
     }
 

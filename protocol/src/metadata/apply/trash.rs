@@ -126,6 +126,7 @@ impl Step<'_> {
             self.remove_version(bucket, key, marker, Release::AfterGrace)?;
         }
         self.check_quotas(&record)?;
+        self.notify_created(bucket, key, &old)?;
         Ok(Outcome::Written(Written {
             version,
             root,
@@ -152,6 +153,10 @@ impl Step<'_> {
             if self.is_locked(bucket, key, version.version)? {
                 return Err(S3Refusal::Locked.into());
             }
+        }
+        // The step that removes the marker reports the whole purge.
+        if let Some(marker) = versions.first().filter(|_| versions.len() <= PURGE_STEP) {
+            self.notify_removing(bucket, key, marker)?;
         }
         let (removed, is_done) =
             self.drop_deleted(bucket, key, &versions, PURGE_STEP, Release::AfterGrace)?;

@@ -4,6 +4,7 @@ use crate::metadata::apply::authorize::on_object;
 use crate::metadata::apply::check;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::{ObjectName, Precondition};
+use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::policy::Action;
 use crate::metadata::refusal::Refusal;
@@ -44,6 +45,8 @@ impl Step<'_> {
         attributes.metadata = metadata.clone();
         attributes.id.get_or_insert(VersionId(current.version));
         self.store_attributes(bucket, key, &amended, &attributes)?;
+        // An S3 client replaces metadata by copying an object onto itself.
+        self.notify(EventKind::Copy, bucket, key, Some(&amended))?;
         Ok(Outcome::Written(Written {
             version,
             modified,

@@ -1,6 +1,7 @@
 //! Writes, changes, deletes and expires versions for the S3 API.
 
 use crate::metadata::apply::authorize::on_object;
+use crate::metadata::apply::events::tagging;
 use crate::metadata::apply::object::NewVersion;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::apply::upload::Release;
@@ -8,6 +9,7 @@ use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::keys;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
+use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Action, Rights};
 use crate::metadata::query::{Liveness, liveness};
@@ -133,6 +135,7 @@ impl Step<'_> {
             {
                 return Err(S3Refusal::Locked.into());
             }
+            self.notify_removing(bucket, key, &found.object)?;
             self.remove_version(bucket, key, &found.object, Release::AfterGrace)?;
             return self.info(bucket, &found);
         }
@@ -182,8 +185,12 @@ impl Step<'_> {
         if acl != Acl::Private {
             self.check_publishable(bucket, key, found.object.version)?;
         }
+        let is_changed = found.attributes.acl() != acl;
         found.attributes.set_acl(acl);
         self.store_attributes(bucket, key, &found.object, &found.attributes)?;
+        if is_changed {
+            self.notify(EventKind::PutAcl, bucket, key, Some(&found.object))?;
+        }
         self.info(bucket, &found)
     }
 
@@ -249,6 +256,9 @@ impl Step<'_> {
         }
         self.store_attributes(bucket, key, &found.object, &found.attributes)?;
         if let VersionChange::Tags(tags) = change {
+            if *tags != found.object.tags {
+                self.notify(tagging(tags), bucket, key, Some(&found.object))?;
+            }
             let tagged = ObjectVersion { tags: tags.clone(), ..found.object.clone() };
             if self.current(bucket, key)?.is_some_and(|current| current.version == number) {
                 // Search, the catalog and native preconditions detect changes by version number.
@@ -291,6 +301,7 @@ impl Step<'_> {
             let record = self.bucket(bucket)?;
             self.mark_deleted(&record, key)?;
         } else if (number != newest || latest.len() == 1) && !self.is_locked(bucket, key, number)? {
+            self.notify_removing(bucket, key, &version)?;
             self.remove_version(bucket, key, &version, Release::AfterGrace)?;
         }
         Ok(())
