@@ -53,6 +53,8 @@ pub enum Bug {
     TrustWallClock,
     /// A conversion releases the replicas once enough fragments for a read are stored.
     ReleaseEarly,
+    /// The leader removes events from an outbox although their request failed.
+    AckBeforeDelivery,
 }
 
 /// A set of bugs, empty by default.

@@ -109,6 +109,23 @@ groups:
           summary: Cluster {{ $labels.cluster }} cannot finish converting a bucket to its storage class
           description: Run `shoal doctor`, and read the leader's log if it names no cause.
 
+      - alert: ShoalWebhookBacklog
+        expr: max by (cluster) (shoal_webhook_backlog_age_seconds{job="shoal"}) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has events that have waited over 15 minutes for a webhook
+          description: Run `shoal doctor` as an administrator to see which webhook fails, and why.
+
+      - alert: ShoalWebhookEventsDropped
+        expr: max by (cluster) (shoal_webhook_dropped_events{job="shoal"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} dropped events because a webhook's backlog was full
+          description: Have the receiver list its buckets again, then run `shoal webhook set NAME --reset-dropped`.
+
       - alert: ShoalCorruptBlocks
         expr: increase(shoal_store_corrupt_blocks_total{job="shoal"}[1h]) > 0
         labels:

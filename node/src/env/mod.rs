@@ -12,8 +12,10 @@ mod memory;
 mod net;
 pub mod real;
 mod values;
+mod webhook;
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::{Fault, Instant, Kind, Prng, WallTime};
@@ -30,6 +32,8 @@ pub use net::{
     NetEvent,
 };
 pub use values::ValueCipher;
+pub use webhook::WebhookClient;
+pub(crate) use webhook::check_webhook;
 
 /// The most bytes that are hashed on an async thread.
 const INLINE_HASH_BYTES_MAX: usize = 32 << 10;
@@ -108,6 +112,11 @@ pub trait Env: Clone + Send + Sync + 'static {
     fn net(&self) -> &Self::Net;
 
     fn disk(&self) -> &Self::Disk;
+
+    /// Returns the client that posts events to webhooks. Without one, this peer delivers none.
+    fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        None
+    }
 
     /// Returns whether this peer encrypts its data at rest.
     fn is_encrypted(&self) -> bool {

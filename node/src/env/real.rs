@@ -13,7 +13,8 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use super::Env;
+use super::webhook::HttpWebhooks;
+use super::{Env, WebhookClient};
 use crate::disk::RealDisk;
 use crate::net::RealNet;
 
@@ -35,6 +36,7 @@ struct Shared {
     compute: Semaphore,
     seeds: Mutex<Prng>,
     failed: CancellationToken,
+    webhooks: Arc<dyn WebhookClient>,
 }
 
 impl RealEnv {
@@ -49,6 +51,7 @@ impl RealEnv {
             compute: Semaphore::new(COMPUTE_MAX),
             seeds: Mutex::new(Prng::new(u64::from_le_bytes(seed))),
             failed,
+            webhooks: Arc::new(HttpWebhooks::default()),
         };
         Self { shared: Arc::new(shared), net, disk }
     }
@@ -126,5 +129,9 @@ impl Env for RealEnv {
 
     fn disk(&self) -> &RealDisk {
         &self.disk
+    }
+
+    fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        Some(Arc::clone(&self.shared.webhooks))
     }
 }

@@ -35,6 +35,9 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.class_scan", while_leading(meta.clone(), super::class_scan::run));
     meta.env().spawn("meta.usage_count", while_leading(meta.clone(), super::usage_count::run));
     meta.env().spawn("meta.quiet", while_leading(meta.clone(), pause::watch));
+    if meta.env().webhooks().is_some() {
+        meta.env().spawn("meta.webhooks", while_leading(meta.clone(), super::webhooks::deliver));
+    }
 }
 
 /// Runs `work` during each term in which this peer leads, and cancels it when that ends.

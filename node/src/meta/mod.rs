@@ -52,6 +52,7 @@ mod timeouts;
 mod types;
 mod usage_count;
 mod watch;
+mod webhooks;
 
 pub use crate::compat::names::meta::*;
 pub use crate::compat::planted::MetaPlanted as Planted;

@@ -35,6 +35,7 @@ mod status;
 mod trash;
 mod upload_parts;
 mod user_metadata;
+mod webhook;
 
 use core::time::Duration;
 
@@ -90,6 +91,7 @@ pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{RestorePlan, RestoreStep, TrashEntry, TrashList, TrashRequest};
 pub use upload_parts::{JoinParts, UploadedPart};
 pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
+pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};
 
 /// An error, as a problem document (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -155,6 +155,7 @@ impl AuditEntry {
             Op::Login(op) => op.describe(),
             Op::Group(op) => op.describe(),
             Op::Share(op) => op.describe(id),
+            Op::Notification(op) => op.describe(),
             _ => ("other", "unknown action".to_owned()),
         }
     }

@@ -572,4 +572,6 @@ pub enum Op {
     Group(super::accounts::GroupOp),
     /// Share links, and uploads through them.
     Share(super::share::ShareOp),
+    /// Webhooks, notification rules and deliveries.
+    Notification(super::notification::NotificationOp),
 }

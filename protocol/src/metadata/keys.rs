@@ -95,6 +95,7 @@ pub(super) mod table {
     pub(crate) const ENCRYPTION: u8 = b'&';
     pub(crate) const IDENTITY: u8 = b'$';
     pub(crate) const TRASH: u8 = b'^';
+    pub(crate) const NOTIFICATION: u8 = b'!';
 }
 
 /// Room for most keys, so that adding their parts does not reallocate.

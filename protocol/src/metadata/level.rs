@@ -82,7 +82,7 @@ impl Op {
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,
-            Self::Share(_) => FeatureLevel::DATA_SAFETY,
+            Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }
     }

@@ -23,6 +23,7 @@ mod keys;
 mod lease;
 mod level;
 mod name;
+pub mod notification;
 mod outcome;
 pub mod policy;
 mod principal;

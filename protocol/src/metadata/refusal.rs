@@ -411,6 +411,9 @@ pub enum Refusal {
     /// A reason that is specific to share links.
     #[error(transparent)]
     Share(super::share::ShareRefusal),
+    /// A reason that is specific to webhooks.
+    #[error(transparent)]
+    Notification(super::notification::NotificationRefusal),
 }
 
 fn needed(need: &Need) -> String {
@@ -472,6 +475,7 @@ impl Refusal {
             Self::NotFounded => Kind::Unavailable,
             Self::S3(refusal) => refusal.kind(),
             Self::Share(refusal) => refusal.kind(),
+            Self::Notification(refusal) => refusal.kind(),
             Self::Account(refusal) => refusal.kind(),
             Self::Setting(refusal) => refusal.kind(),
             Self::Invalid { .. } | Self::HoldsLock { .. } => Kind::Invalid,

@@ -2,7 +2,7 @@
 #![no_main]
 
 use protocol::api::documents::{
-    CorsDocument, LifecycleDocument, ObjectLockDocument, WebsiteDocument, parse,
+    CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, WebsiteDocument, parse,
 };
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
@@ -16,6 +16,11 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         let shown = LifecycleDocument::of(rules.clone(), |_| "2030-01-01".to_owned());
         let again = shown.and_then(|shown| shown.into_rules().ok()).unwrap_or_default();
         assert!(again.iter().map(|rule| &rule.filter).eq(rules.iter().map(|rule| &rule.filter)));
+    }
+    if let Ok(rules) = parse(text).and_then(NotificationDocument::into_rules) {
+        rules.iter().for_each(|rule| drop(rule.webhook()));
+        let shown = NotificationDocument::of(rules.clone()).unwrap_or_default();
+        assert_eq!(shown.into_rules(), Ok(rules));
     }
     drop(parse(text).and_then(ObjectLockDocument::into_retention));
 });

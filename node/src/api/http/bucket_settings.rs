@@ -9,11 +9,12 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use protocol::api::documents::{
-    self, CorsDocument, LifecycleDocument, ObjectLockDocument, PolicySummary,
+    self, CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, PolicySummary,
     PublicAccessBlockDocument, VersioningDocument, WebsiteDocument,
 };
 use protocol::api::s3::Rejection;
 use protocol::limits::POLICY_BYTES_MAX;
+use protocol::metadata::notification::{self, NotificationOp, Rule};
 use protocol::metadata::policy::{self, Action, Operation, Rights};
 use protocol::metadata::s3::{BucketChange, S3Op, query};
 use protocol::metadata::{BucketName, BucketSetting, Op, SettingOp, Source, SourceError};
@@ -41,6 +42,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(versioning, set_versioning))
         .routes(routes!(lifecycle, set_lifecycle, remove_lifecycle))
         .routes(routes!(cors, set_cors, remove_cors))
+        .routes(routes!(show_notification, set_notification, remove_notification))
         .routes(routes!(object_lock, set_object_lock, remove_object_lock))
         .routes(routes!(block, set_block, remove_block))
         .routes(routes!(website, set_website, remove_website))
@@ -101,6 +103,11 @@ impl Target {
 
     async fn set(&self, setting: BucketSetting) -> Changed {
         self.propose(self.op_of(setting)).await
+    }
+
+    async fn notify(&self, rules: Vec<Rule>) -> Changed {
+        let bucket = self.name.clone();
+        self.propose(Op::Notification(NotificationOp::SetRules { bucket, rules })).await
     }
 
     fn op_of(&self, setting: BucketSetting) -> Op {
@@ -175,6 +182,29 @@ async fn set_cors(target: Target, body: Body) -> Changed {
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/cors", responses((status = 204)))]
 async fn remove_cors(target: Target) -> Changed {
     target.configure(BucketChange::Cors(Vec::new())).await
+}
+
+/// Returns a bucket's notification rules, or null.
+#[utoipa::path(get, path = "/api/v1/buckets/{name}/notification", responses((status = 200, body = Option<NotificationDocument>)))]
+async fn show_notification(target: Target) -> Shown<NotificationDocument> {
+    let read = |state: &dyn Source, name: &BucketName| {
+        Ok(NotificationDocument::of(notification::query::rules(state, name)?))
+    };
+    target.read(Action::GetBucketNotification, read).await.map(Json)
+}
+
+/// Replaces a bucket's notification rules. They apply to later changes.
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/notification", request_body = NotificationDocument,
+    responses((status = 204)))]
+async fn set_notification(target: Target, body: Body) -> Changed {
+    let rules = target.parse(body, NotificationDocument::into_rules).await?;
+    target.notify(rules).await
+}
+
+/// Removes a bucket's notification rules. Earlier events are still delivered.
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/notification", responses((status = 204)))]
+async fn remove_notification(target: Target) -> Changed {
+    target.notify(Vec::new()).await
 }
 
 /// Returns a bucket's object lock and default retention, or null.

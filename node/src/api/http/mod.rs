@@ -49,6 +49,7 @@ mod trash;
 mod user_metadata;
 mod users;
 mod visitor;
+mod webhooks;
 mod zip;
 
 use std::net::SocketAddr;
@@ -203,6 +204,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(invitations::routes())
         .merge(browser_sessions::routes())
         .merge(groups::routes())
+        .merge(webhooks::routes())
         .routes(routes!(quotas::show, quotas::set))
         .routes(routes!(grants::list))
         .routes(routes!(grants::set, grants::revoke))

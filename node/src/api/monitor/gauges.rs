@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use protocol::api::{DiskStatus, Peer, RepairStatus};
 
 use super::process::ProcessUsage;
-use super::{LOCAL_TIMEOUT, Monitor, classes, cluster};
+use super::{LOCAL_TIMEOUT, Monitor, classes, cluster, webhooks};
 use crate::env::{Disk, Env};
 use crate::store::DiskReport;
 
@@ -36,6 +36,7 @@ impl Monitor {
         if let Ok(cluster) = cluster {
             register_members(shoal, &cluster.peers);
             classes::register(shoal, node, &cluster.peers, repair.as_ref().ok()).await;
+            webhooks::register(shoal, node).await;
         }
         register_disks(shoal, &disks);
         if let Some(Ok(space)) = metadata_space {

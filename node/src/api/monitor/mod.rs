@@ -11,6 +11,7 @@ mod quorum;
 mod requests;
 mod sampler;
 mod snapshot;
+mod webhooks;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,8 +7,8 @@ use s3s::{S3, S3Request, S3Response, S3Result};
 
 use super::call::Call;
 use super::ops::{
-    acl, bucket, complete, copy, cors, delete, lifecycle, list, lock, multipart, policy, read,
-    settings, tagging, unconfigured, write,
+    acl, bucket, complete, copy, cors, delete, lifecycle, list, lock, multipart, notification, policy,
+    read, settings, tagging, unconfigured, write,
 };
 use super::{details, encryption, scope};
 use crate::env::real::RealEnv;
@@ -107,6 +107,9 @@ operations! {
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = cors::set, PutBucketCors;
     delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput = cors::clear, PutBucketCors;
 
+    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput = notification::get, GetBucketNotification;
+    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput = notification::set, PutBucketNotification;
+
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput = policy::get, GetBucketPolicy;
     put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput = policy::set, PutBucketPolicy;
     delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput = policy::clear, DeleteBucketPolicy;
@@ -127,7 +130,6 @@ operations! {
 
     get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput = unconfigured::empty, GetBucketLocation;
     get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput = unconfigured::empty, GetBucketLocation;
-    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput = unconfigured::empty, GetBucketLocation;
     get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput = unconfigured::payment, GetBucketLocation;
     get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput = unconfigured::replication, GetBucketLocation;
     list_bucket_inventory_configurations(ListBucketInventoryConfigurationsInput) -> ListBucketInventoryConfigurationsOutput = unconfigured::inventories, GetBucketLocation;

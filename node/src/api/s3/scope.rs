@@ -54,6 +54,7 @@ fn parameters(operation: &str) -> &'static [&'static str] {
         "PutBucketOwnershipControls" | "DeleteBucketOwnershipControls" => &["ownershipControls"],
         "PutBucketEncryption" | "DeleteBucketEncryption" => &["encryption"],
         "PutBucketWebsite" | "DeleteBucketWebsite" => &["website"],
+        "PutBucketNotificationConfiguration" => &["notification"],
         "PutBucketVersioning" => &["versioning"],
         "PutObjectLockConfiguration" => &["object-lock"],
         _ => &[],

@@ -7,6 +7,7 @@ mod access;
 mod cors;
 mod lifecycle;
 mod lock;
+mod notification;
 mod website;
 
 use serde::de::DeserializeOwned;
@@ -22,6 +23,9 @@ pub use lifecycle::{
     LifecycleFilter, LifecycleRuleDocument, TagCondition,
 };
 pub use lock::{DefaultRetentionDocument, ObjectLockDocument, ObjectLockRule, VersioningDocument};
+pub use notification::{
+    KeyFilter, KeyFilterRule, NotificationDocument, NotificationFilter, NotificationRuleDocument,
+};
 pub use website::{
     RedirectAll, RedirectCondition, RedirectTarget, RoutingRuleDocument, WebsiteDocument,
     WebsiteError, WebsiteIndex,

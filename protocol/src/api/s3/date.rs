@@ -20,6 +20,16 @@ pub fn parse_date(text: &str) -> Option<WallTime> {
     Some(WallTime::from_unix_millis(seconds.unsigned_abs() * 1000))
 }
 
+/// Formats a time as S3's event messages do: `2013-05-24T00:00:00.000Z`.
+pub(crate) fn extended_format(time: WallTime) -> String {
+    let mut text = basic_format(time);
+    text.insert_str(15, &format!(".{:03}", time.as_unix_millis() % 1000));
+    for (position, separator) in [(13, ':'), (11, ':'), (6, '-'), (4, '-')] {
+        text.insert(position, separator);
+    }
+    text
+}
+
 /// Formats a time as Signature Version 4 does: `20130524T000000Z`.
 pub(super) fn basic_format(time: WallTime) -> String {
     let seconds = i64::try_from(time.as_unix_millis() / 1000).unwrap_or(0).min(SECONDS_MAX);

@@ -25,6 +25,7 @@ mod v2;
 mod v4;
 
 pub use body::{BodyDecoder, Trailers};
+pub(crate) use date::extended_format;
 pub use date::parse_date;
 pub use form::{Form, FormReader};
 pub use head::{Head, encode_path, encode_query, parse_query};

@@ -92,6 +92,8 @@ actions! {
     PutEncryptionConfiguration: Manage,
     PutBucketOwnershipControls: Manage,
     PutBucketPublicAccessBlock: Manage,
+    GetBucketNotification: Read,
+    PutBucketNotification: Manage,
 }
 
 impl Action {

@@ -62,6 +62,7 @@ const DOCUMENTS: &[(&str, &[Element])] = &[
         ],
     ),
     ("Delete", &[("Object", Repeated, Elements(DELETED_OBJECT)), ("Quiet", Optional, Text)]),
+    ("NotificationConfiguration", NOTIFICATION),
     ("LegalHold", &[("Status", Required, Text)]),
     ("LifecycleConfiguration", &[("Rule", Repeated, Elements(LIFECYCLE_RULE))]),
     (
@@ -150,6 +151,23 @@ const ROUTING_RULE: &[Element] = &[
         ]),
     ),
 ];
+
+const NOTIFICATION: &[Element] = &[
+    ("QueueConfiguration", Repeated, Elements(QUEUE)),
+    ("TopicConfiguration", Repeated, Unsupported),
+    ("CloudFunctionConfiguration", Repeated, Unsupported),
+    ("EventBridgeConfiguration", Optional, Unsupported),
+];
+
+const QUEUE: &[Element] = &[
+    ("Id", Optional, Text),
+    ("Queue", Required, Text),
+    ("Event", Repeated, Text),
+    ("Filter", Optional, Elements(&[("S3Key", Optional, Elements(KEY_FILTER))])),
+];
+
+const KEY_FILTER: &[Element] =
+    &[("FilterRule", Repeated, Elements(&[("Name", Required, Text), ("Value", Required, Text)]))];
 
 const CORS_RULE: &[Element] = &[
     ("ID", Optional, Text),

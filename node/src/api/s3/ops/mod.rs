@@ -11,6 +11,7 @@ pub(super) mod lifecycle;
 pub(super) mod list;
 pub(super) mod lock;
 pub(super) mod multipart;
+pub(super) mod notification;
 pub(super) mod policy;
 pub(super) mod read;
 pub(super) mod settings;
