@@ -155,9 +155,10 @@ pub(crate) enum Command {
                       left alone, and different ones are replaced only with --force."
     )]
     Download(Download),
-    /// Sync a local directory and a remote folder, transferring only what differs
+    /// Sync a local directory and a remote folder, or two remote folders, transferring only what differs
     #[command(
         after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
+                      shoal sync shoal://photos shoal://photos --from-profile home --to-profile away\n  \
                       shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
                       The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
                       compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \

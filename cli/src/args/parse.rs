@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 
-use super::{Action, Cli, LocalCommand};
+use super::{Action, Cli, Command, LocalCommand};
 
 /// Commands, each with the names that other tools use for it.
 const SYNONYMS: [(&str, &[&str]); 13] = [
@@ -40,8 +40,10 @@ pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
         Action::Local(LocalCommand::Login { urls, .. }) => Some(urls),
         Action::Local(_) | Action::Remote(_) => None,
     };
+    let has_sync_profiles = matches!(&cli.action, Action::Remote(command)
+        if matches!(&**command, Command::Sync(sync) if sync.has_profile_for_each_remote()));
     // `--profile` selects a cluster, so variables exported for another one must not redirect it.
-    let ignore_variables = is_flag("profile") && login_urls.is_none();
+    let ignore_variables = has_sync_profiles || (is_flag("profile") && login_urls.is_none());
     for (id, value) in [
         ("token", &mut common.token),
         ("profile", &mut common.profile),

@@ -9,6 +9,7 @@ pub(crate) mod origin;
 pub(crate) mod profile;
 pub(crate) mod request;
 pub(crate) mod response;
+pub(crate) mod sides;
 pub(crate) mod status;
 mod tls;
 pub(crate) mod token;

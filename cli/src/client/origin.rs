@@ -17,7 +17,7 @@ pub(crate) enum Origin<'a> {
 }
 
 impl Origin<'_> {
-    pub(super) fn apply(self, request: ApiRequest) -> ApiRequest {
+    pub(crate) fn apply(self, request: ApiRequest) -> ApiRequest {
         let Self::Object(name, version) = self else { return request };
         let object = format!("{}/{}", segment(&name.bucket), segment(&name.key));
         let request = request.header(OBJECT_HEADER, object);

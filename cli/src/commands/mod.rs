@@ -51,6 +51,9 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
     let options = &cli.common;
     match &cli.action {
         Action::Remote(command) => {
+            if let Command::Sync(args) = &**command {
+                return Box::pin(sync::run(options, args)).await;
+            }
             remote(&profile::endpoints(options)?, command, options.json).await
         }
         Action::Local(LocalCommand::Login { user, .. }) => {
@@ -75,7 +78,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
     match command {
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
-        Command::Sync(args) => sync::run(endpoints, args, json).await,
+        Command::Sync(_) => unreachable!("a sync chooses the endpoints of each side"),
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,

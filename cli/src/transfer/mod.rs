@@ -10,6 +10,7 @@ pub(crate) mod filter;
 mod guard;
 mod journal;
 mod lease;
+pub(crate) mod mirror;
 pub(crate) mod partial;
 pub(crate) mod preserve;
 pub(crate) mod pull;

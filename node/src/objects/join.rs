@@ -45,7 +45,7 @@ pub(crate) async fn join_parts<E: Env>(
         let (mut builder, mut is_ended, mut blocks) = (FileBuilder::new(), false, 0_u64);
         for &(root, size) in parts {
             if let Some(user) = &confined {
-                require_uploaded(context, user, root, None).await?;
+                require_uploaded(context, user, root, None, None).await?;
             }
             let mut nodes = Vec::new();
             for (cid, bytes_len) in leaves(context, root, size).await? {

@@ -20,7 +20,7 @@ use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
 use super::idempotency::request_of;
 use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
-use super::provenance::require_uploaded;
+use super::provenance::{Base, require_uploaded};
 use super::quota::UploadMeter;
 use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
@@ -158,6 +158,17 @@ pub async fn refer<E: Env>(
     request: RequestId,
     op: Op,
 ) -> Result<Outcome, Fault> {
+    refer_with_base(context, actor, request, op, None).await
+}
+
+/// Like [`refer`], and also accepts the blocks of `base`, which the actor must be allowed to read.
+pub(crate) async fn refer_with_base<E: Env>(
+    context: &ObjectContext<E>,
+    actor: Actor,
+    request: RequestId,
+    op: Op,
+    base: Option<Base>,
+) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &RequestParams::Change(&op))?;
     let (user, client) = (actor.user().cloned(), write::client_of(context));
     let read = move |state: &dyn Source| {
@@ -177,10 +188,16 @@ pub async fn refer<E: Env>(
                 let (user, root) = (&principal.user().name, reference.root);
                 let meter = UploadMeter::of(context, &actor, reference.upload).await?;
                 let metered = meter.as_ref().map(|_| reference.upload);
-                let shared = require_uploaded(context, user, root, metered).await?;
-                // Otherwise ending the other uploads would leave their blocks stored but uncharged.
-                if let Some(meter) = meter.filter(|_| shared > 0) {
-                    meter.charge(root, shared, true).await?;
+                let reused = require_uploaded(context, user, root, metered, base).await?;
+                if let Some(meter) = meter {
+                    // Otherwise deleting the base would leave its blocks stored but uncharged.
+                    if reused.base_bytes > 0 {
+                        meter.charge(root, reused.base_bytes, false).await?;
+                    }
+                    // The same holds for ending the other uploads, which were charged already.
+                    if reused.shared_bytes > 0 {
+                        meter.charge(root, reused.shared_bytes, true).await?;
+                    }
                 }
             }
             adopt(context, reference.upload, reference.root).await

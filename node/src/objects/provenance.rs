@@ -2,6 +2,7 @@
 //!
 //! Otherwise a CID alone, or a node that links to one, would give access to other users' data. A
 //! block counts if one of the user's unfinished uploads references it, which takes sending its bytes.
+//! It also counts if it belongs to a base: an object that the user could download and send again.
 //! The result does not depend on what other users store.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,48 +18,139 @@ use protocol::wire::{Class, Reply, Request};
 use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
 
 use super::replica::unexpected_reply;
-use super::{ObjectContext, Root, block};
+use super::{ObjectContext, Root, block, presence};
 use crate::env::Env;
 use crate::meta::Freshness;
 
 /// Blocks that are read concurrently to learn their sizes.
 const SIZE_READS_MAX: usize = 8;
 
-/// Walks the DAG and reads each interior node only after it is confirmed. Returns the size of the
-/// blocks that the upload `metered` does not reference yet, or 0 without one.
+/// The most blocks and subtrees that one commit can take from its base, at about 60 bytes each.
+const BASE_LINKS_MAX: usize = 1 << 20;
+
+/// The content of an object that the user may read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Base {
+    pub(crate) root: Cid,
+    pub(crate) size: u64,
+}
+
+/// The part of a DAG that was not sent in the upload that commits it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reused {
+    /// The size of the blocks from the user's other uploads, or 0 if no upload is metered.
+    pub(super) shared_bytes: u64,
+    /// The size of the base if any block comes from it. The sizes of its parts are not verified yet.
+    pub(super) base_bytes: u64,
+}
+
+/// Walks the DAG and reads each interior node only after it is confirmed. `metered` is the upload
+/// that commits the DAG, if its user has a quota.
 ///
 /// # Errors
-/// [`Kind::Conflict`] names a block that `user` did not upload.
+/// [`Kind::Conflict`] names a block that `user` did not upload and that is not in `base`.
 pub(super) async fn require_uploaded<E: Env>(
     context: &ObjectContext<E>,
     user: &UserName,
     root: Cid,
     metered: Option<OwnerId>,
-) -> Result<u64, Fault> {
+    base: Option<Base>,
+) -> Result<Reused, Fault> {
     let _permit = context.admit()?;
-    let name = user.clone();
-    let uploads = move |state: &dyn Source| query::uploads_of(state, &name);
-    let uploads = context.meta.read(Freshness::Latest, uploads).await?;
+    let uploads = uploads_of(context, user).await?;
 
     let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
-    let (mut links, mut shared_bytes) = (vec![root], 0);
+    let (mut links, mut reused) = (vec![root], Reused::default());
+    let (mut unsent, mut failure) = (BTreeSet::new(), None);
+    let unsent_max = if base.is_some() { BASE_LINKS_MAX } else { 0 };
     loop {
         for batch in links.chunks(HAS_CIDS_MAX) {
-            confirm(context, &uploads, batch).await?;
-            if let Some(upload) = metered {
-                shared_bytes += bytes_outside(context, upload, batch).await?;
+            let (missing, failed) = unreferenced(context, &uploads, batch).await;
+            let sent: Vec<Cid> = batch.iter().copied().filter(|cid| !missing.contains(cid)).collect();
+            if !missing.is_empty() {
+                failure = failed.or(failure);
             }
+            unsent.extend(missing);
+            if unsent.len() > unsent_max {
+                return refuse(&unsent, failure).map(|()| reused);
+            }
+            if let Some(upload) = metered {
+                reused.shared_bytes += bytes_outside(context, upload, &sent).await?;
+            }
+            nodes.extend(sent.into_iter().filter(|cid| is_new_node(*cid, &mut seen)));
         }
-        nodes.extend(links.iter().filter(|cid| cid.codec() == Codec::DagPb && seen.insert(**cid)));
         if seen.len() > AUDIT_NODES_MAX {
             let detail = format!("{root} has more than {AUDIT_NODES_MAX} nodes");
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let Some(cid) = nodes.pop() else { return Ok(shared_bytes) };
-        let node = Node::decode(&block(context, Root::Named(cid)).await?, READ_LINKS_MAX);
-        let node =
-            node.map_err(|error| Fault::new(Kind::Invalid, format!("block {cid}: {error}")))?;
-        links = node.links.iter().map(|link| link.cid).collect();
+        let Some(cid) = nodes.pop() else { break };
+        links = links_of(context, cid).await?;
+    }
+    if let Some(base) = base.filter(|_| !unsent.is_empty()) {
+        remove_blocks_of(context, base.root, &mut unsent).await?;
+        reused.base_bytes = base.size;
+    }
+    refuse(&unsent, failure).map(|()| reused)
+}
+
+/// Returns those of up to [`HAS_CIDS_MAX`] blocks that a commit would accept without their bytes.
+/// `confined` is the user, unless they may read any CID.
+pub(crate) async fn held_blocks<E: Env>(
+    context: &ObjectContext<E>,
+    confined: Option<&UserName>,
+    cids: &[Cid],
+) -> Result<Vec<Cid>, Fault> {
+    let _permit = context.admit()?;
+    let Some(user) = confined else {
+        let holders = presence::probe(context, cids).await?.holders;
+        let found = cids.iter().zip(holders);
+        return Ok(found.filter_map(|(cid, holders)| holders.can_read().then_some(*cid)).collect());
+    };
+    let uploads = uploads_of(context, user).await?;
+    let (missing, _) = unreferenced(context, &uploads, cids).await;
+    Ok(cids.iter().copied().filter(|cid| !missing.contains(cid)).collect())
+}
+
+async fn uploads_of<E: Env>(
+    context: &ObjectContext<E>,
+    user: &UserName,
+) -> Result<Vec<OwnerId>, Fault> {
+    let name = user.clone();
+    let uploads = move |state: &dyn Source| query::uploads_of(state, &name);
+    context.meta.read(Freshness::Latest, uploads).await
+}
+
+fn is_new_node(cid: Cid, seen: &mut BTreeSet<Cid>) -> bool {
+    cid.codec() == Codec::DagPb && seen.insert(cid)
+}
+
+async fn links_of<E: Env>(context: &ObjectContext<E>, cid: Cid) -> Result<Vec<Cid>, Fault> {
+    let node = Node::decode(&block(context, Root::Named(cid)).await?, READ_LINKS_MAX);
+    let node = node.map_err(|error| Fault::new(Kind::Invalid, format!("block {cid}: {error}")))?;
+    Ok(node.links.iter().map(|link| link.cid).collect())
+}
+
+/// Removes the blocks of a committed DAG from `cids`. Everything below such a block is also in that
+/// DAG, so it needs no check.
+async fn remove_blocks_of<E: Env>(
+    context: &ObjectContext<E>,
+    root: Cid,
+    cids: &mut BTreeSet<Cid>,
+) -> Result<(), Fault> {
+    let (mut links, mut nodes, mut seen) = (vec![root], Vec::new(), BTreeSet::new());
+    loop {
+        for cid in links {
+            cids.remove(&cid);
+            if is_new_node(cid, &mut seen) {
+                nodes.push(cid);
+            }
+        }
+        let Some(node) = nodes.pop().filter(|_| !cids.is_empty()) else { return Ok(()) };
+        links = match links_of(context, node).await {
+            // The object was removed and collected meanwhile.
+            Err(fault) if fault.kind == Kind::NotFound => return Ok(()),
+            links => links?,
+        };
     }
 }
 
@@ -79,13 +171,9 @@ async fn bytes_outside<E: Env>(
     Ok(bytes)
 }
 
-async fn confirm<E: Env>(
-    context: &ObjectContext<E>,
-    uploads: &[OwnerId],
-    cids: &[Cid],
-) -> Result<(), Fault> {
-    let (missing, failure) = unreferenced(context, uploads, cids).await;
-    let Some(cid) = missing.first() else { return Ok(()) };
+/// Fails unless `unsent` is empty.
+fn refuse(unsent: &BTreeSet<Cid>, failure: Option<Fault>) -> Result<(), Fault> {
+    let Some(cid) = unsent.first() else { return Ok(()) };
     let detail = format!(
         "block {cid} is not part of your uploads: upload it first, or copy its object by name"
     );

@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod accounts;
+mod block_reuse;
 mod bucket_settings;
 mod classes;
 mod customer_keys;

@@ -4,6 +4,7 @@
 
 mod access;
 mod accounts;
+mod block_lookup;
 mod capacity;
 mod catalog;
 mod class;
@@ -89,6 +90,7 @@ pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSetti
 pub use share::{CreateShare, DropLimits, DropUsage, ShareInfo, ShareList, ZipSummary};
 pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{RestorePlan, RestoreStep, TrashEntry, TrashList, TrashRequest};
+pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use upload_parts::{JoinParts, UploadedPart};
 pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};

@@ -18,6 +18,7 @@ use super::folders::{self, Folders};
 use super::growth::{self, Growth, GrowthArgs};
 use super::idle::{self, Idle, IdleArgs};
 use super::meta::{self, Metadata};
+use super::mirror::{self, Mirror};
 use super::moves::{self, Moves};
 use super::multipart::{self, Multipart};
 use super::paired;
@@ -70,6 +71,8 @@ enum Bench {
     Backup,
     /// Time and client memory to export and import a CAR file.
     Car,
+    /// Traffic of a sync between two clusters after an append.
+    Mirror,
     /// A daemon's memory while it streams a ZIP archive.
     Zip,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
@@ -116,7 +119,7 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread, erasure and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 320 MiB for wan; 5 GiB for multipart and zip).
+    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 320 MiB for wan; 5 GiB for multipart and zip).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta, erasure, compress, encrypt and compare; the report shows medians.
@@ -181,6 +184,8 @@ struct Results {
     idle: Option<Idle>,
     #[serde(skip_serializing_if = "Option::is_none")]
     car: Option<Car>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mirror: Option<Mirror>,
     #[serde(skip_serializing_if = "Option::is_none")]
     zip: Option<Zip>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -301,6 +306,12 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.zip = Some(measured);
     }
+    if wants(Bench::Mirror) {
+        let size = args.size.unwrap_or(mirror::SIZE_DEFAULT);
+        let measured = Box::pin(mirror::run(&scratch, size)).await?;
+        show(args, out, &measured.tables())?;
+        results.mirror = Some(measured);
+    }
     if wants(Bench::Car) {
         let measured = car::run(&scratch, args.size.unwrap_or(car::SIZE_DEFAULT)).await?;
         show(args, out, &measured.tables())?;
@@ -381,6 +392,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
         && results.wan.is_none_or(|wan| wan.holds())
+        && results.mirror.is_none_or(|mirror| mirror.holds())
         && results.car.is_none_or(|car| car.holds())
         && results.zip.is_none_or(|zip| zip.holds())
         && results.cache.is_none_or(|cache| cache.holds())

@@ -19,6 +19,7 @@ mod growth;
 mod idle;
 mod interrupt;
 mod meta;
+mod mirror;
 mod moves;
 mod multipart;
 mod paired;

@@ -108,9 +108,9 @@ pub(super) async fn read(
 }
 
 /// An object and optionally one of its versions.
-type ObjectRef = (ObjectName, Option<u64>);
+pub(super) type ObjectRef = (ObjectName, Option<u64>);
 
-fn object_of(headers: &HeaderMap) -> Result<Option<ObjectRef>, Failure> {
+pub(super) fn object_of(headers: &HeaderMap) -> Result<Option<ObjectRef>, Failure> {
     let Some(value) = headers.get(api::OBJECT_HEADER) else { return Ok(None) };
     let text = percent_decode(value.as_bytes()).decode_utf8().unwrap_or_default();
     let (bucket, key) = text

@@ -5,6 +5,7 @@ mod access;
 mod acl;
 mod audit;
 mod backup;
+mod block_reuse;
 mod blocks;
 mod browser_sessions;
 mod bucket_settings;
@@ -184,6 +185,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(blocks::begin))
         .routes(routes!(blocks::end))
         .routes(routes!(blocks::join))
+        .routes(routes!(block_reuse::look_up))
         .routes(routes!(thumbnails::read))
         .routes(routes!(fsck::check))
         .routes(routes!(search::find))

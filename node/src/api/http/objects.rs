@@ -17,7 +17,7 @@ use protocol::metadata::{
 use protocol::{Fault, Kind};
 
 use super::{
-    access, acl, content, documents, info, missing, named, proposed, request_id, user_metadata,
+    access, acl, block_reuse, content, documents, info, missing, named, proposed, request_id, user_metadata,
 };
 use crate::api::common::auth::{Caller, GUARDED};
 use crate::api::common::conditions::Validators;
@@ -27,7 +27,7 @@ use crate::api::common::problem::Failure;
 use crate::api::common::{Api, body, headers};
 use crate::meta::Freshness;
 use crate::objects::{
-    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata, refer,
+    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata, refer_with_base,
     within_quota,
 };
 
@@ -234,7 +234,11 @@ pub(super) async fn delete(
 ///
 /// Setting `public` to false also removes the S3 `public-read` ACL from all versions, even those of a
 /// deleted object.
+///
+/// With `name`, a restricted user need not have sent the blocks of one object that they may read.
+/// `X-Shoal-Object` names it as percent-encoded `BUCKET/KEY`, and `X-Shoal-Version` an older version.
 #[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = api::ObjectRequest,
+    params(("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
     responses((status = 200, body = api::ObjectInfo), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
     State(api): State<Arc<Api>>,
@@ -255,9 +259,11 @@ pub(super) async fn act(
     let only_unpublishes =
         unpublishes && matches!(op, Op::SetObject { tags: None, content_type: None, .. });
     let outcome = match refers {
-        true => refer(&caller.objects(&api), caller.actor(), request_id(&api, &headers)?, op)
-            .await
-            .map_err(Failure),
+        true => {
+            let base = block_reuse::base_of(&api, &caller, &headers).await?;
+            let (context, request) = (caller.objects(&api), request_id(&api, &headers)?);
+            refer_with_base(&context, caller.actor(), request, op, base).await.map_err(Failure)
+        }
         false => proposed(&api, &caller, &headers, op).await,
     };
     if only_unpublishes

@@ -97,6 +97,7 @@ fn bodies(route: &str) -> Vec<Value> {
         route if route.starts_with("PUT buckets/{name}/") => {
             vec![sample_setting(route.rsplit('/').next().unwrap())]
         }
+        "POST block-lookup" => vec![json!({ "cids": ["$root", "$leaf", "$pin"] })],
         "POST uploads/{id}/join" => vec![json!({ "parts": [{ "cid": "$root", "size": 1 }] })],
         "PATCH content/{cid}" => vec![json!({ "public": true })],
         "POST locks/{name}" => ["acquire", "renew", "release"]

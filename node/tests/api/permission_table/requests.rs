@@ -428,6 +428,9 @@ impl Native<'_> {
                 let parts = format!(r#"{{"parts": [{{"cid": "{cid}", "size": {size}}}]}}"#);
                 with(&id, "").header("content-type", "application/json").body(parts)
             }
+            ("POST block-lookup", _) => {
+                send(self.row.operation).json(&json!({ "cids": ["{pin}"] })).shows("{pin}")
+            }
             ("DELETE uploads/{id}", _) => with("{upload}", ""),
             ("POST content/{cid}/import", _) => with("{remote}", &format!("?upload={id}")),
             _ => return None,
