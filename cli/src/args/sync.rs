@@ -17,6 +17,12 @@ pub(crate) struct SyncArgs {
     /// Local directory or shoal://BUCKET/PREFIX to update
     #[arg(value_name = "DST", value_parser = OsStringValueParser::new().try_map(Location::parse))]
     pub(crate) destination: Location,
+    /// Profile for a remote SRC. That side then ignores `SHOAL_ENDPOINT`, `SHOAL_TOKEN` and the global options
+    #[arg(long, value_name = "NAME")]
+    pub(crate) from_profile: Option<String>,
+    /// Profile for a remote DST, in the same way
+    #[arg(long, value_name = "NAME")]
+    pub(crate) to_profile: Option<String>,
     /// Delete files in DST that are not in SRC. Excluded and skipped paths are kept
     #[arg(long)]
     pub(crate) delete: bool,
@@ -44,6 +50,14 @@ pub(crate) struct SyncArgs {
     /// Number of files to transfer concurrently, 1 to 64
     #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub(crate) jobs: u8,
+}
+
+impl SyncArgs {
+    /// Whether no side depends on the global options that select a cluster.
+    pub(crate) const fn has_profile_for_each_remote(&self) -> bool {
+        (matches!(self.source, Location::Local(_)) || self.from_profile.is_some())
+            && (matches!(self.destination, Location::Local(_)) || self.to_profile.is_some())
+    }
 }
 
 /// One side of a sync.

@@ -15,7 +15,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
 
 /// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
-const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
+pub(super) const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the timeout for a commit, during which the peer adds a reference to every block.
 pub(super) fn commit_timeout(blocks: u64) -> Duration {

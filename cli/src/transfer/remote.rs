@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-use protocol::api::{
-    FileAttributes, InvalidAttribute, Object, ObjectDetails, ObjectInfo, ObjectInfoList,
-};
+use protocol::api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
 use protocol::{Cid, Fault, Kind};
 
 use super::filter::Filter;
@@ -63,6 +61,11 @@ impl Folder {
         Self(location)
     }
 
+    /// Returns the bucket and the prefix, which is empty or ends in a slash.
+    pub(crate) const fn location(&self) -> &BucketPrefix {
+        &self.0
+    }
+
     pub(super) fn is_bucket(&self) -> bool {
         self.0.prefix.is_empty()
     }
@@ -90,30 +93,38 @@ impl Folder {
         filter: &Filter,
         with_attributes: bool,
     ) -> Result<Option<RemoteFiles>, Fault> {
-        let mut files: Option<RemoteFiles> = None;
+        let file = |name: Name, ObjectInfo { details, status }: ObjectInfo| {
+            let attributes = FileAttributes::parse(&details.metadata).map_err(Box::new);
+            let file = RemoteFile::of(&name, &details.object)?;
+            Ok(RemoteFile { attributes, customer_key: status.customer_key, ..file })
+        };
+        self.list_as(endpoints, filter, with_attributes, file).await
+    }
+
+    /// Like [`Self::list`], and keeps what `convert` returns for each object.
+    pub(super) async fn list_as<T>(
+        &self,
+        endpoints: &Endpoints,
+        filter: &Filter,
+        with_metadata: bool,
+        convert: impl Fn(Name, ObjectInfo) -> Result<T, Fault>,
+    ) -> Result<Option<BTreeMap<String, T>>, Fault> {
+        let mut files: Option<BTreeMap<String, T>> = None;
         let request =
-            list_request(&self.0, false).parameter_if("metadata", with_attributes.then_some(true));
+            list_request(&self.0, false).parameter_if("metadata", with_metadata.then_some(true));
         let mut pages = Pages::new(endpoints, request, None, None);
         while let Some(page) = pages.next::<ObjectInfoList>().await? {
-            for ObjectInfo { details, status } in page.objects {
-                let ObjectDetails { mut object, metadata } = details;
-                let key = object.key.take().unwrap_or_default();
+            for mut info in page.objects {
+                let key = info.details.object.key.take().unwrap_or_default();
                 let name = Name { bucket: self.0.bucket.clone(), key };
-                let Some(relative) = name.key.strip_prefix(&self.0.prefix) else {
+                let Some(relative) = name.key.strip_prefix(&self.0.prefix).map(str::to_owned)
+                else {
                     let detail = format!("cannot list {self}: the response includes {name}");
                     return Err(Fault::new(Kind::Internal, detail));
                 };
                 let files = files.get_or_insert_default();
-                if !filter.excludes_key(relative) {
-                    let attributes = FileAttributes::parse(&metadata).map_err(Box::new);
-                    files.insert(
-                        relative.to_owned(),
-                        RemoteFile {
-                            attributes,
-                            customer_key: status.customer_key,
-                            ..RemoteFile::of(&name, &object)?
-                        },
-                    );
+                if !filter.excludes_key(&relative) {
+                    files.insert(relative, convert(name, info)?);
                 }
                 if files.len() > LISTING_ENTRIES_MAX {
                     return Err(too_large(self));

@@ -17,7 +17,7 @@ use crate::client::endpoint::BLOCK_REQUESTS_MAX;
 use crate::client::request::ApiRequest;
 
 /// Smaller files are sent in one request, which takes fewer metadata commits.
-const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
+pub(super) const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
 
 /// Returns how many blocks of a file may be in flight without an acknowledgement. Each block takes
 /// several round trips between peers, so a larger window makes better use of a high-latency link. A

@@ -66,7 +66,8 @@ pub(super) async fn require_uploaded<E: Env>(
     loop {
         for batch in links.chunks(HAS_CIDS_MAX) {
             let (missing, failed) = unreferenced(context, &uploads, batch).await;
-            let sent: Vec<Cid> = batch.iter().copied().filter(|cid| !missing.contains(cid)).collect();
+            let sent: Vec<Cid> =
+                batch.iter().copied().filter(|cid| !missing.contains(cid)).collect();
             if !missing.is_empty() {
                 failure = failed.or(failure);
             }

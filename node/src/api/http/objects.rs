@@ -17,7 +17,8 @@ use protocol::metadata::{
 use protocol::{Fault, Kind};
 
 use super::{
-    access, acl, block_reuse, content, documents, info, missing, named, proposed, request_id, user_metadata,
+    access, acl, block_reuse, content, documents, info, missing, named, proposed, request_id,
+    user_metadata,
 };
 use crate::api::common::auth::{Caller, GUARDED};
 use crate::api::common::conditions::Validators;
@@ -27,8 +28,8 @@ use crate::api::common::problem::Failure;
 use crate::api::common::{Api, body, headers};
 use crate::meta::Freshness;
 use crate::objects::{
-    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata, refer_with_base,
-    within_quota,
+    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
+    refer_with_base, within_quota,
 };
 
 /// Header with the version of an object.

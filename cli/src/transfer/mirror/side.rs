@@ -1,0 +1,126 @@
+//! Reads the objects on one side of a sync between remote folders.
+
+use std::collections::BTreeMap;
+
+use protocol::api::{ObjectInfo, ObjectInfoList};
+use protocol::{Cid, Codec, Fault, Kind};
+
+use crate::args::target::Name;
+use crate::client::endpoint::Endpoints;
+use crate::client::listing::list_request;
+use crate::client::metadata::cid_of;
+use crate::client::request::ApiRequest;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+
+/// A folder and the cluster that holds it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Side<'a> {
+    pub(crate) endpoints: &'a Endpoints,
+    pub(crate) folder: &'a Folder,
+}
+
+/// The current version of an object.
+#[derive(Clone, Debug)]
+pub(super) struct StoredObject {
+    pub(super) name: Name,
+    pub(super) cid: Cid,
+    pub(super) size: u64,
+    pub(super) version: String,
+    pub(super) labels: ObjectLabels,
+    pub(super) public: bool,
+    /// Whether its blocks hold ciphertext (SSE-C).
+    pub(super) customer_key: bool,
+}
+
+/// What a sync copies besides the content.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ObjectLabels {
+    pub(super) content_type: String,
+    pub(super) tags: BTreeMap<String, String>,
+    pub(super) metadata: BTreeMap<String, String>,
+}
+
+/// The part of an object that a pass holds in memory.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) cid: Cid,
+    pub(super) size: u64,
+    pub(super) version: String,
+    pub(super) customer_key: bool,
+    /// A hash, because the labels themselves can take several KiB.
+    labels: Cid,
+}
+
+/// Objects by their keys relative to the folder.
+pub(super) type Entries = BTreeMap<String, Entry>;
+
+impl StoredObject {
+    fn of(name: Name, info: ObjectInfo) -> Result<Self, Fault> {
+        let (object, metadata) = (info.details.object, info.details.metadata);
+        Ok(Self {
+            cid: cid_of(&name, &object)?,
+            name,
+            size: object.size,
+            version: object.version.unwrap_or_default(),
+            labels: ObjectLabels { content_type: object.content_type, tags: object.tags, metadata },
+            public: object.public,
+            customer_key: info.status.customer_key,
+        })
+    }
+}
+
+impl Entry {
+    pub(super) fn of(object: &StoredObject) -> Self {
+        let ObjectLabels { content_type, tags, metadata } = &object.labels;
+        let labels = serde_json::to_vec(&(content_type, tags, metadata)).expect("keys are strings");
+        Self {
+            cid: object.cid,
+            size: object.size,
+            version: object.version.clone(),
+            customer_key: object.customer_key,
+            labels: Cid::of(Codec::Raw, &labels),
+        }
+    }
+
+    /// Whether nothing is left to copy. Ciphertext never counts, because its key row is not compared.
+    pub(super) fn is_copy_of(&self, source: &Self) -> bool {
+        (self.cid, self.labels) == (source.cid, source.labels)
+            && !self.customer_key
+            && !source.customer_key
+    }
+}
+
+impl Side<'_> {
+    /// Lists every object that `filter` does not exclude. Returns `None` if the folder is empty.
+    pub(super) async fn list(self, filter: &Filter) -> Result<Option<Entries>, Fault> {
+        let entry = |name, info| StoredObject::of(name, info).map(|object| Entry::of(&object));
+        self.folder.list_as(self.endpoints, filter, true, entry).await
+    }
+
+    /// Returns the object with this relative key, if it exists.
+    pub(super) async fn read(self, key: &str) -> Result<Option<StoredObject>, Fault> {
+        if key.is_empty() && self.folder.is_bucket() {
+            return Ok(None);
+        }
+        let name = self.folder.name(key)?;
+        let found = ApiRequest::object_metadata(&name, None).send(self.endpoints).await;
+        match found {
+            Ok(info) => StoredObject::of(name, info).map(Some),
+            Err(fault) if fault.kind == Kind::NotFound => Ok(None),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Returns whether the first page of the folder has anything but folder markers.
+    pub(super) async fn has_files(self) -> Result<bool, Fault> {
+        let request = list_request(self.folder.location(), false);
+        let page: ObjectInfoList = request.send(self.endpoints).await?;
+        Ok(page.objects.iter().any(|info| info.details.object.key.as_deref().is_some_and(is_file)))
+    }
+}
+
+/// Whether a key is not a folder marker.
+pub(super) fn is_file(key: &str) -> bool {
+    !key.is_empty() && !key.ends_with('/')
+}
