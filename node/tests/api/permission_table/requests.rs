@@ -243,7 +243,7 @@ fn native(row: &Row) -> Template {
         "buckets" | "grants" | "locks" => request.buckets(),
         "objects" | "versions" | "search" | "public" => request.objects(),
         "thumbnails" => Some(send("GET /api/v1/thumbnails/{bucket}/{photo}").shows("WEBP")),
-        "content" | "blocks" | "uploads" | "ipfs" => request.content(),
+        "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
         "trash" | "restore-plan" => request.trash(),
         _ => request.administration(),
