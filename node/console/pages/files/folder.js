@@ -30,6 +30,7 @@ import { bucketBadges, ruleBadges } from "./badges.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entryGrid, entryTable } from "./entries.js";
 import { SORTED_ENTRIES_MAX, listFolder } from "./listing.js";
+import { currentCursor, followFolder } from "./live.js";
 import { breadcrumbs } from "./location.js";
 import { ORDERS, prefer, preferences } from "./preferences.js";
 import { Selection, onFolderKey } from "./selection.js";
@@ -50,18 +51,22 @@ export function folderPage(params, signal) {
    * @type {{ cursor: string, after: string, listing: import("./listing.js").FolderListing } | undefined}
    */
   let shown;
+  let following = new AbortController();
+  signal.addEventListener("abort", () => following.abort());
   const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
     const offset = parseInt(cursor, 10);
     const after = cursor.slice(cursor.indexOf("/") + 1);
     const query = { bucket, prefix, name: filters.name, owner: filters.owner.trim() };
     // The same cursor again is a reload.
     const reusable = shown?.after === after && shown.cursor !== cursor ? shown.listing : undefined;
+    const feedCursor = reusable ? "" : await currentCursor(query, signal);
     const [listing, settings] = await Promise.all([
       reusable ?? listFolder(query, after, signal),
       getBucket(bucket, signal),
     ]);
     signal.throwIfAborted();
     shown = { cursor, after, listing };
+    if (!reusable) follow(listing, feedCursor);
     selection.keepOnly(listing.entries);
     const end = offset + PAGE_ROWS;
     const next =
@@ -69,6 +74,17 @@ export function folderPage(params, signal) {
     return { listing, entries: listing.entries.slice(offset, end), next, settings };
   });
   reloadDuringUploads(pages, signal);
+
+  /**
+   * @param {import("./listing.js").FolderListing} listing
+   * @param {string} feedCursor
+   * @returns {void}
+   */
+  function follow(listing, feedCursor) {
+    following.abort();
+    following = new AbortController();
+    if (feedCursor) void followFolder(listing, feedCursor, pages.poll, following.signal);
+  }
 
   /** @type {import("../../uploads/sources.js").OnFile} */
   const upload = (path, file) => pages.value && enqueue(pages.value.settings, prefix + path, file);

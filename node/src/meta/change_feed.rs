@@ -1,0 +1,32 @@
+//! This peer's ring of recent changes, shared by the state machine and the HTTP API.
+//!
+//! Readers poll it, so a write wakes none of them, however many are waiting.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use protocol::metadata::feed::Ring;
+
+use super::handle::Meta;
+use crate::env::Env;
+
+/// A handle to the ring. Clones share it.
+#[derive(Clone, Debug)]
+pub(super) struct ChangeFeed(Arc<Mutex<Ring>>);
+
+impl ChangeFeed {
+    pub(super) fn new(applied: u64) -> Self {
+        Self(Arc::new(Mutex::new(Ring::new(applied))))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Ring> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<E: Env> Meta<E> {
+    /// Calls `access` with the ring, which blocks the state machine meanwhile. The ring covers
+    /// every entry that [`Meta::applied`] counts, and none that a read cannot see yet.
+    pub(crate) fn with_change_feed<T>(&self, access: impl FnOnce(&mut Ring) -> T) -> T {
+        access(&mut self.machine().feed().lock())
+    }
+}

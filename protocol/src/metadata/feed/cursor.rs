@@ -1,0 +1,181 @@
+//! The text that a follower holds between requests.
+//!
+//! A cursor is not a credential. Every request is authorised by itself.
+
+use core::fmt;
+use core::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+use super::reset::Reset;
+use super::ring::{Mark, Position};
+use crate::metadata::policy::Rights;
+use crate::metadata::{Source, SourceError, UserName, query};
+use crate::{Cid, ClusterId, Codec};
+
+const VERSION: u8 = 1;
+
+type Fingerprint = [u8; 8];
+
+/// What must stay the same for a follower's earlier listing to remain valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scope {
+    cluster: [u8; 16],
+    /// The number of disaster recoveries.
+    generation: u64,
+    bucket: Fingerprint,
+    rights: Fingerprint,
+}
+
+impl Scope {
+    /// Returns the scope of `user`, who has `rights`.
+    ///
+    /// # Errors
+    /// [`SourceError`] if the state cannot be read.
+    pub fn of(
+        source: &dyn Source,
+        cluster: ClusterId,
+        user: &UserName,
+        rights: &Rights,
+    ) -> Result<Self, SourceError> {
+        let (bucket, settings) = (rights.bucket(), rights.settings());
+        let policy = settings.policy.as_ref().map_or(0, |stored| stored.index);
+        let is_restricting = settings.block.is_some_and(|block| block.restrict_public_buckets);
+        // Read and write access show the same objects.
+        let is_granted = rights.base_access().is_some();
+        Ok(Self {
+            cluster: *cluster.as_bytes(),
+            generation: query::recovery(source)?.map_or(0, |last| last.generation),
+            bucket: fingerprint(&format!("{} {}", bucket.created.as_unix_millis(), bucket.name)),
+            rights: fingerprint(&format!("{policy} {is_restricting} {is_granted} {user}")),
+        })
+    }
+}
+
+fn fingerprint(text: &str) -> Fingerprint {
+    let [a, b, c, d, e, f, g, h, ..] = *Cid::of(Codec::Raw, text.as_bytes()).digest();
+    [a, b, c, d, e, f, g, h]
+}
+
+/// A position in the log, and the scope in which it was issued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cursor {
+    scope: Scope,
+    position: Position,
+}
+
+impl Cursor {
+    #[must_use]
+    pub const fn new(scope: Scope, position: Position) -> Self {
+        Self { scope, position }
+    }
+
+    /// Returns the position, if the cursor is valid in `scope`.
+    ///
+    /// # Errors
+    /// [`Reset`] with the first difference.
+    pub fn position_in(&self, scope: &Scope) -> Result<Position, Reset> {
+        let own = &self.scope;
+        let differences = [
+            (own.cluster != scope.cluster, Reset::OtherCluster),
+            (own.generation != scope.generation, Reset::ClusterRecovered),
+            (own.bucket != scope.bucket, Reset::BucketReplaced),
+            (own.rights != scope.rights, Reset::RightsChanged),
+        ];
+        let first = differences.into_iter().find(|(differs, _)| *differs);
+        first.map_or(Ok(self.position), |(_, reset)| Err(reset))
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (mut rest, checksum) = bytes.split_last_chunk::<4>()?;
+        if crc32c::crc32c(rest).to_be_bytes() != *checksum || take::<1>(&mut rest)? != [VERSION] {
+            return None;
+        }
+        let scope = Scope {
+            cluster: take(&mut rest)?,
+            generation: u64::from_be_bytes(take(&mut rest)?),
+            bucket: take(&mut rest)?,
+            rights: take(&mut rest)?,
+        };
+        let next = u64::from_be_bytes(take(&mut rest)?);
+        let index = u64::from_be_bytes(take(&mut rest)?);
+        let last = Mark { index, tag: u32::from_be_bytes(take(&mut rest)?) };
+        rest.is_empty().then_some(Self { scope, position: Position { next, last } })
+    }
+}
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    let (first, rest) = bytes.split_first_chunk::<N>()?;
+    *bytes = rest;
+    Some(*first)
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { scope, position } = self;
+        let mut bytes = vec![VERSION];
+        bytes.extend(scope.cluster);
+        bytes.extend(scope.generation.to_be_bytes());
+        bytes.extend(scope.bucket);
+        bytes.extend(scope.rights);
+        bytes.extend(position.next.to_be_bytes());
+        bytes.extend(position.last.index.to_be_bytes());
+        bytes.extend(position.last.tag.to_be_bytes());
+        let checksum = crc32c::crc32c(&bytes);
+        bytes.extend(checksum.to_be_bytes());
+        f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
+    }
+}
+
+/// Text that no peer has issued as a cursor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the cursor is damaged; pass the value from an earlier response unchanged")]
+#[non_exhaustive]
+pub struct InvalidCursor;
+
+impl FromStr for Cursor {
+    type Err = InvalidCursor;
+
+    fn from_str(text: &str) -> Result<Self, InvalidCursor> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| InvalidCursor)?;
+        Self::decode(&bytes).ok_or(InvalidCursor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Cursor, Mark, Position, Reset, Scope};
+
+    const SCOPE: Scope = Scope { cluster: [1; 16], generation: 2, bucket: [3; 8], rights: [4; 8] };
+    const POSITION: Position = Position { next: 6, last: Mark { index: 5, tag: 7 } };
+    const GOLDEN: &str =
+        "AQEBAQEBAQEBAQEBAQEBAQEAAAAAAAAAAgMDAwMDAwMDBAQEBAQEBAQAAAAAAAAABgAAAAAAAAAFAAAAB_dgp_Q";
+
+    #[test]
+    fn the_text_is_stable_and_damage_is_detected() {
+        let cursor = Cursor::new(SCOPE, POSITION);
+        assert_eq!(cursor.to_string(), GOLDEN);
+        assert_eq!(GOLDEN.parse::<Cursor>(), Ok(cursor));
+        for at in 0..GOLDEN.len() {
+            let (head, tail) = GOLDEN.split_at(at);
+            let other = if tail.starts_with('A') { 'B' } else { 'A' };
+            assert!(head.parse::<Cursor>().is_err());
+            assert!(format!("{head}{other}{}", &tail[1..]).parse::<Cursor>().is_err());
+        }
+    }
+
+    #[test]
+    fn each_difference_in_scope_has_its_own_reason() {
+        let cursor = Cursor::new(SCOPE, POSITION);
+        assert_eq!(cursor.position_in(&SCOPE), Ok(POSITION));
+        for (scope, reset) in [
+            (Scope { cluster: [0; 16], ..SCOPE }, Reset::OtherCluster),
+            (Scope { generation: 3, ..SCOPE }, Reset::ClusterRecovered),
+            (Scope { bucket: [0; 8], ..SCOPE }, Reset::BucketReplaced),
+            (Scope { rights: [0; 8], ..SCOPE }, Reset::RightsChanged),
+        ] {
+            assert_eq!(cursor.position_in(&scope), Err(reset));
+        }
+    }
+}
