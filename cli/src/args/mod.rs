@@ -4,6 +4,7 @@ mod access;
 mod admin;
 pub(crate) mod bucket_settings;
 mod car;
+pub(crate) mod changes;
 pub(crate) mod moment;
 mod object;
 pub(crate) mod parse;
@@ -187,6 +188,13 @@ pub(crate) enum Command {
                       `customer-key` marks an object that only an S3 client with its key can read."
     )]
     Ls(List),
+    /// Print the keys that change in a bucket
+    #[command(
+        after_help = "Examples:\n  shoal watch photos/2024/\n  shoal watch photos --json\n\n\
+                      The command runs until it is interrupted, and waits out outages. \
+                      A `reset` line means that changes may have been missed."
+    )]
+    Watch(changes::ChangesArgs),
     /// Search object names and tags, tolerating typos
     #[command(
         after_help = "Examples:\n  shoal search holiday oslo\n  shoal search 'oslo -draft type:image size:>1MB'\n  \

@@ -1,6 +1,7 @@
 //! The HTTP client: requests, authentication, retries and failover between peers.
 
 pub(crate) mod address;
+pub(crate) mod changes;
 pub(crate) mod endpoint;
 pub(crate) mod error;
 pub(crate) mod listing;

@@ -28,8 +28,19 @@ pub(crate) async fn send_request(
     request: RequestBuilder,
     time_limit: Duration,
 ) -> Result<Response, EndpointError> {
+    let response = send_unchecked(peer, operation, request, time_limit).await?;
+    check_status(peer, operation, response).await
+}
+
+/// Like [`send_request`], but returns the response whatever its status.
+pub(crate) async fn send_unchecked(
+    peer: &Endpoint,
+    operation: &str,
+    request: RequestBuilder,
+    time_limit: Duration,
+) -> Result<Response, EndpointError> {
     match timeout(time_limit, request.send()).await {
-        Ok(Ok(response)) => check_status(peer, operation, response).await,
+        Ok(Ok(response)) => Ok(response),
         Ok(Err(error)) => Err(peer.request_failed(operation, &error)),
         Err(_) => Err(peer.connection_error(
             operation,

@@ -8,6 +8,7 @@ pub(crate) mod bucket;
 mod bucket_settings;
 mod car;
 pub(crate) mod catalog;
+mod changes;
 mod class;
 pub(crate) mod cluster;
 pub(crate) mod copy;
@@ -82,6 +83,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,
+        Command::Watch(args) => changes::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
         Command::Rm(args) => remove::run(endpoints, args, json).await,
         Command::Cp(args) => copy::copy(endpoints, args, json).await,

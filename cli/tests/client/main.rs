@@ -4,6 +4,7 @@
 mod accounts;
 mod bucket_settings;
 mod car;
+mod changes;
 mod classes;
 mod cluster;
 mod conditions;

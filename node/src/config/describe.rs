@@ -32,6 +32,7 @@ impl Config {
                 "print-admin-token" => Some(self.print_admin_token.to_string()),
                 "timeouts" => Some(quoted(&self.timeouts.to_string())),
                 "stale-reads" => Some(self.stale_reads.to_string()),
+                "change-feed-size" => Some(number(self.change_feed_bytes)),
                 "snapshot-interval" => Some(quoted(&duration::format(self.snapshot_interval))),
                 "memory" => Some(number(self.memory.total_bytes)),
                 // Printing the derived size would detach the cache from `memory`.

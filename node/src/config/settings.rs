@@ -12,6 +12,7 @@ use protocol::limits::{
     CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY, REPAIR_RATE,
     REPLICAS_MAX, SCRUB_PASS,
 };
+use protocol::metadata::feed::Ring;
 use protocol::metadata::policy::Network;
 use protocol::timeouts::TimeoutPreset;
 use protocol::topology::{ReplicaCount, Zone};
@@ -48,6 +49,8 @@ pub struct Config {
     pub timeouts: TimeoutPreset,
     /// `stale-reads`
     pub stale_reads: bool,
+    /// `change-feed-size`
+    pub change_feed_bytes: u64,
     /// `snapshot-interval`
     pub snapshot_interval: Duration,
     /// `memory`. The size of the block cache is in [`Settings::cache_bytes`].
@@ -183,6 +186,8 @@ impl Config {
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
         let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
+        let change_feed_bytes =
+            reader.take_bytes("change-feed-size", value::bytes).unwrap_or(Ring::BYTES_DEFAULT);
         let snapshot_interval =
             reader.take("snapshot-interval", seconds).unwrap_or(SNAPSHOT_INTERVAL);
         if !reader.errors.is_empty() {
@@ -199,6 +204,7 @@ impl Config {
             print_admin_token,
             timeouts,
             stale_reads,
+            change_feed_bytes,
             snapshot_interval,
             memory,
             blocks_dir: blocks_dirs.first().cloned(),

@@ -191,6 +191,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         help: "Serve reads from this peer's copy of the metadata when there is no quorum. Such responses carry `X-Shoal-Stale: true`. They can miss recent writes, and recently revoked tokens and grants still work. Default: false.",
     },
     SettingInfo {
+        name: "change-feed-size",
+        value_name: "BYTES",
+        help: "Memory for the recent changes that this peer's change feed serves. A client that falls further behind must list again. Default: 16MiB.",
+    },
+    SettingInfo {
         name: "snapshot-interval",
         value_name: "TIME",
         help: "Minimum time between automatic metadata snapshots. The last three are kept in `snapshots/` in the data directory. At least 1s. Default: 1h.",

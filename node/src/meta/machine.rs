@@ -18,11 +18,10 @@ use openraft::OptionalSend;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, SnapshotMeta,
 };
-use protocol::metadata::{
-    Draft, Effect, Source, StampedCommand, apply_stamped, encode_answer, query,
-};
+use protocol::metadata::{Draft, Effect, Source, StampedCommand, encode_answer, feed, query};
 use protocol::raft::{Content, Progress, Record, StoredConfiguration, encode};
 
+use super::change_feed::ChangeFeed;
 use super::convert;
 use super::effects::EffectPublisher;
 use super::flusher::{Failure, wait_for_room, write_retrying_if_full};
@@ -51,6 +50,7 @@ pub(super) struct MachineView {
     applied: FairReceiver<u64>,
     generations: Arc<AtomicU32>,
     publisher: EffectPublisher,
+    feed: ChangeFeed,
     rows: Arc<RowCache>,
 }
 
@@ -79,6 +79,10 @@ impl MachineView {
 
     pub(super) fn rows(&self) -> &Arc<RowCache> {
         &self.rows
+    }
+
+    pub(super) fn feed(&self) -> &ChangeFeed {
+        &self.feed
     }
 
     pub(super) fn publisher(&self) -> &EffectPublisher {
@@ -113,6 +117,7 @@ struct Step {
     /// One per entry.
     results: Vec<Applied>,
     effects: Vec<Effect>,
+    records: Vec<feed::Record>,
 }
 
 impl<E: Env> Machine<E> {
@@ -139,6 +144,7 @@ impl<E: Env> Machine<E> {
             applied,
             generations: Arc::new(AtomicU32::new(progress.generation.saturating_add(1))),
             publisher: EffectPublisher::default(),
+            feed: ChangeFeed::new(count),
             rows: Arc::new(RowCache::new()),
         };
         Ok(Self {
@@ -212,6 +218,7 @@ impl<E: Env> Machine<E> {
         // Publish the effects first, so that a reader of the applied index finds all effects up to
         // it queued.
         self.view.publisher.publish(&step.effects);
+        self.view.feed.lock().append(step.records, applied);
         self.applied.modify(|slot| {
             *slot = applied;
             true
@@ -253,6 +260,7 @@ impl<E: Env> Machine<E> {
         *self.progress() = progress;
         self.metrics.snapshots_installed.inc();
         self.view.publisher.publish_missed();
+        self.view.feed.lock().skip_to(applied);
         self.applied.modify(|slot| {
             *slot = applied;
             true
@@ -287,7 +295,7 @@ pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> B
 fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
     let mut draft = Draft::new(source);
     let mut results = Vec::with_capacity(entries.len());
-    let mut effects = Vec::new();
+    let (mut effects, mut records) = (Vec::new(), Vec::new());
     for entry in entries {
         let Record { at, content } = convert::record(entry);
         let result = match content {
@@ -296,7 +304,7 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
                 let stop = |error: String| format!("cannot apply log entry {}: {error}", at.index);
                 let command =
                     StampedCommand::decode(&bytes).map_err(|error| stop(error.to_string()))?;
-                let outcome = apply_stamped(&mut draft, at.index, &command);
+                let outcome = feed::apply_recording(&mut draft, at.index, &command, &mut records);
                 let result = outcome.map_err(|error| stop(error.to_string()))?;
                 effects.append(&mut draft.take_effects());
                 encode_answer(&result).map_err(|error| stop(error.to_string()))?
@@ -304,7 +312,7 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
         };
         results.push(Applied(result));
     }
-    Ok(Step { changes: draft.into_changes(), results, effects })
+    Ok(Step { changes: draft.into_changes(), results, effects, records })
 }
 
 impl<E: Env> RaftStateMachine<Types> for Machine<E> {

@@ -9,6 +9,7 @@
 
 mod backup;
 mod bucket_scan;
+mod change_feed;
 mod changed_objects;
 mod class_scan;
 mod clock;

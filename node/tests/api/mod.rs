@@ -4,6 +4,7 @@
 mod accounts;
 mod block_reuse;
 mod bucket_settings;
+mod changes;
 mod classes;
 mod customer_keys;
 mod daemon;

@@ -7,6 +7,7 @@ mod accounts;
 mod block_lookup;
 mod capacity;
 mod catalog;
+mod changes;
 mod class;
 mod class_status;
 mod cluster;
@@ -57,6 +58,7 @@ pub use accounts::{
 };
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
+pub use changes::{ChangeList, FeedReset, ObjectChange};
 pub use class::{BucketRequest, ClassList, ClassPreview, Conversion};
 pub use class_status::{ClassFacts, ClassStatus, CodedClass, StatusReport};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};

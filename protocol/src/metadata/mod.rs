@@ -19,6 +19,7 @@ mod command;
 mod control;
 mod desired;
 mod effect;
+pub mod feed;
 mod keys;
 mod lease;
 mod level;

@@ -10,12 +10,16 @@ export const SOURCE_DIR = fileURLToPath(new URL("../../../node/console", import.
 
 export { expect };
 
+/** The browser logs these as errors, but they are how the change feed declines to continue. */
+const FEED_REFUSAL = /status of (403|404|410) .*\/api\/v1\/changes\//;
+
 /** Returns a list that receives a context's exceptions, alerts and unexpected console errors. */
 function collectErrors(context, expectedErrors) {
   const errors = [];
   context.on("console", (message) => {
     if (message.type() !== "error") return;
     const text = `${message.text()} (${message.location().url})`;
+    if (FEED_REFUSAL.test(text)) return;
     if (!expectedErrors.some((pattern) => pattern.test(text))) errors.push(text);
   });
   context.on("weberror", (failure) => errors.push(failure.error().stack));

@@ -89,6 +89,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/files/entries.js",
     "pages/files/folder.js",
     "pages/files/listing.js",
+    "pages/files/live.js",
     "pages/files/location.js",
     "pages/files/media.js",
     "pages/files/picker.js",

@@ -11,6 +11,7 @@ mod browser_sessions;
 mod bucket_settings;
 mod buckets;
 mod catalog;
+mod changes;
 mod classes;
 mod cluster;
 mod content;
@@ -178,6 +179,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(bucket_settings::routes())
         .merge(shares::routes())
         .merge(trash::routes())
+        .merge(changes::routes())
         .routes(routes!(classes::list))
         .routes(routes!(content::read, content::pin, content::set, content::delete))
         .routes(routes!(content::import))

@@ -54,6 +54,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         | "entity-bytes"
         | "filename"
         | "cluster"
+        | "cursor"
         | "tag"
         | "ttl_ms"
         | "type"

@@ -360,6 +360,7 @@ impl Native<'_> {
                 self.query("owner=owner").shows("{bucket}")
             }
             ("GET objects/{bucket}", _) => send(operation).shows("seed"),
+            ("GET changes/{bucket}", _) => send(operation).shows("cursor"),
             ("GET search", _) => self.query("q={indexed}&local=true&limit=1000").shows("{bucket}"),
             ("GET versions", _) => send(operation).shows("{key.cid}"),
             ("GET objects", "metadata") => self.query("meta").shows("{key.cid}"),
