@@ -1,10 +1,9 @@
 //! Cursors of the change feed.
 #![no_main]
 
-use protocol::metadata::feed::Cursor;
+#[path = "../../../protocol/tests/decoders/feed.rs"]
+mod feed;
 
-libfuzzer_sys::fuzz_target!(|input: &str| {
-    if let Ok(cursor) = input.parse::<Cursor>() {
-        assert_eq!(cursor.to_string(), input);
-    }
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    feed::check_cursor(input);
 });
