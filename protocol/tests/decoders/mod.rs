@@ -6,6 +6,7 @@
 
 mod dav;
 mod erasure;
+mod feed;
 mod policy;
 pub(crate) mod s3_request;
 mod samples;
@@ -145,6 +146,7 @@ const DECODERS: &[Decoder] = &[
         valid: policy::sealed_manifests,
         check: policy::check_sealed_manifest,
     },
+    Decoder { name: "feed_cursor", valid: || vec![vec![1; 61]], check: feed::check_cursor },
 ];
 
 fn check_summary(input: &[u8]) -> bool {
