@@ -13,6 +13,7 @@ mod pattern;
 mod reference;
 pub(crate) mod share;
 pub(crate) mod sync;
+mod sync_watch;
 pub(crate) mod target;
 mod value;
 
@@ -159,6 +160,7 @@ pub(crate) enum Command {
     /// Sync a local directory and a remote folder, or two remote folders, transferring only what differs
     #[command(
         after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
+                      shoal sync ~/photos shoal://backup/photos --watch --delete\n  \
                       shoal sync shoal://photos shoal://photos --from-profile home --to-profile away\n  \
                       shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
                       The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \

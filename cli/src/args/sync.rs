@@ -50,6 +50,8 @@ pub(crate) struct SyncArgs {
     /// Number of files to transfer concurrently, 1 to 64
     #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub(crate) jobs: u8,
+    #[command(flatten)]
+    pub(crate) continuous: super::sync_watch::ContinuousArgs,
 }
 
 impl SyncArgs {

@@ -263,6 +263,7 @@ async fn folder(
         trust_source: false,
         dry_run: false,
         preserve: args.preserve,
+        pass: None,
     };
     pull::download(sync, args.force).await?;
     sync.report.summarize(json)

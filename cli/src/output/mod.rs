@@ -345,6 +345,11 @@ impl Progress {
         Self(bar)
     }
 
+    /// Returns a bar that is never drawn.
+    pub(crate) fn hidden() -> Self {
+        Self(ProgressBar::hidden())
+    }
+
     pub(crate) fn add(&self, bytes: u64) {
         self.0.inc(bytes);
     }

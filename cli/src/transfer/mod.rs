@@ -1,13 +1,17 @@
 //! Streams files and directory trees to and from the cluster, and verifies them.
 
 mod baseline;
+mod cache;
 pub(crate) mod car_export;
 pub(crate) mod car_import;
 pub(crate) mod compare;
 pub(crate) mod dag;
 pub(crate) mod fetch;
 pub(crate) mod filter;
+pub(crate) mod gate;
 mod guard;
+mod identity;
+mod index;
 mod journal;
 mod lease;
 pub(crate) mod mirror;
@@ -18,13 +22,19 @@ pub(crate) mod push;
 pub(crate) mod remote;
 pub(crate) mod report;
 mod resumable;
+pub(crate) mod route;
 pub(crate) mod scan;
+mod scope;
 pub(crate) mod send;
+mod snapshot;
 pub(crate) mod source;
 pub(crate) mod store;
 pub(crate) mod target;
 pub(crate) mod tree;
 pub(crate) mod tree_download;
+pub(crate) mod watch;
+
+use std::cell::Cell;
 
 use protocol::{Fault, Kind};
 
@@ -48,6 +58,45 @@ pub(crate) struct SyncContext<'a> {
     pub(crate) trust_source: bool,
     pub(crate) dry_run: bool,
     pub(crate) preserve: bool,
+    /// Set under `--watch`.
+    pub(crate) pass: Option<&'a Pass<'a>>,
+}
+
+/// What `--watch` adds to one run of a sync.
+#[derive(Debug)]
+pub(crate) struct Pass<'a> {
+    gate: &'a gate::Gate<'a>,
+    /// The paths to sync, or `None` for all.
+    scope: Option<&'a scope::Scope>,
+    index: Option<&'a index::Index>,
+    /// Set by a partial pass that leaves a decision to a full one.
+    needs_rescan: Cell<bool>,
+    /// Set by a pass that left work undone without reporting a failure.
+    is_unfinished: Cell<bool>,
+}
+
+impl<'a> SyncContext<'a> {
+    fn scope(self) -> Option<&'a scope::Scope> {
+        self.pass?.scope
+    }
+
+    fn index(self) -> Option<&'a index::Index> {
+        self.pass?.index
+    }
+
+    fn request_rescan(self) {
+        if let Some(pass) = self.pass {
+            pass.needs_rescan.set(true);
+        }
+    }
+
+    /// Lists the objects to sync. Returns `None` if the whole folder is empty.
+    async fn list_remote(self) -> Result<Option<remote::RemoteFiles>, Fault> {
+        match self.scope() {
+            Some(scope) => Box::pin(scope.list(self)).await.map(Some),
+            None => self.folder.list(self.endpoints, self.filter, self.preserve).await,
+        }
+    }
 }
 
 /// Runs file system work or hashing on a blocking thread.
