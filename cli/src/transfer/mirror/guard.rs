@@ -4,19 +4,16 @@
 //! A cluster that was rebuilt after a disaster has the same address and bucket names, and its first
 //! sync must not empty the copy that it is about to be restored from.
 
-use std::fs::{self, DirBuilder};
-use std::io::{self, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
+use std::{fs, io};
 
-use etcetera::BaseStrategy;
 use protocol::api::Cluster;
-use protocol::{Cid, Codec, Fault, Kind};
-use tempfile::NamedTempFile;
+use protocol::{Fault, Kind};
 
 use super::{Mirror, Side};
 use crate::client::metadata::read_bucket;
 use crate::client::request::ApiRequest;
+use crate::transfer::cache;
 
 /// How much of the folders a pass compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,22 +119,13 @@ impl<'a> Guard<'a> {
     }
 
     fn record_path(&self) -> io::Result<PathBuf> {
-        let base = etcetera::choose_base_strategy().map_err(io::Error::other)?;
         let (source, destination) = (self.mirror.source.folder, self.mirror.destination.folder);
         let key = format!("{source}\0{}\0{destination}", self.destination_cluster);
-        let name = Cid::of(Codec::Raw, key.as_bytes());
-        Ok(base.cache_dir().join(format!("shoal/syncs/{name}.source")))
+        cache::path("syncs", key.as_bytes())
     }
 
     fn record(&self, source: &str) -> io::Result<()> {
-        let path = self.record_path()?;
-        let directory = path.parent().unwrap_or(&path);
-        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let mut file = NamedTempFile::new_in(directory)?;
-        file.write_all(source.as_bytes())?;
-        file.as_file().sync_all()?;
-        file.persist(&path)?;
-        Ok(())
+        cache::write(&self.record_path()?, source.as_bytes())
     }
 }
 
