@@ -1,42 +1,102 @@
-//! `shoal sync`: makes a remote folder match a local directory, or the reverse.
+//! `shoal sync`: makes a directory or remote folder match another, once or continuously.
+
+use std::path::Path;
 
 use protocol::{Fault, Kind};
 
-use crate::args::sync::{Location, SyncArgs};
+use crate::args::Common;
+use crate::args::sync::SyncArgs;
 use crate::client::endpoint::Endpoints;
+use crate::client::sides::Sides;
 use crate::failure::Failure;
 use crate::transfer::filter::Filter;
+use crate::transfer::mirror::{Mirror, Side};
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
-use crate::transfer::{SyncContext, preserve, pull, push};
+use crate::transfer::route::Route;
+use crate::transfer::{SyncContext, preserve, watch};
 
-pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> Result<(), Failure> {
-    let invalid = |reason| Err(Fault::new(Kind::Invalid, format!("cannot sync: {reason}")).into());
-    let (directory, location) = match (&args.source, &args.destination) {
-        (Location::Local(directory), Location::Remote(location))
-        | (Location::Remote(location), Location::Local(directory)) => (directory, location),
-        (Location::Local(_), Location::Local(_)) => {
-            return invalid(
-                "both sides are local; write the remote one as shoal://BUCKET/PREFIX".to_owned(),
-            );
+pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
+    let sides = Sides::open(options, args)?;
+    let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
+    let filter = &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden };
+    let (source, destination);
+    let route = match &sides {
+        Sides::Push { directory, to } => {
+            destination = Folder::new(to.location.clone());
+            let sync = context(args, &to.endpoints, directory, &destination, filter, report).await?;
+            Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
-        (Location::Remote(_), Location::Remote(_)) => {
-            return invalid("both sides are remote; use `shoal cp -r`".to_owned());
+        Sides::Pull { from, directory } => {
+            source = Folder::new(from.location.clone());
+            Route::Pull(context(args, &from.endpoints, directory, &source, filter, report).await?)
+        }
+        Sides::Mirror { from, to } => {
+            source = Folder::new(from.location.clone());
+            destination = Folder::new(to.location.clone());
+            let mirror = Mirror {
+                source: Side { endpoints: &from.endpoints, folder: &source },
+                destination: Side { endpoints: &to.endpoints, folder: &destination },
+                filter,
+                report,
+                jobs: args.jobs.into(),
+                delete: args.delete,
+                max_delete: args.max_delete,
+                trust_source: args.trust_source,
+                dry_run: args.dry_run,
+                gate: None,
+            };
+            let profiles = [&args.from_profile, &args.to_profile];
+            Route::Mirror { mirror, profiles: profiles.map(|name| name.as_deref().unwrap_or("")) }
         }
     };
+    if args.follow_symlinks && !matches!(route, Route::Push { .. }) {
+        report.warn("--follow-symlinks applies only to uploads and is ignored");
+    }
+    if args.continuous.watch {
+        let options = watch::Options {
+            settle: args.continuous.settle,
+            checksum: args.continuous.checksum,
+            max_delete: args.max_delete,
+            json: options.json,
+        };
+        return Ok(Box::pin(watch::run(route, options)).await?);
+    }
+    route.run(None).await?;
+    if args.trust_source && !args.dry_run {
+        watch::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
+    }
+    report.summarize(options.json)
+}
+
+/// Checks the arguments of a sync between a directory and a remote folder.
+async fn context<'a>(
+    args: &SyncArgs,
+    endpoints: &'a Endpoints,
+    directory: &'a Path,
+    folder: &'a Folder,
+    filter: &'a Filter,
+    report: &'a Report,
+) -> Result<SyncContext<'a>, Fault> {
     if directory.metadata().is_ok_and(|found| !found.is_dir()) {
-        let path = directory.display();
-        return invalid(format!("{path} is not a directory; use upload or download for one file"));
+        let detail = format!(
+            "cannot sync: {} is not a directory; use upload or download for one file",
+            directory.display()
+        );
+        return Err(Fault::new(Kind::Invalid, detail));
     }
     if args.preserve {
-        preserve::check_supported(endpoints).await?;
+        match preserve::check_supported(endpoints).await {
+            // A watch outlasts an outage at its start too. An older cluster rejects its uploads.
+            Err(fault) if args.continuous.watch && fault.kind == Kind::Unavailable => {}
+            checked => checked?,
+        }
     }
-    let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
-    let sync = SyncContext {
+    Ok(SyncContext {
         endpoints,
         directory,
-        folder: &Folder::new(location.clone()),
-        filter: &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden },
+        folder,
+        filter,
         report,
         jobs: args.jobs.into(),
         delete: args.delete,
@@ -44,15 +104,6 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &SyncArgs, json: bool) -> R
         trust_source: args.trust_source,
         dry_run: args.dry_run,
         preserve: args.preserve,
-    };
-    match args.source {
-        Location::Local(_) => push::run(sync, args.follow_symlinks).await?,
-        Location::Remote(_) => {
-            if args.follow_symlinks {
-                report.warn("--follow-symlinks applies only to uploads and is ignored");
-            }
-            pull::run(sync).await?;
-        }
-    }
-    report.summarize(json)
+        pass: None,
+    })
 }

@@ -6,18 +6,16 @@
 //! never causes a deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, DirBuilder};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use etcetera::BaseStrategy;
-use protocol::{Cid, Codec, Fault};
+use protocol::Fault;
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 
-use super::{SyncContext, blocking, parents};
+use super::{SyncContext, blocking, cache, parents};
 
 /// The relative path of the synced directory itself.
 pub(super) const ROOT: &str = "";
@@ -48,6 +46,24 @@ pub(super) struct DirectoryId {
     created: Option<Duration>,
 }
 
+impl DirectoryId {
+    fn of(metadata: &Metadata, file_system: u64) -> Self {
+        let created = metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        Self { file_system, inode: metadata.ino(), created }
+    }
+
+    /// Returns an identity that also survives a renumbering of devices, if possible. A creation
+    /// time with nanoseconds is unique without the file system's ID.
+    pub(super) fn persistent(path: &Path) -> Option<Self> {
+        let metadata = path.metadata().ok()?;
+        let id = Self::of(&metadata, 0);
+        if id.created.is_some_and(|created| created.subsec_nanos() != 0) {
+            return Some(id);
+        }
+        Some(Self { file_system: file_system_id(path).unwrap_or(metadata.dev()), ..id })
+    }
+}
+
 impl Baseline {
     /// Returns an empty baseline if none can be read.
     pub(super) fn load(sync: SyncContext<'_>) -> Self {
@@ -67,27 +83,14 @@ impl Baseline {
     }
 
     fn write(&self, sync: SyncContext<'_>) -> io::Result<()> {
-        let (path, bytes) = (file_path(sync)?, serde_json::to_vec(self)?);
-        // Skip the write if nothing changed. The cache may be inside a synced directory, where a
-        // rewrite would show up as a change on every run.
-        if fs::read(&path).is_ok_and(|stored| stored == bytes) {
-            return Ok(());
-        }
-        let directory = path.parent().unwrap_or(&path);
-        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let mut file = NamedTempFile::new_in(directory)?;
-        file.write_all(&bytes)?;
-        file.as_file().sync_all()?;
-        file.persist(&path)?;
-        Ok(())
+        cache::write(&file_path(sync)?, &serde_json::to_vec(self)?)
     }
 }
 
 fn file_path(sync: SyncContext<'_>) -> io::Result<PathBuf> {
-    let base = etcetera::choose_base_strategy().map_err(io::Error::other)?;
     let (directory, folder) = (fs::canonicalize(sync.directory)?, sync.folder.to_string());
     let key = [folder.as_bytes(), b"\0", directory.as_os_str().as_encoded_bytes()].concat();
-    Ok(base.cache_dir().join(format!("shoal/syncs/{}.v1", Cid::of(Codec::Raw, &key))))
+    cache::path("syncs", &key)
 }
 
 impl Layout {
@@ -108,13 +111,9 @@ impl Layout {
             let path = root.join(&relative);
             let Ok(metadata) = path.metadata() else { continue };
             let device = metadata.dev();
-            let id = DirectoryId {
-                file_system: *file_systems
-                    .entry(device)
-                    .or_insert_with(|| file_system_id(&path).unwrap_or(device)),
-                inode: metadata.ino(),
-                created: metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()),
-            };
+            let file_system =
+                *file_systems.entry(device).or_insert_with(|| file_system_id(&path).unwrap_or(device));
+            let id = DirectoryId::of(&metadata, file_system);
             if is_mount_point(&path) {
                 layout.mounts.insert(relative.clone());
             }

@@ -1,4 +1,4 @@
-//! Compares a local file with an object by content. Timestamps are never trusted.
+//! Compares a local file with an object by content. Only the index of a watch uses timestamps.
 //!
 //! The file is hashed at the object's leaf boundaries, so the result holds for any chunker.
 
@@ -9,11 +9,31 @@ use std::sync::Arc;
 use protocol::dag::{Leaf, LeafStep, Leaves};
 use protocol::{Fault, Kind};
 
-use super::blocking;
+use super::index::Observation;
 use super::remote::RemoteFile;
 use super::source::open_regular;
+use super::{SyncContext, blocking};
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
+
+/// Like [`is_identical`] for a file of a sync, but uses and updates the index if there is one.
+pub(super) async fn is_synced(
+    sync: SyncContext<'_>,
+    relative: &str,
+    name: &Name,
+    remote: &RemoteFile,
+) -> Result<bool, Fault> {
+    let path = sync.directory.join(relative);
+    let indexed = sync.index().and_then(|index| Some((index, Observation::of(&path)?)));
+    if indexed.is_some_and(|(index, seen)| index.confirms(relative, &seen, remote.cid)) {
+        return Ok(true);
+    }
+    let is_same = is_identical(sync.endpoints, &path, name, remote).await?;
+    if let Some((index, seen)) = indexed.filter(|_| is_same) {
+        index.record(relative, &path, &seen, remote.cid);
+    }
+    Ok(is_same)
+}
 
 /// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
 /// they count as different, so that the transfer either replaces the unreadable copy or reports the

@@ -23,6 +23,11 @@ impl Filter {
         self.excludes(Path::new(key), false)
             || super::parents(key).any(|parent| self.excludes(Path::new(parent), true))
     }
+
+    /// Whether this relative directory, or one above it, is excluded.
+    pub(super) fn excludes_directory(&self, path: &str) -> bool {
+        super::parents(path).chain([path]).any(|path| self.excludes(Path::new(path), true))
+    }
 }
 
 #[cfg(test)]

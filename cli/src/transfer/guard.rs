@@ -9,8 +9,12 @@ use super::SyncContext;
 use super::baseline::{Baseline, Layout, ROOT, enclosing};
 use super::scan::Scan;
 
-/// Returns whether `--max-delete` allows `count` deletions, and reports a failure if not.
-pub(super) fn is_within_limit(sync: SyncContext<'_>, count: usize) -> bool {
+/// Returns whether `--max-delete`, or the gate of a watch, allows `count` deletions. Reports a
+/// failure if not.
+pub(super) async fn allows_deletions(sync: SyncContext<'_>, count: usize) -> bool {
+    if let Some(pass) = sync.pass {
+        return pass.gate.allows(sync.report, count).await;
+    }
     let Some(limit) = sync.max_delete.filter(|limit| count > *limit) else { return true };
     sync.report.fail(Fault::new(
         Kind::Conflict,
@@ -61,7 +65,12 @@ pub(super) struct SourceCheck {
 
 impl SourceCheck {
     pub(super) async fn start(sync: SyncContext<'_>) -> Result<Self, Fault> {
-        let baseline = Baseline::load(sync);
+        let mut baseline = Baseline::load(sync);
+        if let Some(scope) = sync.scope() {
+            let is_relevant = |path: &str| path == ROOT || path.starts_with('/') || scope.touches(path);
+            baseline.layout.directories.retain(|path, _| is_relevant(path));
+            baseline.layout.mounts.retain(|path| is_relevant(path));
+        }
         let before = Layout::of(sync.directory, baseline.layout.paths()).await?;
         Ok(Self { baseline, before })
     }
@@ -95,6 +104,23 @@ impl SourceCheck {
             missing.entry(directory).or_insert((*suspicion, 0)).1 += 1;
             false
         });
+        if sync.scope().is_some() {
+            // A partial pass has not seen the other files of a directory, so it cannot tell whether
+            // the directory is empty. It only adds to the baseline.
+            if !missing.is_empty() {
+                sync.request_rescan();
+                return Ok(Vec::new());
+            }
+            let is_suspect =
+                |path: &str| matches!(suspects.get(path), Some(Suspicion::Empty))
+                    || enclosing(path).chain([path]).any(|at| matches!(suspects.get(at), Some(Suspicion::Unmounted(_))));
+            let mut baseline = Baseline::load(sync);
+            let trusted = after.directories.into_iter().filter(|(path, _)| !is_suspect(path));
+            baseline.layout.directories.extend(trusted);
+            baseline.layout.mounts.extend(after.mounts);
+            baseline.save(sync);
+            return Ok(extraneous);
+        }
         for (directory, (suspicion, objects)) in &missing {
             report_missing(sync, directory, *suspicion, *objects);
         }

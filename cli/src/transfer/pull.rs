@@ -14,7 +14,7 @@ use protocol::dag::ByteRange;
 use protocol::{Fault, Kind};
 
 use super::baseline::{Baseline, Layout};
-use super::compare::is_identical;
+use super::compare::is_synced;
 use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
 use super::scan::{EntryKind, Scan};
@@ -32,7 +32,7 @@ const WINDOW_BYTES: u64 = 4 << 20;
 /// direction.
 pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     let remote = download(sync, true).await?;
-    if has_files(&remote) && sync.report.status().is_ok() {
+    if sync.scope().is_none() && has_files(&remote) && sync.report.status().is_ok() {
         let directories: BTreeSet<&str> = remote.keys().flat_map(|key| parents(key)).collect();
         let layout = Layout::of(sync.directory, directories).await?;
         let bucket_created = sync.folder.bucket_created(sync.endpoints).await;
@@ -46,7 +46,7 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
 /// different content is reported as a failure.
 pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<RemoteFiles, Fault> {
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
-    let mut remote = match folder.list(endpoints, sync.filter, sync.preserve).await? {
+    let mut remote = match sync.list_remote().await? {
         Some(remote) => remote,
         None if folder.is_bucket() => RemoteFiles::new(),
         // A mistyped prefix must not empty the destination.
@@ -55,6 +55,9 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
             return Err(Fault::new(Kind::NotFound, detail));
         }
     };
+    if let Some(scope) = sync.scope().filter(|_| sync.delete) {
+        remote.extend(scope.list_markers(sync).await?);
+    }
     let skipped = remove_unwritable(sync, &mut remote);
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
@@ -70,7 +73,7 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     }
     let mut local = Scan::default();
     if sync.delete && directory.exists() {
-        local = Scan::of(directory, sync.filter, false).await?;
+        local = Scan::of_sync(sync, false).await?;
         local.unreadable.drain(..).for_each(|fault| report.fail(fault));
         for path in &local.invalid_names {
             report.skip(&path.display(), "its name is not UTF-8");
@@ -79,9 +82,12 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     let (mut obstacles, mut others) = extraneous(&local, &remote, &skipped);
     let is_file = |(_, kind): &&(&str, EntryKind)| matches!(kind, EntryKind::File { .. });
     let count = obstacles.iter().chain(&others).filter(is_file).count();
-    let is_source_present =
-        count == 0 || has_files(&remote) || guard::is_remote_emptied(sync).await;
-    if !is_source_present || !guard::is_within_limit(sync, count) {
+    // A partial pass lists only the keys that changed. Its gate checks the bucket instead.
+    let is_source_present = count == 0
+        || sync.scope().is_some()
+        || has_files(&remote)
+        || guard::is_remote_emptied(sync).await;
+    if !is_source_present || !guard::allows_deletions(sync, count).await {
         obstacles.clear();
         others.clear();
     }
@@ -182,6 +188,8 @@ async fn delete(sync: SyncContext<'_>, entries: &Deletions<'_>) {
         let path = sync.directory.join(relative);
         let removed = match kind {
             _ if sync.dry_run => Ok(()),
+            // A partial pass also gets the directories above its scope, which may be mount points.
+            EntryKind::Directory if fs::read_dir(&path).is_ok_and(|mut it| it.next().is_some()) => Ok(()),
             EntryKind::Directory => fs::remove_dir(&path),
             // After a failure, keep the partial file so that the next run can resume from it.
             EntryKind::Partial if sync.report.first_failure().is_some() => Ok(()),
@@ -214,7 +222,7 @@ struct Puller<'a> {
 
 impl Puller<'_> {
     async fn file(&self, relative: &str, remote: &RemoteFile) -> Result<(), Fault> {
-        let SyncContext { endpoints, directory, report, .. } = self.sync;
+        let SyncContext { directory, report, .. } = self.sync;
         let path = directory.join(relative);
         let has_parent = self.create_parents(relative, &path)?;
         if relative.ends_with('/') {
@@ -230,7 +238,7 @@ impl Puller<'_> {
             if !existing.is_file() {
                 return Err(obstructed(&path, &path, &existing));
             }
-            if is_identical(endpoints, &path, &name, remote).await? {
+            if is_synced(self.sync, relative, &name, remote).await? {
                 self.progress.add(remote.size);
                 if attributes.matches(preserve::of_file(&existing)) {
                     report.unchanged();

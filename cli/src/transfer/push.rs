@@ -6,12 +6,14 @@
 use protocol::{Fault, Kind};
 use reqwest::Method;
 
-use super::compare::is_identical;
+use super::compare::{is_identical, is_synced};
 use super::guard::{self, SourceCheck};
+use super::index::Observation;
 use super::remote::RemoteFile;
 use super::scan::{EntryKind, Scan, VANISHED};
+use super::source::Source;
 use super::store::{Uploader, with_live_file};
-use super::{SyncContext, parents, preserve};
+use super::{SyncContext, parents, preserve, snapshot};
 use crate::args::{Labels, Match, Preconditions, Storage};
 use crate::client::metadata::{customer_key_fault, read_for_update};
 use crate::client::request::ApiRequest;
@@ -19,17 +21,17 @@ use crate::client::request::ApiRequest;
 /// Runs the sync. Fails only if the local directory or the remote folder cannot be listed at all.
 /// Other failures go to the report.
 pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
-    let SyncContext { endpoints, directory, folder, filter, report, jobs, .. } = sync;
+    let SyncContext { endpoints, directory, folder, report, jobs, .. } = sync;
     // List the remote folder first. Otherwise an object created after the local scan would look
     // extraneous and could be deleted.
-    let remote = match folder.list(endpoints, filter, sync.preserve).await {
+    let remote = match sync.list_remote().await {
         // The first upload creates the bucket.
         Err(fault) if fault.kind == Kind::NotFound => None,
         listed => listed?,
     };
     let remote = remote.unwrap_or_default();
     let check = SourceCheck::start(sync).await?;
-    let local = Scan::of(directory, filter, follow_symlinks).await?;
+    let local = Scan::of_sync(sync, follow_symlinks).await?;
     local.report_omissions(directory, false, report);
     let bytes = local.files().map(|(_, bytes)| bytes).sum();
     let progress = &report.start_progress(&folder.to_string(), Some(bytes));
@@ -42,6 +44,8 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     };
     report.for_each(local.files(), jobs, upload).await;
     if !local.unreadable.is_empty() {
+        // An unreadable directory has no inotify watch, and only a full pass adds one.
+        sync.request_rescan();
         if sync.delete {
             let path = directory.display();
             report.warn(&format!("nothing was deleted: {path} could not be listed completely"));
@@ -53,7 +57,7 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     }
     let extraneous = remote.keys().map(String::as_str).filter(|key| is_extraneous(&local, key));
     let extraneous = check.finish(sync, &local, extraneous.collect()).await?;
-    if !sync.delete || !guard::is_within_limit(sync, extraneous.len()) {
+    if !sync.delete || !guard::allows_deletions(sync, extraneous.len()).await {
         return Ok(());
     }
     let delete = async |relative: &str| {
@@ -89,7 +93,7 @@ async fn push_file(
     let attributes = sync.preserve.then(|| path.metadata().ok()).flatten();
     let attributes = attributes.as_ref().map(preserve::of_file);
     if let Some(listed) = listed
-        && is_identical(endpoints, &path, &name, listed).await?
+        && is_synced(sync, relative, &name, listed).await?
     {
         match attributes.filter(|local| listed.attributes.as_ref() != Ok(local)) {
             Some(local) => {
@@ -122,13 +126,25 @@ async fn push_file(
         }
     }
     labels.preserve = sync.preserve;
-    let uploaded = with_live_file(&path, async |source| {
+    let seen = sync.pass.and_then(|_| Observation::of(&path));
+    let upload = async |source: &Source| -> Result<u64, Fault> {
         if !sync.dry_run {
-            uploader.put(source, &name, &labels, &conditions).await?;
+            let (root, _) = uploader.put(source, &name, &labels, &conditions).await?;
+            if let Some((index, seen)) = sync.index().zip(seen) {
+                index.record(relative, &path, &seen, root.cid);
+            }
         }
         Ok(source.bytes().unwrap_or_default())
-    });
-    match uploaded.await? {
+    };
+    let mut uploaded = with_live_file(&path, &upload).await;
+    // A file that never stops growing would otherwise never reach a watch's destination.
+    if uploaded.as_ref().is_err_and(|fault| fault.kind == Kind::Conflict)
+        && seen.is_some_and(|seen| !seen.is_current(&path))
+    {
+        let copy = snapshot::take(&path).await?;
+        uploaded = Box::pin(upload(&copy)).await.map(Some);
+    }
+    match uploaded? {
         Some(bytes) => report.transferred("upload", relative, bytes),
         None => report.skip(&path.display(), VANISHED),
     }

@@ -40,6 +40,8 @@ pub(crate) struct Report {
     summary: RefCell<Summary>,
     first_failure: OnceCell<Fault>,
     keep_going: bool,
+    /// Whether this is one pass of a watch, which shows no progress bar and resumes by itself.
+    is_watch: bool,
     is_stopped: Cell<bool>,
     progress: RefCell<Option<Progress>>,
 }
@@ -57,8 +59,16 @@ impl Report {
         report
     }
 
+    /// Returns a report for one pass of `sync --watch`.
+    pub(super) fn for_watch() -> Self {
+        Self { keep_going: true, is_watch: true, ..Self::default() }
+    }
+
     /// Starts a progress bar in place of the previous one. Messages are printed above it.
     pub(crate) fn start_progress(&self, label: &str, bytes: Option<u64>) -> Progress {
+        if self.is_watch {
+            return Progress::hidden();
+        }
         self.finish_progress();
         self.progress.borrow_mut().insert(Progress::start(label, bytes)).clone()
     }
@@ -110,7 +120,7 @@ impl Report {
 
     /// Stops new transfers from starting, and prints `reason` once.
     pub(super) fn stop(&self, reason: &str) {
-        if !self.is_stopped.replace(true) {
+        if !self.is_stopped.replace(true) && !self.is_watch {
             self.warn(reason);
         }
     }
@@ -121,6 +131,12 @@ impl Report {
 
     pub(super) fn first_failure(&self) -> Option<&Fault> {
         self.first_failure.get()
+    }
+
+    /// Whether any file was transferred or found unchanged.
+    pub(super) fn has_synced_files(&self) -> bool {
+        let summary = self.summary.borrow();
+        summary.transferred + summary.unchanged > 0
     }
 
     pub(super) fn unchanged(&self) {
@@ -170,6 +186,21 @@ impl Report {
         summary.planned.sort_by(|a, b| a.path.cmp(&b.path));
         let printed = if json { output::json(&summary) } else { summary.print() };
         status.and(printed)
+    }
+
+    /// Prints the summary of a pass of a watch as one line, unless it was partial and did nothing.
+    pub(super) fn log_pass(&self, full: bool, json: bool) {
+        #[derive(Serialize)]
+        struct Line<'a> {
+            full: bool,
+            #[serde(flatten)]
+            summary: &'a Summary,
+        }
+        let summary = &*self.summary.borrow();
+        if full || summary.transferred + summary.deleted + summary.failed > 0 {
+            // A closed pipe must not end the backup.
+            drop(if json { output::json_line(&Line { full, summary }) } else { summary.print() });
+        }
     }
 
     /// Returns the command's exit status: that of the first failure, or a conflict if nothing

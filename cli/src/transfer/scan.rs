@@ -9,7 +9,8 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::filter::Filter;
 use super::report::Report;
-use super::{blocking, partial};
+use super::scope::Scope;
+use super::{SyncContext, blocking, partial};
 use crate::failure::io_fault;
 
 /// The most entries in a local or remote listing, which is held in memory.
@@ -46,10 +47,17 @@ impl Scan {
     /// Lists the tree below `root`. Fails only if `root` is unreadable or the tree is too large.
     pub(crate) async fn of(root: &Path, filter: &Filter, follow: bool) -> Result<Self, Fault> {
         let (root, filter) = (root.to_owned(), filter.clone());
-        blocking(move || Self::walk(&root, &filter, follow)).await
+        blocking(move || Self::walk(&root, &filter, follow, None)).await
     }
 
-    fn walk(root: &Path, filter: &Filter, follow: bool) -> Result<Self, Fault> {
+    /// Lists the directory of a sync. A partial pass gets its scope and the directories above it.
+    pub(super) async fn of_sync(sync: SyncContext<'_>, follow: bool) -> Result<Self, Fault> {
+        let (root, filter) = (sync.directory.to_owned(), sync.filter.clone());
+        let scope = sync.scope().cloned();
+        blocking(move || Self::walk(&root, &filter, follow, scope.as_ref())).await
+    }
+
+    fn walk(root: &Path, filter: &Filter, follow: bool, scope: Option<&Scope>) -> Result<Self, Fault> {
         std::fs::read_dir(root).map_err(|error| io_fault("cannot list", root, &error))?;
         let mut scan = Self::default();
         let mut walk = WalkDir::new(root).min_depth(1).follow_links(follow).into_iter();
@@ -60,6 +68,17 @@ impl Scan {
             };
             let relative = path.strip_prefix(root).unwrap_or(&path);
             let is_directory = found.as_ref().is_ok_and(|entry| entry.file_type().is_dir());
+            if let Some(scope) = scope.filter(|_| path != root) {
+                let name = relative.to_string_lossy();
+                let is_file = found.as_ref().is_ok_and(|entry| entry.file_type().is_file());
+                let is_wanted = if is_file { scope.contains(&name) } else { scope.touches(&name) };
+                if !is_wanted {
+                    if is_directory {
+                        walk.skip_current_dir();
+                    }
+                    continue;
+                }
+            }
             let is_excluded = path != root && filter.excludes(relative, is_directory);
             let name = relative.to_str();
             if is_directory && (is_excluded || name.is_none()) {

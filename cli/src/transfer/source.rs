@@ -103,8 +103,13 @@ impl Source {
     pub(super) fn file(path: &Path) -> Result<Self, Fault> {
         let (file, metadata) =
             open_regular(path).map_err(|error| io_fault("cannot read", path, &error))?;
+        Ok(Self::of_open_file(path, file, metadata))
+    }
+
+    /// Wraps a regular file. `path` only names it.
+    pub(super) fn of_open_file(path: &Path, file: File, metadata: Metadata) -> Self {
         let input = Input::File { file: Arc::new(file), bytes: metadata.len() };
-        Ok(Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), input })
+        Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), input }
     }
 
     /// Returns the size of a regular file.

@@ -1,0 +1,65 @@
+//! Observes a remote folder through its bucket's change feed.
+
+use std::convert::Infallible;
+
+use protocol::Fault;
+
+use super::queue::Queue;
+use super::schedule::outage_delay;
+use crate::client::changes::{Feed, FeedEvent};
+use crate::client::endpoint::Endpoints;
+use crate::output;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+
+/// Queues every change. It also requests the first full pass, which must list after the feed has a
+/// cursor.
+pub(super) async fn follow(
+    endpoints: &Endpoints,
+    folder: &Folder,
+    filter: &Filter,
+    queue: &Queue,
+) -> Infallible {
+    let mut failures = 0;
+    let mut feed = loop {
+        match Feed::start(endpoints, folder.location()).await {
+            Ok(feed) => break feed,
+            // The pass finds out whether the folder can be synced without the feed.
+            Err(fault) if failures == 0 => {
+                queue.rescan();
+                back_off(queue, &fault, &mut failures).await;
+            }
+            Err(fault) => back_off(queue, &fault, &mut failures).await,
+        }
+    };
+    queue.stop_polling();
+    queue.rescan();
+    loop {
+        match feed.next().await {
+            Ok(FeedEvent::Changes(changes)) => {
+                let prefix = folder.location().prefix.as_str();
+                let keys = changes.iter().filter_map(|change| change.key.strip_prefix(prefix));
+                keys.filter(|key| !filter.excludes_key(key)).for_each(|key| queue.change(key));
+            }
+            Ok(FeedEvent::ListAgain(reset)) => {
+                output::warning(&format!("rescanning {folder}: {}", reset.detail));
+                queue.rescan();
+            }
+            Err(fault) => {
+                back_off(queue, &fault, &mut failures).await;
+                continue;
+            }
+        }
+        failures = 0;
+        // During the outage, a peer without a quorum may have served a pass a stale listing.
+        if queue.stop_polling() {
+            queue.rescan();
+        }
+    }
+}
+
+async fn back_off(queue: &Queue, fault: &Fault, failures: &mut u32) {
+    queue.start_polling(&fault.detail);
+    *failures = failures.saturating_add(1);
+    tokio::time::sleep(outage_delay(*failures)).await;
+}
