@@ -73,6 +73,8 @@ pub enum BugName {
     TrustWallClock,
     /// A conversion releases the replicas before every fragment is stored (erasure).
     ReleaseEarly,
+    /// Events leave the outbox although their request failed (storage).
+    AckBeforeDelivery,
 }
 
 impl BugName {
@@ -94,7 +96,8 @@ impl BugName {
             | Self::SkipReferenceRestore
             | Self::SkipManifest
             | Self::TrustWallClock
-            | Self::ReleaseEarly => None,
+            | Self::ReleaseEarly
+            | Self::AckBeforeDelivery => None,
         }
     }
 
@@ -116,7 +119,8 @@ impl BugName {
             | Self::SkipReferenceRestore
             | Self::SkipManifest
             | Self::TrustWallClock
-            | Self::ReleaseEarly => None,
+            | Self::ReleaseEarly
+            | Self::AckBeforeDelivery => None,
         }
     }
 
@@ -126,6 +130,7 @@ impl BugName {
             (Workload::Storage, Self::SkipReferenceRestore) => Some(Bug::SkipReferenceRestore),
             (Workload::Storage, Self::SkipManifest) => Some(Bug::SkipManifest),
             (Workload::Storage, Self::TrustWallClock) => Some(Bug::TrustWallClock),
+            (Workload::Storage, Self::AckBeforeDelivery) => Some(Bug::AckBeforeDelivery),
             (Workload::Erasure, Self::ReleaseEarly) => Some(Bug::ReleaseEarly),
             _ => None,
         }

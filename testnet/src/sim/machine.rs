@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node::env::Env;
+use node::env::{Env, WebhookClient};
 use protocol::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
@@ -312,5 +312,9 @@ impl Env for SimEnv {
 
     fn disk(&self) -> &SimDisk {
         &self.disk
+    }
+
+    fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        self.world().webhooks()
     }
 }

@@ -8,10 +8,11 @@ use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use node::env::WebhookClient;
 use protocol::{Prng, WallTime};
 use tokio::sync::Notify;
 
@@ -46,6 +47,7 @@ struct Shared {
     skips: Mutex<Vec<(Duration, Duration)>>,
     skipped_nanos: AtomicU64,
     on_skip: Notify,
+    webhooks: OnceLock<Arc<dyn WebhookClient>>,
 }
 
 impl World {
@@ -64,6 +66,7 @@ impl World {
                 skips: Mutex::default(),
                 skipped_nanos: AtomicU64::new(0),
                 on_skip: Notify::new(),
+                webhooks: OnceLock::new(),
             }),
         }
     }
@@ -117,6 +120,15 @@ impl World {
         Duration::from_nanos(
             self.clock().nanos() + self.shared.skipped_nanos.load(Ordering::Relaxed),
         )
+    }
+
+    /// Sets what receives the requests to every webhook. Call it before the first machine starts.
+    pub(crate) fn set_webhooks(&self, receiver: Arc<dyn WebhookClient>) {
+        self.shared.webhooks.get_or_init(|| receiver);
+    }
+
+    pub(crate) fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        self.shared.webhooks.get().cloned()
     }
 
     /// Returns the network.

@@ -3,6 +3,7 @@
 mod access_ops;
 mod accounts;
 mod native_ops;
+mod notifications;
 mod protection;
 mod replication;
 mod s3_ops;
@@ -86,6 +87,7 @@ impl Generator {
                 0..=4 => return Op::S3(self.s3_op(world)),
                 5 => return self.access_op(world),
                 8 if self.one_in(2) => return self.share_op(world),
+                7 if self.one_in(3) => return self.notification_op(world),
                 9 => return self.account_op(world),
                 6 if self.one_in(2) => return Op::Setting(self.setting_op()),
                 6 => return self.trash_op(world),

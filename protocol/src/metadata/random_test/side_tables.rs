@@ -35,6 +35,7 @@ pub(super) fn check(world: &World) {
     check_grants(world);
     super::accounts::check(world);
     check_settings(world);
+    super::notifications::check(world);
     super::share_ops::check(world);
     super::trash::check(world);
 }

@@ -36,6 +36,8 @@ pub enum Property {
     Quota,
     /// The daemon does not panic or break the contract of its environment.
     Sound,
+    /// A webhook receives every committed change that a rule selects.
+    Delivered,
 }
 
 impl Property {
@@ -58,6 +60,7 @@ impl Property {
             Self::Permitted => "permitted",
             Self::Quota => "quota",
             Self::Sound => "sound",
+            Self::Delivered => "delivered",
         }
     }
 }

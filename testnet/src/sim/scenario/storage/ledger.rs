@@ -18,6 +18,7 @@ use super::checks::{self, Change};
 use super::erasure::RECOVERED_ACROSS;
 use super::timeline::{Timeline, timestamp};
 use super::view::{Times, View, conversions, upload_of};
+use super::webhooks::Notice;
 use super::workload::Workload;
 use crate::sim::lock::lock;
 use crate::sim::properties::Property;
@@ -54,6 +55,8 @@ struct Inner {
     unrecoverable: BTreeSet<OwnerId>,
     /// The next log index when each host's block index was last rebuilt.
     rebuilds: BTreeMap<usize, u64>,
+    /// The changes that webhooks must receive, each with the id of its webhook.
+    notices: Vec<(u64, Notice)>,
     counts: BTreeMap<&'static str, u64>,
 }
 
@@ -150,6 +153,7 @@ impl Ledger {
             let detail = format!("{detail} when entry {index} commits: {command:?}");
             self.record_violation(Property::Synced, detail);
         }
+        let notices = checks::notifications::expected(&change, index);
         let mut events = checks::timed_events(&change);
         events.extend(checks::classes::event(&change));
         events.extend(checks::trash::event(&change));
@@ -159,6 +163,7 @@ impl Ledger {
         let view = Arc::new(after);
         times.timeline.push(timestamp(command.at, query::cluster_clock(&inner.state)?), &view);
         inner.history.push(Snapshot { index, proposed, view, times });
+        inner.notices.extend(notices);
         for name in events {
             *inner.counts.entry(name).or_default() += 1;
         }
@@ -218,6 +223,8 @@ impl Ledger {
             Ok(view) => view,
             Err(error) => return self.record_violation(Property::Sound, error.to_string()),
         };
+        // The events of the lost history are lost with it.
+        inner.notices.retain(|(_, notice)| notice.index <= base);
         let base = inner.history.iter().rfind(|snapshot| snapshot.index <= base);
         let base = base.expect("the history starts at index 0");
         if !has_tail && (View { is_recovered: true, ..View::clone(&base.view) }) != view {
@@ -251,6 +258,10 @@ impl Ledger {
     /// Returns whether the metadata still lists an unrecoverable upload.
     pub(super) fn is_damaged(&self) -> bool {
         self.view().uploads.keys().any(|upload| self.is_unrecoverable(*upload))
+    }
+
+    pub(super) fn expected_notices(&self) -> Vec<(u64, Notice)> {
+        lock(&self.inner).notices.clone()
     }
 
     /// Returns the current metadata.

@@ -15,6 +15,7 @@ mod policy;
 mod recovery;
 mod timeline;
 mod view;
+mod webhooks;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -22,8 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node::peers::Placements;
-use protocol::WallTime;
 use protocol::fault_injection::{Bug, inject};
+use protocol::{Prng, WallTime};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
@@ -33,6 +34,7 @@ use crate::sim::rng::nanos;
 use crate::sim::{Oracle, World, world};
 use incidents::Site;
 use ledger::Ledger;
+use webhooks::Receiver;
 pub use workload::Workload;
 
 /// Each round ends with an audit, before later writes can hide a loss.
@@ -94,6 +96,7 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly => Some(Property::Synced),
+        Bug::AckBeforeDelivery => Some(Property::Delivered),
         _ => None,
     }
 }
@@ -111,6 +114,11 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let oracle = Oracle::new(&world);
     let ledger = Ledger::new(&world, &oracle, options.workload);
+    let receiver = Arc::new(Receiver::new(world.clock(), Prng::new(!seed)));
+    let has_webhooks = options.workload == Workload::Storage;
+    if has_webhooks {
+        world.set_webhooks(Arc::<Receiver>::clone(&receiver));
+    }
     let plan = Plan {
         observer: Some(ledger.observer()),
         ..options.workload.plan(&mut prng, options.peers)
@@ -123,10 +131,11 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         cluster.hosts().iter().for_each(|host| host.machine.set_clock(WallTime::default()));
     }
     let mut site = Site::new(cluster, Arc::clone(&ledger), prng.fork());
-    if operator::form(&site.cluster).await && client::populate(&site.cluster).await {
+    if operator::form(&site.cluster).await && client::populate(&site.cluster).await && (!has_webhooks || webhooks::populate(&site.cluster).await) {
         for _ in 0..ROUNDS {
             if oracle.violations().is_empty() {
                 round(&mut site).await;
+                webhooks::audit(&site, &receiver).await;
             }
         }
     } else {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use protocol::erasure::{Coding, StorageClass};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::accounts::{self, GroupName};
+use protocol::metadata::notification::{self, WebhookName};
 use protocol::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use protocol::metadata::s3::{
     self, BucketConfig, LifecycleRule, NewObject, PageQuery, Part, Version, Versioning, Website,
@@ -82,6 +83,10 @@ pub(super) struct View {
     /// The versions of each key, newest first.
     pub(super) objects: BTreeMap<ObjectName, Vec<Version>>,
     pub(super) shares: BTreeMap<u64, Share>,
+    /// The id of each webhook.
+    pub(super) webhooks: BTreeMap<WebhookName, u64>,
+    /// The notification rules of the buckets that have any.
+    pub(super) notifications: BTreeMap<BucketName, Vec<notification::Rule>>,
     pub(super) pins: Vec<Pin>,
     pub(super) multiparts: BTreeMap<u64, MultipartView>,
     /// The root of each upload whose blocks must exist.
@@ -115,6 +120,9 @@ impl View {
         for share in share::query::shares(state, share::query::Index::All, None, LIST_ROWS_MAX)? {
             view.shares.insert(share.id, share);
         }
+        for outbox in notification::query::outboxes(state)? {
+            view.webhooks.insert(outbox.name, outbox.id);
+        }
         for upload in view.uploads.keys() {
             view.forms.insert(*upload, query::upload_form(state, *upload)?);
         }
@@ -136,6 +144,10 @@ impl View {
                 let parts = s3::query::parts(state, upload.id, 0, LIST_ROWS_MAX)?;
                 let pending = MultipartView { name: name(key), object: upload.object, parts };
                 view.multiparts.insert(upload.id, pending);
+            }
+            let notifications = notification::query::rules(state, &bucket)?;
+            if !notifications.is_empty() {
+                view.notifications.insert(bucket.clone(), notifications);
             }
             let grants = query::grants_on(state, &bucket)?.into_iter();
             let settings = BucketView {

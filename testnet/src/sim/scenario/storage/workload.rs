@@ -7,7 +7,7 @@ use protocol::topology::{ReplicaCount, Zone};
 
 use super::incidents::{ERASURE_INCIDENTS, INCIDENTS, Incident};
 use super::operations::{ERASURE_OPERATIONS, OPERATIONS, Operation, settings};
-use super::{checks, erasure};
+use super::{checks, erasure, webhooks};
 use crate::sim::scenario::plan::Plan;
 
 /// The grace period of some runs. Only skipped time ends it.
@@ -32,7 +32,9 @@ impl Workload {
         let incidents = self.incidents().iter().map(|incident| incident.name);
         let events = match self {
             Self::Storage => {
-                [&checks::TIMED_EVENTS[..], &settings::EVENTS, &checks::trash::EVENTS].concat()
+                let delivered = [webhooks::DELIVERED];
+                [&checks::TIMED_EVENTS[..], &settings::EVENTS, &checks::trash::EVENTS, &delivered]
+                    .concat()
             }
             Self::Erasure => [&checks::classes::EVENTS[..], &erasure::EVENTS].concat(),
         };

@@ -3,6 +3,7 @@
 pub(super) mod classes;
 mod deadlines;
 mod locks;
+pub(super) mod notifications;
 mod permissions;
 mod quotas;
 mod removals;
@@ -38,6 +39,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, permissions::check),
     (Property::Permitted, settings::buckets),
     (Property::Permitted, settings::publishing),
+    (Property::Permitted, notifications::settings),
     (Property::Permitted, shares::links),
     (Property::Permitted, shares::drop_boxes),
     (Property::Quota, quotas::buckets),

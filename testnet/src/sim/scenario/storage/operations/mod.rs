@@ -4,6 +4,7 @@ mod accounts;
 mod buckets;
 mod classes;
 mod multipart;
+mod notifications;
 pub(super) mod reads;
 pub(super) mod settings;
 mod shares;
@@ -82,6 +83,8 @@ operations! {
     1 shares::revoke_share,
     3 shares::drop_file,
     2 shares::open_share,
+    1 notifications::change_webhook,
+    2 notifications::set_notifications,
     8 reads::read_object,
     2 reads::read_by_cid,
 }
