@@ -13,6 +13,7 @@ import { grantsPage } from "./pages/admin/grants.js";
 import { groupPage, groupsPage } from "./pages/admin/groups.js";
 import { tokensPage } from "./pages/admin/tokens.js";
 import { usersPage } from "./pages/admin/users.js";
+import { webhooksPage } from "./pages/admin/webhooks.js";
 import { clusterPage } from "./pages/cluster/page.js";
 import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
@@ -48,6 +49,7 @@ const ROUTES = new Map([
   ["users", { section: "Users", page: usersPage, adminOnly: true }],
   ["groups", { section: "Groups", page: groupsPage, adminOnly: true }],
   ["group", { section: "Groups", page: groupPage, adminOnly: true }],
+  ["webhooks", { section: "Webhooks", page: webhooksPage, adminOnly: true }],
   ["account", { section: "Account", page: accountPage }],
   ["tokens", { section: "Tokens", page: tokensPage }],
   ["grants", { section: "Buckets", page: grantsPage }],

@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum, value_parser};
 
 use super::target::BucketPrefix;
 use super::value::identifier;
+use super::webhook::NotificationCommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettingCommand {
@@ -31,6 +32,9 @@ pub(crate) enum SettingCommand {
     /// Serve a bucket's public objects as a website
     #[command(subcommand, after_help = "Example: shoal bucket website enable blog")]
     Website(WebsiteCommand),
+    /// Manage the rules that send a bucket's events to webhooks
+    #[command(subcommand, after_help = "Example: shoal bucket notification show photos")]
+    Notification(NotificationCommand),
 }
 
 #[derive(Debug, Args)]

@@ -16,6 +16,7 @@ pub(crate) mod sync;
 mod sync_watch;
 pub(crate) mod target;
 mod value;
+pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
 
@@ -323,6 +324,9 @@ pub(crate) enum Command {
         The bucket's owner and administrators manage its grants. A new grant replaces the user's earlier one."
     )]
     Grant(GrantArgs),
+    /// Manage the webhooks that receive bucket notifications
+    #[command(subcommand, after_help = "Example: shoal webhook ls")]
+    Webhook(webhook::WebhookCommand),
     /// Show recent administrative actions, newest first
     #[command(after_help = "Example: shoal audit --limit 20\n\n\
         The log covers users, groups, passwords, tokens, grants, buckets, members and cluster settings. It requires an administrator.")]

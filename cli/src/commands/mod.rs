@@ -17,6 +17,7 @@ pub(crate) mod download;
 pub(crate) mod fsck;
 pub(crate) mod grant;
 mod group;
+mod webhook;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
@@ -103,6 +104,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Bucket(subcommand) => bucket::run(endpoints, subcommand, json).await,
         Command::User(subcommand) => access::users(endpoints, subcommand, json).await,
         Command::Group(subcommand) => group::run(endpoints, subcommand, json).await,
+        Command::Webhook(subcommand) => webhook::run(endpoints, subcommand, json).await,
         Command::Session(subcommand) => account::sessions(endpoints, subcommand, json).await,
         Command::Key(subcommand) => access::keys(endpoints, subcommand, json).await,
         Command::Grant(args) => grant::run(endpoints, args, json).await,

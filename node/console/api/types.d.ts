@@ -105,6 +105,13 @@ export interface LifecycleRule {
   actions: string[];
 }
 
+export interface NotificationRule {
+  Id?: string;
+  QueueArn: string;
+  Events: string[];
+  Filter?: { Key: { FilterRules: { Name: string; Value: string }[] } };
+}
+
 export interface CorsRule {
   ID?: string;
   AllowedOrigins: string[];
@@ -122,6 +129,7 @@ export interface Statement {
 export interface Documents {
   lifecycle: { Rules: { ID?: string; [field: string]: unknown }[] };
   cors: { CORSRules: CorsRule[] };
+  notification: { QueueConfigurations: NotificationRule[] };
   "object-lock": {
     ObjectLockEnabled: "Enabled";
     Rule?: { DefaultRetention: { Mode: string; Days?: number; Years?: number } };

@@ -34,6 +34,7 @@ mod locks;
 mod members;
 mod monitoring;
 mod nat;
+mod notifications;
 mod outcome;
 mod outsider;
 mod paused;

@@ -58,6 +58,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| leader::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "notifications",
+        shows: "a webhook receives all of 10,000 events across its own restart and a leader kill",
+        run: |ctx| super::notifications::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "histories",
         shows: "client histories are linearizable under faults",
         run: |ctx| histories::run(ctx).boxed_local(),

@@ -1,5 +1,6 @@
 //! Turns the short flags into changes of a document. A change keeps everything that it does not name.
 
+use protocol::metadata::notification::WebhookName;
 use protocol::{Fault, Kind};
 use serde_json::{Value, json};
 
@@ -7,6 +8,7 @@ use crate::args::bucket_settings::{
     Allowance, NewCorsRule, NewLifecycleRule, NewLock, Pages, RetentionMode,
 };
 use crate::args::target::BucketPrefix;
+use crate::args::webhook::NewNotificationRule;
 
 /// The fields that hold a document's entries, and the name of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +19,7 @@ pub(super) struct List {
 
 pub(super) const LIFECYCLE_RULES: List = List { field: "Rules", id: "ID" };
 pub(super) const CORS_RULES: List = List { field: "CORSRules", id: "ID" };
+pub(super) const NOTIFICATION_RULES: List = List { field: "QueueConfigurations", id: "Id" };
 pub(super) const STATEMENTS: List = List { field: "Statement", id: "Sid" };
 
 impl List {
@@ -112,6 +115,24 @@ pub(super) fn cors_rule(new: &NewCorsRule) -> Result<Addition, Fault> {
         "ExposeHeaders": ["ETag"],
     });
     Ok(Addition::new(CORS_RULES, origin.to_owned(), vec![rule]))
+}
+
+pub(super) fn notification_rule(new: &NewNotificationRule) -> Result<Addition, Fault> {
+    let webhook = new.webhook.parse::<WebhookName>();
+    let webhook = webhook.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    let events: Vec<_> = new.events.iter().map(|family| family.s3_name()).collect();
+    let mut rule = json!({ "QueueArn": webhook.arn(), "Events": events });
+    let parts: Vec<Value> = [("prefix", &new.prefix), ("suffix", &new.suffix)]
+        .into_iter()
+        .filter_map(|(name, value)| value.as_ref().map(|it| json!({ "Name": name, "Value": it })))
+        .collect();
+    if !parts.is_empty() {
+        rule["Filter"]["Key"]["FilterRules"] = parts.into();
+    }
+    let suffix = new.suffix.as_ref().map(|suffix| format!("*{suffix}")).unwrap_or_default();
+    let keys = format!("{}{suffix}", new.prefix.as_deref().unwrap_or_default());
+    let id = new.id.clone().unwrap_or_else(|| id_of(webhook.as_str(), &keys));
+    Ok(Addition::new(NOTIFICATION_RULES, id, vec![rule]))
 }
 
 pub(super) fn statements(allowance: &Allowance) -> Result<Addition, Fault> {

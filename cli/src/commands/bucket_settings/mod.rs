@@ -1,5 +1,5 @@
-//! `shoal bucket versioning`, `lifecycle`, `cors`, `object-lock`, `policy`, `public-access-block` and
-//! `website`.
+//! `shoal bucket versioning`, `lifecycle`, `cors`, `object-lock`, `policy`, `public-access-block`,
+//! `website` and `notification`.
 //!
 //! Documents are handled as plain JSON, so that an edit keeps the fields of a newer peer.
 
@@ -13,10 +13,11 @@ use crate::args::bucket_settings::{
     BlockCommand, CorsCommand, LifecycleCommand, ObjectLockCommand, PolicyCommand, Removal,
     SettingCommand, VersioningCommand, WebsiteCommand,
 };
+use crate::args::webhook::NotificationCommand;
 use crate::client::endpoint::Endpoints;
 use crate::failure::Failure;
 use edits::{Addition, List};
-use setting::{BLOCK, CORS, LIFECYCLE, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE};
+use setting::{BLOCK, CORS, LIFECYCLE, NOTIFICATION, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE};
 
 pub(super) use summary::summary;
 
@@ -93,6 +94,16 @@ pub(super) async fn run(
             }
             BlockCommand::Set(it) => on(BLOCK, &it.bucket.name).load(&it.file).await,
             BlockCommand::Rm(bucket) => on(BLOCK, &bucket.name).remove().await,
+        },
+        SettingCommand::Notification(command) => match command {
+            NotificationCommand::Show(bucket) => on(NOTIFICATION, &bucket.name).show().await,
+            NotificationCommand::Add(rule) => {
+                add(on(NOTIFICATION, &rule.bucket.name), edits::notification_rule(rule)?).await
+            }
+            NotificationCommand::Set(it) => on(NOTIFICATION, &it.bucket.name).load(&it.file).await,
+            NotificationCommand::Rm(it) => {
+                remove(on(NOTIFICATION, &it.bucket.name), edits::NOTIFICATION_RULES, it).await
+            }
         },
         SettingCommand::Website(command) => match command {
             WebsiteCommand::Show(bucket) => on(WEBSITE, &bucket.name).show().await,

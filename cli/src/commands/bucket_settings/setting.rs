@@ -36,6 +36,8 @@ pub(super) const OBJECT_LOCK: SettingName =
 pub(super) const POLICY: SettingName = SettingName { path: "policy", noun: "policy" };
 pub(super) const BLOCK: SettingName =
     SettingName { path: "public-access-block", noun: "public access block" };
+pub(super) const NOTIFICATION: SettingName =
+    SettingName { path: "notification", noun: "notification rules" };
 pub(super) const WEBSITE: SettingName = SettingName { path: "website", noun: "website" };
 
 /// One setting of one bucket.

@@ -1,10 +1,12 @@
 //! The lines of `shoal bucket show` that need a setting's document.
 
+use std::collections::BTreeSet;
+
 use protocol::{Fault, Kind};
 use serde_json::Value;
 
-use super::edits::{CORS_RULES, STATEMENTS};
-use super::setting::{BLOCK, CORS, POLICY, Setting, SettingName, WEBSITE};
+use super::edits::{CORS_RULES, NOTIFICATION_RULES, STATEMENTS};
+use super::setting::{BLOCK, CORS, NOTIFICATION, POLICY, Setting, SettingName, WEBSITE};
 use crate::client::endpoint::Endpoints;
 
 type Describe = fn(&Value) -> String;
@@ -14,11 +16,12 @@ pub(in crate::commands) async fn summary(
     endpoints: &Endpoints,
     bucket: &String,
 ) -> Result<Vec<(&'static str, String)>, Fault> {
-    let settings: [(SettingName, &str, Describe); 4] = [
+    let settings: [(SettingName, &str, Describe); 5] = [
         (POLICY, "policy", policy),
         (BLOCK, "public block", block),
         (CORS, "CORS", cors),
         (WEBSITE, "website", website),
+        (NOTIFICATION, "webhooks", webhooks),
     ];
     let mut fields = Vec::new();
     for (name, label, describe) in settings {
@@ -57,6 +60,12 @@ fn cors(document: &Value) -> String {
         format!("{} from {}", joined(&rule["AllowedMethods"]), joined(&rule["AllowedOrigins"]))
     };
     CORS_RULES.entries(document).iter().map(describe).collect::<Vec<_>>().join("; ")
+}
+
+fn webhooks(document: &Value) -> String {
+    let rules = NOTIFICATION_RULES.entries(document);
+    let names = rules.iter().filter_map(|rule| rule["QueueArn"].as_str()?.split(':').nth(4));
+    names.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
 }
 
 fn website(document: &Value) -> String {

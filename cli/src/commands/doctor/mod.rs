@@ -8,6 +8,7 @@ mod links;
 #[cfg(test)]
 mod tests;
 mod timeouts;
+mod webhooks;
 
 use futures::future::join_all;
 use protocol::{Fault, Kind};
@@ -88,6 +89,9 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
         .iter()
         .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
     findings.extend(best.into_iter().flat_map(checks::all));
+    if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
+        findings.extend(webhooks::check(endpoints).await);
+    }
     let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);
     let health = best.map(|snapshot| &snapshot.status.health);
     let printed = if json {

@@ -13,6 +13,7 @@ import { isBucketPublic } from "../files/badges.js";
 import { blockCard } from "../settings/block.js";
 import { corsCard } from "../settings/cors.js";
 import { lifecycleCard } from "../settings/lifecycle.js";
+import { notificationsCard } from "../settings/notifications.js";
 import { policyCard } from "../settings/policy.js";
 import { versionsCard } from "../settings/versions.js";
 import { websiteCard } from "../settings/website.js";
@@ -30,13 +31,14 @@ export function bucketPage(params, signal) {
   const { reload } = resource;
 
   /** @param {Awaited<ReturnType<typeof load>>} page */
-  const content = ({ bucket, lock, lifecycle, policy, block, cors, website, listeners }) =>
+  const content = ({ bucket, lock, lifecycle, policy, block, cors, website, events, listeners }) =>
     html`<div class="stack">
       ${visibilityCard(bucket, reload)} ${classCard(bucket, reload)}
       ${versionsCard(bucket, lock, reload)} ${trashCard(bucket, reload)}
       ${lifecycleCard(bucket, lifecycle, reload)} ${policy && policyCard(bucket, policy, reload)}
       ${block && blockCard(block, reload)} ${cors && corsCard(cors, reload)}
       ${website && websiteCard(bucket, website, listeners.website, reload)}
+      ${events && notificationsCard(events, reload)}
     </div>`;
 
   return () => html`
@@ -60,15 +62,16 @@ async function load(name, signal) {
     bucket.access === "manage"
       ? getSetting(name, setting, signal).catch(ifDenied(undefined))
       : undefined;
-  const [lock, lifecycle, policy, block, cors, website] = await Promise.all([
+  const [lock, lifecycle, policy, block, cors, website, events] = await Promise.all([
     read("object-lock"),
     read("lifecycle"),
     read("policy"),
     read("public-access-block"),
     read("cors"),
     read("website"),
+    read("notification"),
   ]);
-  return { bucket, lock, lifecycle, policy, block, cors, website, listeners };
+  return { bucket, lock, lifecycle, policy, block, cors, website, events, listeners };
 }
 
 /**
