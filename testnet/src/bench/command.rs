@@ -32,6 +32,7 @@ use super::search::{self, Searches};
 use super::slow::{self, Slow};
 use super::spread::{self, Spread};
 use super::survival::{self, Survival};
+use super::sync_watch::{self, SyncWatch};
 use super::throughput::{self, Throughput};
 use super::wan::{self, Wan};
 use super::webdav::{self, WebDav};
@@ -85,6 +86,8 @@ enum Bench {
     Webdav,
     /// Time to sync many unchanged files, and to load the console's folder pages among them.
     Folders,
+    /// Cost of `sync --watch` on idle files, and its latency to a second cluster.
+    Watch,
     /// Peak daemon memory during a large S3 multipart upload.
     Multipart,
     /// Upload speed, first-read speed and space with compression, compared with none.
@@ -113,7 +116,7 @@ pub struct BenchArgs {
     /// Blocks of 4 KiB in the repair-rate benchmark.
     #[arg(long, value_name = "N", default_value_t = repair_rate::SMALL_BLOCKS_DEFAULT, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     small_blocks: u32,
-    /// Files in the folders benchmark.
+    /// Files in the folders and watch benchmarks.
     #[arg(long, value_name = "N", default_value_t = folders::FILES_DEFAULT, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]
     files: u32,
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
@@ -202,6 +205,8 @@ struct Results {
     webdav: Option<WebDav>,
     #[serde(skip_serializing_if = "Option::is_none")]
     folders: Option<Folders>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    watch: Option<SyncWatch>,
     #[serde(skip_serializing_if = "Option::is_none")]
     multipart: Option<Multipart>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -337,6 +342,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.folders = Some(measured);
     }
+    if wants(Bench::Watch) {
+        let measured = Box::pin(sync_watch::run(&scratch, args.files)).await?;
+        show(args, out, &[measured.table()])?;
+        results.watch = Some(measured);
+    }
     if wants(Bench::Multipart) {
         let size = args.size.unwrap_or(multipart::SIZE_DEFAULT);
         let measured = Box::pin(multipart::run(&scratch, size, &args.compare.flags)).await?;
@@ -393,6 +403,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.slow.is_none_or(|slow| slow.holds())
         && results.wan.is_none_or(|wan| wan.holds())
         && results.mirror.is_none_or(|mirror| mirror.holds())
+        && results.watch.is_none_or(|watch| watch.holds())
         && results.car.is_none_or(|car| car.holds())
         && results.zip.is_none_or(|zip| zip.holds())
         && results.cache.is_none_or(|cache| cache.holds())

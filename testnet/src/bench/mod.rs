@@ -37,6 +37,7 @@ mod search;
 mod slow;
 mod spread;
 mod survival;
+mod sync_watch;
 mod throughput;
 mod wan;
 mod webdav;

@@ -56,6 +56,7 @@ mod silent;
 mod space;
 mod steal;
 mod stress;
+pub(crate) mod sync_watch;
 mod tickets;
 mod tmpfs;
 mod twenty;

@@ -312,6 +312,16 @@ const SCENARIOS: &[Scenario] = &[
         shows: "no request fails while a peer's disks fail, fill up, return, join and drain",
         run: |ctx| super::disks::run(ctx).boxed_local(),
     },
+    Scenario {
+        name: "watch-crashes",
+        shows: "watches keep two clusters current while leaders and watches are killed, and the first is restored",
+        run: |ctx| super::sync_watch::crashes(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "watch-overflows",
+        shows: "watches converge after the kernel's queue and the feed overflow, and an unmount deletes nothing",
+        run: |ctx| super::sync_watch::overflows(ctx).boxed_local(),
+    },
 ];
 
 /// Shard K of N: every N-th scenario, starting with the K-th.
