@@ -24,7 +24,8 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
     let route = match &sides {
         Sides::Push { directory, to } => {
             destination = Folder::new(to.location.clone());
-            let sync = context(args, &to.endpoints, directory, &destination, filter, report).await?;
+            let sync =
+                context(args, &to.endpoints, directory, &destination, filter, report).await?;
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
         Sides::Pull { from, directory } => {
@@ -85,12 +86,9 @@ async fn context<'a>(
         );
         return Err(Fault::new(Kind::Invalid, detail));
     }
-    if args.preserve {
-        match preserve::check_supported(endpoints).await {
-            // A watch outlasts an outage at its start too. An older cluster rejects its uploads.
-            Err(fault) if args.continuous.watch && fault.kind == Kind::Unavailable => {}
-            checked => checked?,
-        }
+    // A watch checks this in its passes, so that it can start during an outage.
+    if args.preserve && !args.continuous.watch {
+        preserve::check_supported(endpoints).await?;
     }
     Ok(SyncContext {
         endpoints,

@@ -111,8 +111,9 @@ impl Layout {
             let path = root.join(&relative);
             let Ok(metadata) = path.metadata() else { continue };
             let device = metadata.dev();
-            let file_system =
-                *file_systems.entry(device).or_insert_with(|| file_system_id(&path).unwrap_or(device));
+            let file_system = *file_systems
+                .entry(device)
+                .or_insert_with(|| file_system_id(&path).unwrap_or(device));
             let id = DirectoryId::of(&metadata, file_system);
             if is_mount_point(&path) {
                 layout.mounts.insert(relative.clone());

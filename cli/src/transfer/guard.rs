@@ -67,7 +67,8 @@ impl SourceCheck {
     pub(super) async fn start(sync: SyncContext<'_>) -> Result<Self, Fault> {
         let mut baseline = Baseline::load(sync);
         if let Some(scope) = sync.scope() {
-            let is_relevant = |path: &str| path == ROOT || path.starts_with('/') || scope.touches(path);
+            let is_relevant =
+                |path: &str| path == ROOT || path.starts_with('/') || scope.touches(path);
             baseline.layout.directories.retain(|path, _| is_relevant(path));
             baseline.layout.mounts.retain(|path| is_relevant(path));
         }
@@ -111,9 +112,12 @@ impl SourceCheck {
                 sync.request_rescan();
                 return Ok(Vec::new());
             }
-            let is_suspect =
-                |path: &str| matches!(suspects.get(path), Some(Suspicion::Empty))
-                    || enclosing(path).chain([path]).any(|at| matches!(suspects.get(at), Some(Suspicion::Unmounted(_))));
+            let is_suspect = |path: &str| {
+                matches!(suspects.get(path), Some(Suspicion::Empty))
+                    || enclosing(path)
+                        .chain([path])
+                        .any(|at| matches!(suspects.get(at), Some(Suspicion::Unmounted(_))))
+            };
             let mut baseline = Baseline::load(sync);
             let trusted = after.directories.into_iter().filter(|(path, _)| !is_suspect(path));
             baseline.layout.directories.extend(trusted);

@@ -48,7 +48,8 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
     let mut remote = match sync.list_remote().await? {
         Some(remote) => remote,
-        None if folder.is_bucket() => RemoteFiles::new(),
+        // A watch waits for the first object, and outlasts the deletion of the last.
+        None if folder.is_bucket() || sync.pass.is_some() => RemoteFiles::new(),
         // A mistyped prefix must not empty the destination.
         None => {
             let detail = format!("cannot download {folder}: no object has this prefix");
@@ -189,7 +190,9 @@ async fn delete(sync: SyncContext<'_>, entries: &Deletions<'_>) {
         let removed = match kind {
             _ if sync.dry_run => Ok(()),
             // A partial pass also gets the directories above its scope, which may be mount points.
-            EntryKind::Directory if fs::read_dir(&path).is_ok_and(|mut it| it.next().is_some()) => Ok(()),
+            EntryKind::Directory if fs::read_dir(&path).is_ok_and(|mut it| it.next().is_some()) => {
+                Ok(())
+            }
             EntryKind::Directory => fs::remove_dir(&path),
             // After a failure, keep the partial file so that the next run can resume from it.
             EntryKind::Partial if sync.report.first_failure().is_some() => Ok(()),

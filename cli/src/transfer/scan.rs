@@ -57,7 +57,12 @@ impl Scan {
         blocking(move || Self::walk(&root, &filter, follow, scope.as_ref())).await
     }
 
-    fn walk(root: &Path, filter: &Filter, follow: bool, scope: Option<&Scope>) -> Result<Self, Fault> {
+    fn walk(
+        root: &Path,
+        filter: &Filter,
+        follow: bool,
+        scope: Option<&Scope>,
+    ) -> Result<Self, Fault> {
         std::fs::read_dir(root).map_err(|error| io_fault("cannot list", root, &error))?;
         let mut scan = Self::default();
         let mut walk = WalkDir::new(root).min_depth(1).follow_links(follow).into_iter();

@@ -87,7 +87,8 @@ async fn list_path(sync: SyncContext<'_>, path: &str) -> Result<RemoteFiles, Fau
     if !path.is_empty() && !path.ends_with('/') {
         let (folder, everything) = (Folder::new(location), Filter::default());
         let below = folder.list(sync.endpoints, &everything, sync.preserve).await?;
-        files.extend(below.into_iter().flatten().map(|(key, file)| (format!("{path}/{key}"), file)));
+        files
+            .extend(below.into_iter().flatten().map(|(key, file)| (format!("{path}/{key}"), file)));
     }
     Ok(files)
 }

@@ -18,8 +18,7 @@ const PIECE_BYTES: u64 = 1 << 20;
 pub(super) async fn take(path: &Path) -> Result<Source, Fault> {
     let path = path.to_owned();
     blocking(move || {
-        let failed =
-            |error: io::Error| io_fault("cannot make a temporary copy of", &path, &error);
+        let failed = |error: io::Error| io_fault("cannot make a temporary copy of", &path, &error);
         let directory = cache::directory().map_err(failed)?;
         cache::create_private(&directory).map_err(failed)?;
         let (original, metadata) = open_regular(&path).map_err(failed)?;

@@ -1,7 +1,5 @@
 //! Observes a remote folder through its bucket's change feed.
 
-use std::convert::Infallible;
-
 use protocol::Fault;
 
 use super::queue::Queue;
@@ -14,22 +12,18 @@ use crate::transfer::remote::Folder;
 
 /// Queues every change. It also requests the first full pass, which must list after the feed has a
 /// cursor.
-pub(super) async fn follow(
-    endpoints: &Endpoints,
-    folder: &Folder,
-    filter: &Filter,
-    queue: &Queue,
-) -> Infallible {
+pub(super) async fn follow(endpoints: &Endpoints, folder: &Folder, filter: &Filter, queue: &Queue) {
     let mut failures = 0;
     let mut feed = loop {
         match Feed::start(endpoints, folder.location()).await {
             Ok(feed) => break feed,
-            // The pass finds out whether the folder can be synced without the feed.
-            Err(fault) if failures == 0 => {
-                queue.rescan();
+            Err(fault) => {
+                // The pass finds out whether the folder can be synced without the feed.
+                if failures == 0 {
+                    queue.rescan();
+                }
                 back_off(queue, &fault, &mut failures).await;
             }
-            Err(fault) => back_off(queue, &fault, &mut failures).await,
         }
     };
     queue.stop_polling();

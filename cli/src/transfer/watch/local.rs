@@ -1,6 +1,5 @@
 //! Observes a local directory: its files through inotify, and its identity by polling.
 
-use std::convert::Infallible;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +20,7 @@ use crate::transfer::{blocking, cache, partial};
 const IDENTITY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Requests a full pass whenever the directory, or a mount point in it, becomes another one.
-pub(super) async fn follow_identity(locations: Locations<'_>, queue: &Queue) -> Infallible {
+pub(super) async fn follow_identity(locations: Locations<'_>, queue: &Queue) {
     let mut last = locations.directories().await.ok();
     loop {
         tokio::time::sleep(IDENTITY_INTERVAL).await;
@@ -108,6 +107,9 @@ impl Handler {
             // The pass reports an unreadable directory, unless it is excluded.
             Err(notify::Error { kind: ErrorKind::Io(error), .. })
                 if matches!(Errno::from_io_error(&error), Some(Errno::ACCESS | Errno::LOOP)) => {}
+            // A symlink loop, which the pass skips too.
+            Err(notify::Error { kind: ErrorKind::Generic(reason), .. })
+                if reason.contains("loop") => {}
             Err(error) => self.fail(&error),
         }
     }
@@ -175,7 +177,7 @@ mod tests {
             handler.receive(Ok(Event::new(EventKind::Any).add_path(path.into())));
         }
         let job = handler.queue.with(|schedule, now| schedule.start(now)).unwrap();
-        assert_eq!(job.scope.unwrap().paths, ["a/b".to_owned()].into());
+        assert_eq!(job.scope.unwrap().paths.iter().collect::<Vec<_>>(), ["a/b"]);
     }
 
     #[test]

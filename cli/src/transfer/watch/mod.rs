@@ -3,7 +3,10 @@
 //! An event only says where to look. Each pass reads the current state of both sides, so lost,
 //! repeated and reordered events cannot make it wrong. A start always runs a full pass, so the
 //! process can be killed at any time.
-#![expect(clippy::disallowed_methods, reason = "the client is not simulated: it waits in real time")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the client is not simulated: it waits in real time"
+)]
 
 mod anchor;
 mod feed;
@@ -12,10 +15,9 @@ mod queue;
 mod schedule;
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, future};
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol::{Fault, Kind};
@@ -30,7 +32,7 @@ use super::identity::Identity;
 use super::index::Index;
 use super::report::Report;
 use super::route::Route;
-use super::{Pass, cache, is_transient};
+use super::{Pass, cache, is_transient, preserve};
 use crate::failure::io_fault;
 use crate::output;
 
@@ -78,7 +80,7 @@ pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault>
     tokio::select! {
         biased; // dropping a pass cancels its transfers without committing them
         _ = terminate.recv() => Ok(()),
-        never = Box::pin(watch.observe()) => match never {},
+        () = Box::pin(watch.observe()) => Ok(()),
         fault = Box::pin(watch.run_passes()) => Err(fault),
     }
 }
@@ -97,24 +99,22 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
-    /// Runs everything except the passes and the inotify thread.
-    async fn observe(&self) -> Infallible {
+    /// Runs everything except the passes and the inotify thread. Never returns.
+    async fn observe(&self) {
         let locations = self.route.locations();
         let remote = async {
-            let Some((endpoints, folder)) = locations.source else {
-                return future::pending().await;
-            };
-            feed::follow(endpoints, folder, locations.filter, &self.queue).await
+            if let Some((endpoints, folder)) = locations.source {
+                Box::pin(feed::follow(endpoints, folder, locations.filter, &self.queue)).await;
+            }
         };
-        let (never, _, _) = tokio::join!(
-            Box::pin(remote),
+        tokio::join!(
+            remote,
             local::follow_identity(locations, &self.queue),
             self.keep_saving_index()
         );
-        never
     }
 
-    async fn keep_saving_index(&self) -> Infallible {
+    async fn keep_saving_index(&self) {
         loop {
             tokio::time::sleep(INDEX_SAVE_INTERVAL).await;
             self.index.iter().for_each(Index::save);
@@ -173,6 +173,12 @@ impl Watch<'_> {
         let (is_full, locations) = (job.scope.is_none(), self.route.locations());
         let anchor = self.anchors.load();
         self.prepare_directory(is_full, anchor.as_ref()).await?;
+        if let Route::Push { sync, .. } | Route::Pull(sync) = self.route
+            && sync.preserve
+            && is_full
+        {
+            preserve::check_supported(sync.endpoints).await?;
+        }
         let identity = locations.identify().await?;
         let distrust = anchor
             .as_ref()
@@ -236,7 +242,8 @@ impl Watch<'_> {
                         .map_err(|error| io_fault("cannot create", directory, &error));
                 };
                 // Downloading into a bare mount point would fill the wrong disk.
-                let now = Identity { directories: locations.directories().await?, ..expected.clone() };
+                let now =
+                    Identity { directories: locations.directories().await?, ..expected.clone() };
                 if now == *expected {
                     return Ok(());
                 }

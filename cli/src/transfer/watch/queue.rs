@@ -37,15 +37,13 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// Falls back to frequent full passes. Returns whether changes were observed until now.
-    pub(super) fn start_polling(&self, reason: &str) -> bool {
-        let is_new = self.with(|schedule, now| schedule.set_polling(true, now));
-        if is_new {
+    /// Falls back to frequent full passes. Prints `reason` unless the watch already polls.
+    pub(super) fn start_polling(&self, reason: &str) {
+        if self.with(|schedule, now| schedule.set_polling(true, now)) {
             let seconds = POLL_INTERVAL.as_secs();
             output::warning(&format!("{reason}; meanwhile, rescanning every {seconds} s"));
         }
         self.changed.notify_one();
-        is_new
     }
 
     /// Returns whether the watch was polling.

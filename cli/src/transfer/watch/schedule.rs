@@ -56,7 +56,9 @@ pub(super) struct Job {
 pub(super) enum Outcome {
     Done,
     /// Some files failed. The others are done.
-    Failed { is_transient: bool },
+    Failed {
+        is_transient: bool,
+    },
     /// Only a full pass can decide what to do with these paths.
     NeedsRescan,
     /// A side is unavailable, so every other pass would fail too.
@@ -121,7 +123,8 @@ impl Schedule {
                 change.settled = change.settled.max(settled);
             }
         }
-        let change = Change { settled, deadline: now + self.settle * SETTLE_TIMES_MAX, failures: 0 };
+        let change =
+            Change { settled, deadline: now + self.settle * SETTLE_TIMES_MAX, failures: 0 };
         match self.pending.get_mut(path) {
             Some(pending) if pending.failures == 0 => pending.settled = settled,
             Some(failed) => *failed = change,

@@ -1,0 +1,248 @@
+//! Tests of `sync --watch` against a fake peer.
+#![expect(clippy::disallowed_methods, reason = "a real process is polled in real time")]
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::Child;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use crate::fake::{LOST, SILENT, object};
+use crate::folders::Fixture;
+use crate::{MIB, assert_exit, bytes_of, command, names_in};
+
+const PUSH: &str = "in shoal://b/p --delete --settle 20ms";
+const PULL: &str = "shoal://b/p in --delete";
+const NONE: [&str; 0] = [];
+
+/// A running watch, whose two output streams go to one file.
+struct Watch {
+    child: Child,
+    log: PathBuf,
+}
+
+impl Watch {
+    fn start(f: &Fixture, line: &str) -> Self {
+        let log = f.path("watch.log");
+        let output = File::create(&log).unwrap();
+        let args: Vec<_> = ["sync", "--watch"].into_iter().chain(line.split(' ')).collect();
+        let mut command = command(&[&f.peer.url], &args, &f.path(""));
+        command.stdout(output.try_clone().unwrap()).stderr(output);
+        Self { child: command.spawn().unwrap(), log }
+    }
+
+    /// Starts a watch and waits for its first pass.
+    fn synced(f: &Fixture, line: &str) -> Self {
+        let watch = Self::start(f, line);
+        watch.wait_for(" unchanged, ");
+        watch
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap()
+    }
+
+    #[track_caller]
+    fn until(&self, mut condition: impl FnMut() -> bool) {
+        let start = Instant::now();
+        while !condition() {
+            assert!(start.elapsed() < Duration::from_secs(120), "gave up waiting: {}", self.log());
+            sleep(Duration::from_millis(5));
+        }
+    }
+
+    #[track_caller]
+    fn wait_for(&self, text: &str) {
+        self.until(|| self.log().contains(text));
+    }
+
+    fn terminate(mut self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        assert_eq!(self.child.wait().unwrap().code(), Some(0), "{}", self.log());
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+}
+
+fn page(rows: &str) -> String {
+    format!(r#"{{"objects":[{rows}],"prefixes":[],"next":null}}"#)
+}
+
+fn row(f: &Fixture, name: &str, content: &[u8]) -> String {
+    let stored = json!({ "cid": f.peer.add_file(content).cid.to_string(), "size": content.len() });
+    object("b", &format!("p/{name}"), &stored, "text/plain")
+}
+
+/// Returns a fixture with these files on both sides, which also answers a listing of each alone.
+fn identical(names: &[&str]) -> Fixture {
+    let f = Fixture::new();
+    f.local(names);
+    f.remote(names);
+    for name in names {
+        let request = format!("GET /api/v1/objects/b?prefix=p%2F{}&", name.replace('/', "%2F"));
+        f.peer.script(&request, &[(200, &page(&row(&f, name, name.as_bytes())))]);
+    }
+    f
+}
+
+/// Scripts the bucket's creation time, and a feed that reports `keys` once and then hangs.
+fn bucket(f: &Fixture, created: &str, keys: &[&str]) {
+    let bucket = json!({ "name": "b", "owner": "ann", "created": created, "objects": 0, "versions": 0, "bytes": 0 });
+    f.peer.script("GET /api/v1/buckets/b", &[(200, &bucket.to_string())]);
+    let list = |keys: &[&str]| {
+        let changes: Vec<_> =
+            keys.iter().map(|key| json!({ "key": key, "object": null })).collect();
+        json!({ "changes": changes, "cursor": "c", "more": false }).to_string()
+    };
+    f.peer.script("GET /api/v1/changes/b", &[(200, &list(&[])), (200, &list(keys)), (SILENT, "")]);
+}
+
+#[test]
+fn uploads_and_deletes_only_what_changed() {
+    let f = identical(&["kept", "d/old"]);
+    let watch = Watch::synced(&f, &format!("{PUSH} --exclude *.tmp"));
+    f.local(&["x.tmp", "e/f/new"]);
+    fs::remove_file(f.path("in/d/old")).unwrap();
+    watch.until(|| !f.keys("PUT").is_empty() && !f.keys("DELETE").is_empty());
+    watch.terminate();
+    assert!(f.keys("PUT").iter().all(|key| key.starts_with("p/e/f/new")), "{:?}", f.keys("PUT"));
+    assert_eq!(f.keys("DELETE"), ["p/d/old"]);
+    assert_eq!(f.peer.requests_with("?prefix=p%2F&"), 1, "the whole folder was listed again");
+}
+
+#[test]
+fn a_replaced_directory_deletes_nothing_even_with_files_and_after_a_restart() {
+    let f = identical(&["a", "d/b"]);
+    let watch = Watch::synced(&f, PUSH);
+    f.write("other/stray", "stray");
+    fs::rename(f.path("in"), f.path("away")).unwrap();
+    fs::rename(f.path("other"), f.path("in")).unwrap();
+    watch.wait_for("was unmounted or replaced; files kept: 2");
+    drop(watch);
+    let watch = Watch::start(&f, PUSH);
+    watch.wait_for("was unmounted or replaced; files kept: 2");
+    assert_eq!(f.keys("DELETE"), NONE);
+
+    assert_exit(&f.run("sync in shoal://b/p --trust-source"), 0, "");
+    watch.until(|| f.keys("DELETE").len() >= 2);
+}
+
+#[test]
+fn a_source_that_was_empty_at_the_start_is_not_trusted_once_it_has_a_file() {
+    let f = Fixture::new();
+    f.remote(&["a"]);
+    fs::create_dir(f.path("in")).unwrap();
+    let watch = Watch::synced(&f, PUSH);
+    f.local(&["stray"]);
+    watch.wait_for("the source looked missing when the watch began");
+    assert_eq!(f.keys("DELETE"), NONE);
+}
+
+#[test]
+fn max_delete_counts_across_passes() {
+    let f = identical(&["a", "b", "kept"]);
+    let watch = Watch::synced(&f, &format!("{PUSH} --max-delete 1"));
+    fs::remove_file(f.path("in/a")).unwrap();
+    watch.wait_for("1 deleted");
+    fs::remove_file(f.path("in/b")).unwrap();
+    watch.wait_for("after 1 in the last hour, exceeds --max-delete 1");
+    assert_eq!(f.keys("DELETE"), ["p/a"]);
+}
+
+#[test]
+fn catches_up_after_an_outage() {
+    let f = identical(&["a"]);
+    let watch = Watch::synced(&f, PUSH);
+    f.peer.script("GET /api/v1/objects/b?", &[(LOST, "")]);
+    f.local(&["new"]);
+    watch.wait_for("the watch keeps trying");
+    f.remote(&["a"]);
+    watch.wait_for("syncing again");
+    assert!(f.keys("PUT")[0].starts_with("p/new"));
+}
+
+#[test]
+fn uploads_a_file_that_never_stops_growing() {
+    let f = identical(&["a"]);
+    let watch = Watch::synced(&f, PUSH);
+    let mut log = File::create(f.path("in/log")).unwrap();
+    log.write_all(&bytes_of(1, 8 * MIB)).unwrap();
+    watch.until(|| {
+        log.write_all(b"line\n").unwrap();
+        watch.log().contains("1 transferred")
+    });
+}
+
+/// Comparing a file of several blocks fetches its root, which shows that the file is read.
+#[test]
+fn the_index_spares_unchanged_files_unless_it_is_corrupt_or_bypassed() {
+    let (f, content) = (identical(&[]), bytes_of(1, 2 * MIB));
+    f.write("in/large", &content);
+    let listing = page(&row(&f, "large", &content));
+    f.peer.script("GET /api/v1/objects/b?prefix=p%2F&", &[(200, &listing)]);
+    let reads = |line: &str| {
+        let before = f.peer.requests_with("GET /api/v1/blocks/");
+        Watch::synced(&f, line).terminate();
+        f.peer.requests_with("GET /api/v1/blocks/") > before
+    };
+    // The file enters the index only when its timestamp tick has passed.
+    assert!(reads(PUSH) && (0..500).any(|_| !reads(PUSH)));
+    assert!(reads(&format!("{PUSH} --checksum")) && !reads(PUSH));
+    let indexes = f.path("cache-home/shoal/indexes");
+    fs::write(indexes.join(&names_in(&indexes)[0]), bytes_of(2, 77)).unwrap();
+    assert!(reads(PUSH));
+    assert_eq!(f.keys("PUT"), NONE);
+}
+
+#[test]
+fn a_recreated_bucket_deletes_no_local_file_even_if_it_has_objects() {
+    let f = identical(&["a", "b"]);
+    bucket(&f, "first", &[]);
+    Watch::synced(&f, PULL).terminate();
+    f.remote(&["a"]);
+    bucket(&f, "recreated", &["p/b"]);
+    let watch = Watch::start(&f, PULL);
+    watch.wait_for("is not in the bucket that was synced before");
+    watch.terminate();
+    assert_eq!(f.read("in/b"), "b");
+
+    bucket(&f, "first", &["p/b"]);
+    Watch::start(&f, PULL).wait_for("1 deleted");
+    assert_eq!(names_in(&f.path("in")), ["a"]);
+}
+
+#[test]
+fn a_replaced_destination_is_left_alone() {
+    let f = identical(&["a"]);
+    bucket(&f, "first", &[]);
+    let watch = Watch::synced(&f, PULL);
+    f.write("other/mine", "mine");
+    fs::rename(f.path("in"), f.path("away")).unwrap();
+    fs::rename(f.path("other"), f.path("in")).unwrap();
+    watch.terminate();
+    bucket(&f, "first", &["p/a", "p/mine"]);
+    Watch::start(&f, PULL).wait_for("was unmounted or replaced");
+    assert_eq!(names_in(&f.path("in")), ["mine"]);
+}
+
+#[test]
+fn rejects_wrong_arguments() {
+    let f = identical(&["a"]);
+    for options in
+        ["--watch --dry-run", "--watch --trust-source", "--settle 1s", "--watch --settle 0"]
+    {
+        let output = f.run(&format!("sync in shoal://b/p {options}"));
+        assert_eq!(output.status.code(), Some(2), "{options}");
+    }
+    let missing = f.run("sync missing shoal://b/p --watch");
+    assert_exit(&missing, protocol::Kind::NotFound.exit_status().into(), "cannot list missing");
+}
