@@ -1,0 +1,30 @@
+// Webhooks, and a bucket's notification rules.
+
+import { expect, testWithOwnCluster } from "../support/fixtures.js";
+
+const own = testWithOwnCluster(1);
+
+// The bucket stays empty, so nothing is sent to the URL.
+own("a webhook is created, chosen for a bucket and deleted", async ({ ui }) => {
+  const stored = () => ui.cluster.api("GET", "buckets/scans/notification");
+  await ui.cluster.api("PUT", "buckets/scans");
+  await ui.signIn("webhooks");
+  await ui.click("New webhook");
+  await ui.submit("Create", { Name: "indexer", URL: "https://receiver.invalid/events" });
+  await expect(ui.dialog.getByRole("textbox", { name: "Signing secret" })).toHaveValue(/^whsec_/);
+  await ui.complete("Done");
+
+  await ui.open("bucket", { name: "scans" });
+  await ui.click("Add notification");
+  await ui.complete("Add", { Suffix: ".pdf" });
+  await expect(ui.region("Notifications")).toContainText("indexer");
+  expect((await stored()).QueueConfigurations[0].Filter.Key.FilterRules).toEqual([
+    { Name: "suffix", Value: ".pdf" },
+  ]);
+
+  await ui.open("webhooks");
+  await ui.click("Delete indexer");
+  await expect(ui.dialog).toContainText("1 bucket rule");
+  await ui.complete("Delete");
+  expect(await stored()).toBeNull();
+});
