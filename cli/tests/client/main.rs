@@ -3,6 +3,7 @@
 
 mod accounts;
 mod bucket_settings;
+mod webhooks;
 mod car;
 mod changes;
 mod classes;

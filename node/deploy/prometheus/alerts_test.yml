@@ -26,6 +26,33 @@ tests:
               description: Reads and writes fail. Start the stopped voters or restore their network.
       - { eval_time: 8m, alertname: ShoalQuorumLost, exp_alerts: [] }
 
+  - name: a webhook is down until its backlog overflows, and an administrator then resets the count
+    interval: 1m
+    input_series:
+      - series: shoal_webhook_backlog_age_seconds{job="shoal", cluster="a", instance="a0"}
+        values: 0+60x25 0x5
+      - series: shoal_webhook_dropped_events{job="shoal", cluster="a", instance="a0"}
+        values: 0x23 7x3 0x3
+    alert_rule_test:
+      - { eval_time: 20m, alertname: ShoalWebhookBacklog, exp_alerts: [] }
+      - eval_time: 22m
+        alertname: ShoalWebhookBacklog
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a }
+            exp_annotations:
+              summary: Cluster a has events that have waited over 15 minutes for a webhook
+              description: Run `shoal doctor` as an administrator to see which webhook fails, and why.
+      - { eval_time: 27m, alertname: ShoalWebhookBacklog, exp_alerts: [] }
+      - { eval_time: 22m, alertname: ShoalWebhookEventsDropped, exp_alerts: [] }
+      - eval_time: 27m
+        alertname: ShoalWebhookEventsDropped
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: a }
+            exp_annotations:
+              summary: Cluster a dropped events because a webhook's backlog was full
+              description: Have the receiver list its buckets again, then run `shoal webhook set NAME --reset-dropped`.
+      - { eval_time: 30m, alertname: ShoalWebhookEventsDropped, exp_alerts: [] }
+
   - name: cluster a has no spare fragment, while b codes nothing and only an isolated peer of c sees a risk
     interval: 1m
     input_series:

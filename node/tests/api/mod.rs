@@ -14,6 +14,7 @@ mod gateway;
 mod headers;
 mod isolation;
 mod monitoring;
+mod notifications;
 mod objects;
 mod permission_table;
 mod permissions;

@@ -8,7 +8,6 @@ async fn unsupported_settings_read_as_unconfigured() {
     for (setting, ending) in [
         ("accelerate", "\"></AccelerateConfiguration>"),
         ("logging", "\"></BucketLoggingStatus>"),
-        ("notification", "\"></NotificationConfiguration>"),
         ("requestPayment", "\"><Payer>BucketOwner</Payer></RequestPaymentConfiguration>"),
         ("inventory", "\"><IsTruncated>false</IsTruncated></ListInventoryConfigurationsResult>"),
     ] {

@@ -110,6 +110,8 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST invitation/check" => vec![json!({ "secret": "none" })],
         "POST invitation/accept" => vec![json!({ "secret": "none", "password": "long enough" })],
         "POST login" => vec![json!({ "user": "$user", "password": "none" })],
+        "POST webhooks" => vec![json!({ "name": "$user", "url": "https://receiver.invalid" })],
+        "PATCH webhooks/{name}" => vec![json!({ "rotate_secret": true })],
         "POST groups" => vec![json!({ "name": "$user" })],
         "POST shares" => vec![
             json!({ "bucket": "$bucket", "key": "$key" }),

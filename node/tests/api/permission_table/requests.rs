@@ -118,6 +118,11 @@ fn s3(row: &Row) -> Template {
         ("GetBucketNotificationConfiguration", _) => {
             get("notification=", "NotificationConfiguration")
         }
+        ("PutBucketNotificationConfiguration", _) => put(
+            "notification=",
+            "<NotificationConfiguration><QueueConfiguration><Event>s3:ObjectAcl:Put</Event>\
+             <Queue>arn:shoal:sqs::{webhook}:webhook</Queue></QueueConfiguration></NotificationConfiguration>",
+        ),
         ("GetBucketRequestPayment", _) => get("requestPayment=", "BucketOwner"),
         ("ListBucketInventoryConfigurations", _) => get("inventory=", "IsTruncated"),
         ("GetBucketReplication", _) => get("replication=", ""),
@@ -468,6 +473,11 @@ impl Native<'_> {
             ("GET sessions", _) => self.query("user=owner").shows("{session.client}"),
             ("DELETE sessions", _) => self.query("user=owner"),
             ("DELETE sessions/{id}", _) => with("{session}", ""),
+            ("GET webhooks", "") => plain.shows("{webhook}"),
+            ("GET webhooks", _) => plain.shows("{webhook.url}"),
+            ("POST webhooks", _) => plain.json(&json!({ "name": "{new}", "url": "{webhook.url}" })),
+            ("PATCH webhooks/{name}", _) => with("{webhook}", "").json(&json!({ "batch_size": 2 })),
+            ("DELETE webhooks/{name}", _) => with("{webhook}", ""),
             ("GET groups", _) => plain.shows("{group}"),
             ("POST groups", _) => plain.json(&json!({ "name": "{new}" })),
             ("GET groups/{name}", _) => with("{group}", "").shows("owner"),

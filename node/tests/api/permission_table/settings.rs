@@ -14,6 +14,10 @@ pub(in crate::api) fn sample(setting: &str) -> Value {
             json!({ "Rules": [{ "Status": "Enabled", "Filter": { "Prefix": "tmp/" }, "Expiration": { "Days": 30 } }] })
         }
         "cors" => json!({ "CORSRules": [{ "AllowedOrigins": ["*"], "AllowedMethods": ["GET"] }] }),
+        "notification" => {
+            let arn = "arn:shoal:sqs::{webhook}:webhook";
+            json!({ "QueueConfigurations": [{ "QueueArn": arn, "Events": ["s3:ObjectAcl:Put"] }] })
+        }
         "object-lock" => json!({ "ObjectLockEnabled": "Enabled" }),
         "public-access-block" => json!({ "BlockPublicAcls": true }),
         "website" => json!({ "IndexDocument": { "Suffix": "index.html" } }),

@@ -265,6 +265,13 @@ impl World {
                 succeed(self.api("admin", "POST users").json(&body)).await;
                 single(name)
             }
+            // No request causes an event, so nothing is sent to the URL.
+            "webhook" => {
+                let url = self.daemon.guest(&format!("POST /{name}")).build().unwrap().url().to_string();
+                let body = json!({ "name": name, "url": url });
+                succeed(self.api("admin", "POST webhooks").json(&body)).await;
+                [("", name), ("url", url)].into()
+            }
             "invite" => single(succeed(self.api("admin", "POST cluster/invites")).await.text("id")),
             _ => panic!("no fixture is named {fixture}; add a request for the route that uses it"),
         }
