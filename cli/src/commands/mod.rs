@@ -17,7 +17,6 @@ pub(crate) mod download;
 pub(crate) mod fsck;
 pub(crate) mod grant;
 mod group;
-mod webhook;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
@@ -40,6 +39,7 @@ pub(crate) mod sync;
 pub(crate) mod top;
 mod trash;
 pub(crate) mod upload;
+mod webhook;
 
 use clap::CommandFactory;
 

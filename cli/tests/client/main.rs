@@ -3,7 +3,6 @@
 
 mod accounts;
 mod bucket_settings;
-mod webhooks;
 mod car;
 mod changes;
 mod classes;
@@ -25,6 +24,7 @@ mod share;
 mod sync_watch;
 mod usage;
 mod visibility;
+mod webhooks;
 
 use std::fs;
 use std::net::Ipv4Addr;

@@ -12,7 +12,8 @@ fn sent(f: &Fixture, request: &str) -> Value {
 #[test]
 fn a_new_secret_is_the_only_output_and_a_private_key_is_not_sent() {
     let f = Fixture::new();
-    f.peer.script("POST /api/v1/webhooks", &[(201, r#"{"name":"h","arn":"a","secret":"whsec_x"}"#)]);
+    f.peer
+        .script("POST /api/v1/webhooks", &[(201, r#"{"name":"h","arn":"a","secret":"whsec_x"}"#)]);
     f.write("both.pem", "-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n");
     let create = "webhook create h https://receiver.invalid/in";
     assert_exit(&f.run(&format!("{create} --receiver-ca both.pem")), 2, "no private key");

@@ -112,7 +112,9 @@ enum Progress {
     CaughtUp,
     More,
     /// A request failed, after others had or had not succeeded.
-    Failed { has_delivered: bool },
+    Failed {
+        has_delivered: bool,
+    },
 }
 
 /// Delivers the outbox of one webhook.
@@ -169,7 +171,9 @@ impl<E: Env> Sender<E> {
             None => Progress::CaughtUp,
         };
         match (&outbox.error, &error) {
-            (None, Some(err)) => warn!(webhook = %self.name, %err, "cannot deliver events; retrying"),
+            (None, Some(err)) => {
+                warn!(webhook = %self.name, %err, "cannot deliver events; retrying")
+            }
             (Some(_), None) => info!(webhook = %self.name, "delivering events again"),
             (Some(_), Some(_)) | (None, None) => {}
         }

@@ -30,7 +30,8 @@ impl Receiver {
     }
 
     fn on(listener: impl Listener<Addr = SocketAddr>) -> Self {
-        let (address, accepted) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
+        let (address, accepted) =
+            (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
         let inbox = Arc::clone(&accepted);
         let handle = move |uri: Uri, headers: HeaderMap, body: String| {
             let status = if uri.path() == "/ok" {
@@ -105,8 +106,7 @@ async fn change(daemon: &Daemon, changes: Value) -> Value {
 /// Sends the creations and removals in `box` to these webhooks.
 async fn follow(daemon: &Daemon, webhooks: &[&str]) {
     let events = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"];
-    let rule =
-        |name: &&str| json!({ "QueueArn": format!("arn:shoal:sqs::{name}:webhook"), "Events": events });
+    let rule = |name: &&str| json!({ "QueueArn": format!("arn:shoal:sqs::{name}:webhook"), "Events": events });
     let rules: Vec<Value> = webhooks.iter().map(rule).collect();
     let request = daemon.admin("PUT /api/v1/buckets/box/notification");
     request.json(&json!({ "QueueConfigurations": rules })).expect(204).await;

@@ -56,6 +56,7 @@ pub use accounts::{
     GROUP_PREFIX, Group, GroupDetails, Groups, Invitation, InvitationLink, Login, NewGroup,
     NewInvitation, SecretText, SetPassword, SignIn,
 };
+pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use changes::{ChangeList, FeedReset, ObjectChange};
@@ -92,7 +93,6 @@ pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSetti
 pub use share::{CreateShare, DropLimits, DropUsage, ShareInfo, ShareList, ZipSummary};
 pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{RestorePlan, RestoreStep, TrashEntry, TrashList, TrashRequest};
-pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use upload_parts::{JoinParts, UploadedPart};
 pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};

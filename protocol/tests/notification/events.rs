@@ -2,8 +2,8 @@
 
 use protocol::metadata::notification::Rule;
 use protocol::metadata::s3::{
-    BucketChange, Condition, Expiration, Expiry, LifecycleRule, NewObject, Origin, PutObject,
-    S3Op, S3Outcome, VersionChange, VersionId,
+    BucketChange, Condition, Expiration, Expiry, LifecycleRule, NewObject, Origin, PutObject, S3Op,
+    S3Outcome, VersionChange, VersionId,
 };
 use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
 use protocol::metadata::trash::TrashOp;
@@ -102,14 +102,16 @@ fn s3_commands_in_a_versioned_bucket() {
     let copy = s3_put(c, "docs/b", source);
     causes(c, copy, &["ObjectCreated:Copy docs/b"]);
 
-    let start = S3Op::CreateMultipart { name: object("docs/m"), object: Box::default(), checksum: None };
+    let start =
+        S3Op::CreateMultipart { name: object("docs/m"), object: Box::default(), checksum: None };
     let Ok(Outcome::S3(S3Outcome::MultipartCreated(id))) = c.run("bob", Op::S3(start)) else {
         panic!("the upload did not start");
     };
     let complete = s3_put(c, "docs/m", Origin::Multipart(id));
     causes(c, complete, &["ObjectCreated:CompleteMultipartUpload docs/m"]);
 
-    let change = |change| Op::S3(S3Op::SetVersion { name: object("docs/a"), version: None, change });
+    let change =
+        |change| Op::S3(S3Op::SetVersion { name: object("docs/a"), version: None, change });
     causes(c, change(VersionChange::Tags(tags())), &["ObjectTagging:Put docs/a"]);
     causes(c, change(VersionChange::PublicRead(true)), &["ObjectAcl:Put docs/a"]);
     causes(c, s3_delete("docs/a", None), &["ObjectRemoved:DeleteMarkerCreated docs/a"]);
@@ -127,7 +129,8 @@ fn lifecycle_rules_have_their_own_events() {
     let put = s3_put(c, "docs/a", Origin::Body);
     let version = causes(c, put, &["ObjectCreated:Put docs/a"]);
     let expiry = Expiry::Version { version, newest: version };
-    c.apply(Actor::System, Op::S3(S3Op::Expire { name: object("docs/a"), revision, expiry })).unwrap();
+    c.apply(Actor::System, Op::S3(S3Op::Expire { name: object("docs/a"), revision, expiry }))
+        .unwrap();
     assert_eq!(queued(c)[0].user, None);
     assert_eq!(drain(c), ["LifecycleExpiration:Delete docs/a"]);
 }

@@ -100,7 +100,10 @@ fn a_request_is_a_signed_s3_event_message() {
             },
         },
     });
-    assert_eq!(serde_json::from_str::<Value>(&request.body).unwrap(), json!({ "Records": [record] }));
+    assert_eq!(
+        serde_json::from_str::<Value>(&request.body).unwrap(),
+        json!({ "Records": [record] })
+    );
 }
 
 #[test]

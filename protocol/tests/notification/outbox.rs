@@ -32,7 +32,8 @@ fn only_administrators_define_webhooks_and_only_owners_set_rules() {
 fn invalid_webhooks_and_rules_change_nothing() {
     let c = &mut cluster();
     let before = (rows(c), outbox(c));
-    for url in ["", "ftp://h", "http://", "http:///p", "http://u:p@h", "http://h/a b", "http://h#f"] {
+    for url in ["", "ftp://h", "http://", "http:///p", "http://u:p@h", "http://h/a b", "http://h#f"]
+    {
         let result = c.run("admin", create(Webhook { url: url.to_owned(), ..webhook("new") }));
         assert!(matches!(result, Err(Refusal::Invalid { .. })), "{url}: {result:?}");
     }

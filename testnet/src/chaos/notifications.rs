@@ -40,7 +40,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let new = json!({ "name": "hook", "url": format!("http://{address}/events") });
     let saved: SavedWebhook =
         send(api(Method::POST, "webhooks").json(&new)).await?.expect(201)?.document()?;
-    let secret = saved.secret.and_then(|text| WebhookSecret::parse(&text.0)).context("no secret")?;
+    let secret =
+        saved.secret.and_then(|text| WebhookSecret::parse(&text.0)).context("no secret")?;
     let receiver = Arc::new(Receiver { secret, address, inbox: Mutex::default() });
     send(api(Method::PUT, "buckets/events")).await?.expect(201)?;
     let rule = json!({ "QueueArn": saved.arn, "Events": ["s3:ObjectCreated:*"] });

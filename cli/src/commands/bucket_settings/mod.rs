@@ -17,7 +17,9 @@ use crate::args::webhook::NotificationCommand;
 use crate::client::endpoint::Endpoints;
 use crate::failure::Failure;
 use edits::{Addition, List};
-use setting::{BLOCK, CORS, LIFECYCLE, NOTIFICATION, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE};
+use setting::{
+    BLOCK, CORS, LIFECYCLE, NOTIFICATION, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE,
+};
 
 pub(super) use summary::summary;
 

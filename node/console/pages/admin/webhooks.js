@@ -5,7 +5,15 @@ import { count, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
-import { badge, button, emptyState, iconButton, loaded, pageHeader, userText } from "../../ui/elements.js";
+import {
+  badge,
+  button,
+  emptyState,
+  iconButton,
+  loaded,
+  pageHeader,
+  userText,
+} from "../../ui/elements.js";
 import { checkbox, field } from "../../ui/forms.js";
 import { table } from "../../ui/table.js";
 

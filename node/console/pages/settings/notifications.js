@@ -72,7 +72,11 @@ async function addDialog(setting) {
     title,
     action: "Add",
     body: () => [
-      select("Webhook", "arn", list.webhooks.map(({ arn, name }) => [arn, name])),
+      select(
+        "Webhook",
+        "arn",
+        list.webhooks.map(({ arn, name }) => [arn, name]),
+      ),
       field("Prefix", "prefix", { optional: true, hint: "Such as photos/." }),
       field("Suffix", "suffix", { optional: true, hint: "Such as .jpg." }),
       EVENTS.map(([name, label, isDefault]) => checkbox(label, name, isDefault)),

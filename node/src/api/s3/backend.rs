@@ -7,8 +7,8 @@ use s3s::{S3, S3Request, S3Response, S3Result};
 
 use super::call::Call;
 use super::ops::{
-    acl, bucket, complete, copy, cors, delete, lifecycle, list, lock, multipart, notification, policy,
-    read, settings, tagging, unconfigured, write,
+    acl, bucket, complete, copy, cors, delete, lifecycle, list, lock, multipart, notification,
+    policy, read, settings, tagging, unconfigured, write,
 };
 use super::{details, encryption, scope};
 use crate::env::real::RealEnv;

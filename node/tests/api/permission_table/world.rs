@@ -267,7 +267,8 @@ impl World {
             }
             // No request causes an event, so nothing is sent to the URL.
             "webhook" => {
-                let url = self.daemon.guest(&format!("POST /{name}")).build().unwrap().url().to_string();
+                let url =
+                    self.daemon.guest(&format!("POST /{name}")).build().unwrap().url().to_string();
                 let body = json!({ "name": name, "url": url });
                 succeed(self.api("admin", "POST webhooks").json(&body)).await;
                 [("", name), ("url", url)].into()

@@ -118,7 +118,8 @@ impl Webhook {
         } else if url.len() > URL_BYTES_MAX || !url.bytes().all(is_allowed) {
             format!("the URL can have {URL_BYTES_MAX} ASCII characters, without spaces, # and \\")
         } else if authority.contains('@') {
-            "the URL cannot have a user or password; the signature authenticates requests".to_owned()
+            "the URL cannot have a user or password; the signature authenticates requests"
+                .to_owned()
         } else if ca_cert.is_some() && !url.starts_with("https://") {
             "a CA certificate needs an https:// URL".to_owned()
         } else if ca_cert.as_ref().is_some_and(|pem| pem.len() > CA_CERT_BYTES_MAX) {

@@ -26,7 +26,8 @@ pub(in crate::api::s3) async fn set(
 ) -> Result<PutBucketNotificationConfigurationOutput> {
     let queues = input.notification_configuration.queue_configurations.into_iter().flatten();
     let document = NotificationDocument { queue_configurations: queues.map(parse_rule).collect() };
-    let op = NotificationOp::SetRules { bucket: call.bucket.clone(), rules: document.into_rules()? };
+    let op =
+        NotificationOp::SetRules { bucket: call.bucket.clone(), rules: document.into_rules()? };
     call.propose(Op::Notification(op), None).await??;
     Ok(PutBucketNotificationConfigurationOutput::default())
 }

@@ -131,7 +131,10 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         cluster.hosts().iter().for_each(|host| host.machine.set_clock(WallTime::default()));
     }
     let mut site = Site::new(cluster, Arc::clone(&ledger), prng.fork());
-    if operator::form(&site.cluster).await && client::populate(&site.cluster).await && (!has_webhooks || webhooks::populate(&site.cluster).await) {
+    if operator::form(&site.cluster).await
+        && client::populate(&site.cluster).await
+        && (!has_webhooks || webhooks::populate(&site.cluster).await)
+    {
         for _ in 0..ROUNDS {
             if oracle.violations().is_empty() {
                 round(&mut site).await;

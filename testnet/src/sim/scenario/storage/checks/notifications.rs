@@ -36,7 +36,8 @@ pub(in crate::sim::scenario::storage) fn expected(
     index: u64,
 ) -> Vec<(u64, Notice)> {
     let Change { before, after, command, .. } = change;
-    let is_upload = matches!(command.op, Op::Put { .. } | Op::S3(S3Op::Put(_) | S3Op::NativePut(_)));
+    let is_upload =
+        matches!(command.op, Op::Put { .. } | Op::S3(S3Op::Put(_) | S3Op::NativePut(_)));
     let mut notices = Vec::new();
     for name in before.objects.keys().chain(after.objects.keys()).collect::<BTreeSet<_>>() {
         let is_written = after.versions(name).first().is_some_and(|newest| {
