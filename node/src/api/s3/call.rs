@@ -319,7 +319,7 @@ impl Call {
         if self.caller.is_none() && staged.is_none() {
             self.precheck(|_: &dyn Source, _| Ok(())).await?;
         }
-        if matches!(op, Op::Setting(_)) {
+        if matches!(op, Op::Setting(_) | Op::Notification(_)) {
             auth::require_level_3(&self.node).await?;
         }
         let objects = self.node.objects().for_client(&self.context);
