@@ -101,6 +101,7 @@ test("a policy is checked, and confirmed if it is public", async ({
   await ui.complete("Make public");
   await expect(ui.row("Everyone")).toContainText("newsroom/press/*");
   await expect(ui.region("Visibility")).toContainText("S3 access");
+  expect((await stored("policy")).Statement.at(-1).Action).toEqual(["s3:GetObject"]);
   expect(await s3.anonymousStatus("newsroom/press/a.txt")).toBe(200);
   expect(await s3.anonymousStatus("newsroom/pressing.txt")).toBe(403);
 
@@ -126,6 +127,16 @@ test("a policy is checked, and confirmed if it is public", async ({
   expect(await s3.anonymousStatus("newsroom/press/a.txt")).toBe(403);
 });
 
+test("the preset against deletes also covers versions", async ({ ui }) => {
+  const stored = await openBucket(ui, "ledgers");
+  await ui.click("Edit", ui.region("Policy"));
+  await ui.submit("Nobody deletes");
+  await ui.complete("Save");
+  expect((await stored("policy")).Statement).toMatchObject([
+    { Effect: "Deny", Action: ["s3:DeleteObject", "s3:DeleteObjectVersion"] },
+  ]);
+});
+
 test("a user works in the one folder that a policy allows", async ({
   ui,
   cluster,
@@ -139,8 +150,9 @@ test("a user works in the one folder that a policy allows", async ({
   await ui.submit("User reads and writes", { Folder: "home/ines/", User: "ines" });
   await ui.complete("Save");
   await ui.click("Sign out");
+  await expect(ui.button("Sign in")).toBeVisible();
 
-  expectedErrors.push(/status of 403.*(objects\/homes\?.*prefix=home(%2Fines)?\)|versions\/homes)/);
+  expectedErrors.push(/status of 403.*objects\/homes\?.*prefix=home(%2Fines)?\)/);
   await ui.signIn("files", {}, token);
   await ui.page.getByRole("link", { name: "homes" }).click();
   await ui.link("home/").click();
@@ -149,6 +161,23 @@ test("a user works in the one folder that a policy allows", async ({
   await ui.link("ines/").click();
   await expect(ui.page.getByText("This folder is empty")).toBeVisible();
   await ui.upload("mine.txt", "my notes");
+  await ui.link("mine.txt").click();
+  await expect(ui.region("Preview")).toContainText("my notes");
+  await expect(ui.region("Versions")).toBeVisible();
+  await ui.act("Delete");
+  await ui.complete("Delete");
+  await ui.act("Deleted files");
+  await ui.click("Restore mine.txt");
+  await expect(ui.page.getByText("The trash is empty")).toBeVisible();
+
+  // Without rights to versions, the user still works with the current one.
+  const policy = await cluster.api("GET", "buckets/homes/policy");
+  for (const statement of policy.Statement) {
+    statement.Action = statement.Action.filter((action) => !action.includes("Version"));
+  }
+  await cluster.api("PUT", "buckets/homes/policy", policy);
+  expectedErrors.push(/status of 403.*versions\/homes/);
+  await ui.click("Browse files");
   await ui.link("mine.txt").click();
   await expect(ui.region("Preview")).toContainText("my notes");
   await expect(ui.region("Versions")).toBeHidden();

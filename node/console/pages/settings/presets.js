@@ -3,20 +3,18 @@
 /** @import { Statement } from "../../api/types.js" */
 /** @typedef {{ bucket: string, folder: string, user: string }} Scope */
 
-const READ = ["s3:GetObject"];
-const WRITE = [
-  "s3:PutObject",
-  "s3:DeleteObject",
-  "s3:AbortMultipartUpload",
-  "s3:ListMultipartUploadParts",
-];
+const DOWNLOAD = ["s3:GetObject"];
+// Like a grant, a user's presets cover versions. The trash and renaming an edited file need them.
+const READ = [...DOWNLOAD, "s3:GetObjectVersion"];
+const DELETE = ["s3:DeleteObject", "s3:DeleteObjectVersion"];
+const WRITE = ["s3:PutObject", ...DELETE, "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"];
 
 /** @satisfies {Record<string, (scope: Scope) => Statement[]>} */
 export const PRESETS = {
-  "Anyone downloads": (scope) => [onObjects("public-read", "Allow", "*", READ, scope)],
+  "Anyone downloads": (scope) => [onObjects("public-read", "Allow", "*", DOWNLOAD, scope)],
   "User reads": (scope) => forUser(READ, scope),
   "User reads and writes": (scope) => forUser([...READ, ...WRITE], scope),
-  "Nobody deletes": (scope) => [onObjects("no-delete", "Deny", "*", ["s3:DeleteObject"], scope)],
+  "Nobody deletes": (scope) => [onObjects("no-delete", "Deny", "*", DELETE, scope)],
 };
 
 /**
@@ -48,7 +46,7 @@ function forUser(actions, scope) {
   );
   const listing = {
     ...access,
-    Action: ["s3:ListBucket"],
+    Action: ["s3:ListBucket", "s3:ListBucketVersions"],
     Resource: `arn:aws:s3:::${bucket}`,
     Condition: { StringLike: { "s3:prefix": `${folder}*` } },
   };
