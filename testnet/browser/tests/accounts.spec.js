@@ -120,6 +120,7 @@ test("one grant serves a group", async ({ ui, page, cluster }) => {
   await ui.inspect("grants");
 
   await ui.click("Sign out");
+  await expect(ui.button("Sign in")).toBeVisible();
   await ui.open("folder", { bucket: "recipes" });
   await enterPassword(ui, "karin", PASSWORD);
   await expect(ui.link("bread.txt")).toBeVisible();
