@@ -28,7 +28,7 @@ fn login_exchanges_a_password_for_a_token_and_saves_only_that() {
     assert_exit(&login(), 5, "it is wrong\n");
     peer.script("POST /api/v1/login", &[(429, r#"{"kind":"busy","detail":"try again in 59 s"}"#)]);
     let earlier = peer.recorded("POST /api/v1/login").len();
-    assert_exit(&login(), 4, "try again in 59 s");
+    assert_exit(&login(), 6, "try again in 59 s");
     assert_eq!(peer.recorded("POST /api/v1/login").len(), earlier + 1);
     peer.script("POST /api/v1/login", &[(201, r#"{"id":"7","user":"ann","token":"issued"}"#)]);
     assert_exit(&login(), 0, "");
