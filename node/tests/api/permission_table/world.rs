@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use protocol::backup::BackupDecoder;
 use protocol::dag::directory::{self, Entry};
@@ -29,6 +30,14 @@ const LASTING: [&str; 6] = ["bucket", "own", "indexed", "remote", "peer", "drain
 /// sessions, counters, addresses and topologies. `World::state` ignores them. A change to a cluster
 /// member is still detected, because it appears in the audit log.
 const BACKGROUND_TABLES: &[u8] = b"qQsSnmeE";
+
+/// Whether `key` is an entry of the due list that the leader is about to purge, such as that of a
+/// multipart upload that an earlier request ended.
+fn is_due(key: &[u8]) -> bool {
+    let [b'd', rest @ ..] = key else { return false };
+    let at = Duration::from_millis(u64::from_be_bytes(rest[..8].try_into().unwrap()));
+    UNIX_EPOCH + at <= SystemTime::now()
+}
 
 /// A fixture's values, keyed by the `field` in `{fixture.field}`. The empty key holds the value of
 /// `{fixture}`.
@@ -101,13 +110,15 @@ impl World {
     /// The block count is omitted once other daemons run, because peers move blocks in the
     /// background.
     pub(super) async fn state(&self) -> BTreeSet<String> {
-        let backup = eventually("a backup", async || {
+        let rows = eventually("a backup with no purge pending", async || {
             let response = self.daemon.admin("GET /api/v1/cluster/backup").send().await.ok()?;
-            response.error_for_status().ok()?.bytes().await.ok()
-        });
-        let mut decoder = BackupDecoder::default();
-        let rows = decoder.push(&backup.await).unwrap();
-        decoder.finish().unwrap();
+            let backup = response.error_for_status().ok()?.bytes().await.ok()?;
+            let mut decoder = BackupDecoder::default();
+            let rows = decoder.push(&backup).unwrap();
+            decoder.finish().unwrap();
+            (!rows.iter().any(|(key, _)| is_due(key))).then_some(rows)
+        })
+        .await;
         let describe = |(key, value): &(bytes::Bytes, bytes::Bytes)| match key[..] {
             [table, ..] if BACKGROUND_TABLES.contains(&table) => None,
             // Ignore session leases and cluster time, which change in the background.
