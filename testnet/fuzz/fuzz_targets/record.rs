@@ -21,7 +21,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Some((length, frame)) = input.split_first_chunk() {
         let length = u16::from_le_bytes(*length);
         let block = protocol::compression::decompress(frame, length.into());
-        assert!(block.is_none_or(|block| block.len() == length.into()));
+        assert!(block.is_none_or(|block| block.len() == usize::from(length)));
     }
     for bytes in [input, &sealed, &encrypted] {
         if let Ok(header) = StoredHeader::decode(bytes) {
