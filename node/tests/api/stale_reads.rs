@@ -33,7 +33,7 @@ const S3_READS: [&str; 20] = [
 ];
 
 /// Returns a request for every GET route of the API description, so new routes are covered too.
-async fn native_reads(daemon: &Daemon, file: &str) -> Vec<String> {
+async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
     let description = daemon.admin("GET /openapi.json").expect(200).await.json();
     let paths = description["paths"].as_object().unwrap().iter();
     // Readiness keeps reporting the lost quorum.
@@ -51,7 +51,11 @@ async fn native_reads(daemon: &Daemon, file: &str) -> Vec<String> {
             .fold(path.replace('*', ""), |path, (name, value)| path.replace(name, value));
         let path = path.replace("thumbnails/box/a", "thumbnails/box/photo");
         assert!(!path.contains('{'), "add a value for the parameter of {path}");
-        let query = if path.ends_with("/search") { "?q=a" } else { "" };
+        let query = match path.as_str() {
+            "/api/v1/restore-plan/box" => &format!("?at={time}"),
+            _ if path.ends_with("/search") => "?q=a",
+            _ => "",
+        };
         format!("GET {path}{query}")
     });
     lines.chain(["GET /".to_owned()]).collect()
@@ -73,7 +77,7 @@ async fn every_read_works_on_a_lone_survivor() {
         .await
         .text("cid");
     let photo = include_bytes!("../fixtures/images/baseline.jpg").to_vec();
-    a0.admin("PUT /api/v1/objects/box/photo").body(photo).expect(201).await;
+    let photo = a0.admin("PUT /api/v1/objects/box/photo").body(photo).expect(201).await;
     let s3 = S3::new(&a0, "admin").await;
     s3.with("PUT /box/a?acl=", &[("x-amz-acl", "public-read")]).expect(200).await;
     let id = s3.request("POST /box/parts?uploads=").expect(200).await.elements("UploadId").concat();
@@ -81,7 +85,7 @@ async fn every_read_works_on_a_lone_survivor() {
     a0.admin("POST /api/v1/locks/box").json(&lock).expect(200).await;
     let reader = a0.restricted("box").await;
     a0.admin("POST /api/v1/groups").json(&json!({ "name": "box" })).expect(201).await;
-    let lines = native_reads(&a0, &file).await;
+    let lines = native_reads(&a0, &file, &photo.text("modified")).await;
     assert!(lines.len() > 30, "{lines:?}");
     let list_parts = format!("GET /box/parts?uploadId={id}");
 
