@@ -125,12 +125,15 @@ fn read_outvotes_and_replaces_a_wrong_fragment_with_a_valid_checksum() {
         for reader in [&hosts[1], &hosts[2]] {
             let wrong = fragment(key, &random(cluster, ONE_LEAF), &hosts[1]);
             assert_eq!(send(cluster, &hosts[1], key, OwnerId::REPAIR, wrong).await, Ok(()));
-            assert!(holdings::check_settled(cluster).await.unwrap_err().contains("do not decode"));
+            let defect = holdings::check_settled(cluster).await.unwrap_err();
+            assert!(defect.contains("do not decode"), "{defect}");
             // A read needs only two of the three fragments.
             for _ in 0..10 {
                 assert_readable(&reader.node().unwrap(), &files).await;
             }
             settle(cluster).await;
+            // Each read sent its own repair, and a late one would replace the next wrong fragment.
+            cluster.world.clock().sleep(TIMEOUT).await;
         }
     });
 }
