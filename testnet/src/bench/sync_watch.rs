@@ -152,7 +152,7 @@ async fn measure(
         until(TIMEOUT, async || Ok(http.get(&object).await.map(drop)?)).await?;
         anyhow::Ok(since_write.elapsed())
     };
-    let latencies = try_join_all((0..CHANGES).map(|number| change(number))).await?;
+    let latencies = try_join_all((0..CHANGES).map(change)).await?;
     mirror.terminate().await?;
     push.terminate().await?;
     Ok(SyncWatch {
