@@ -195,7 +195,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             "blocks are not compressed until `shoal cluster upgrade` raises the feature level to 3"
         );
     }
-    node.meta().with_change_feed(|ring| ring.resize(config.change_feed_bytes));
+    node.meta().resize_change_feed(config.change_feed_bytes);
     tokio::spawn(format::follow(node.clone(), settings.data_dir.clone(), config.compress));
     tokio::spawn(node.meta().clone().declare_encryption());
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));

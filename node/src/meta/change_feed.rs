@@ -24,9 +24,14 @@ impl ChangeFeed {
 }
 
 impl<E: Env> Meta<E> {
-    /// Calls `access` with the ring, which blocks the state machine meanwhile. The ring covers
+    /// Calls `read` with the ring, which blocks the state machine meanwhile. The ring covers
     /// every entry that [`Meta::applied`] counts, and none that a read cannot see yet.
-    pub fn with_change_feed<T>(&self, access: impl FnOnce(&mut Ring) -> T) -> T {
-        access(&mut self.machine().feed().lock())
+    pub(crate) fn with_change_feed<T>(&self, read: impl FnOnce(&Ring) -> T) -> T {
+        read(&self.machine().feed().lock())
+    }
+
+    /// Sets the memory that the change feed may use.
+    pub fn resize_change_feed(&self, bytes_max: u64) {
+        self.machine().feed().lock().resize(bytes_max);
     }
 }

@@ -162,7 +162,10 @@ pub async fn refer<E: Env>(
 }
 
 /// Like [`refer`], and also accepts the blocks of `base`, which the actor must be allowed to read.
-pub(crate) async fn refer_with_base<E: Env>(
+///
+/// # Errors
+/// As [`refer`].
+pub async fn refer_with_base<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
     request: RequestId,

@@ -30,9 +30,11 @@ const BASE_LINKS_MAX: usize = 1 << 20;
 
 /// The content of an object that the user may read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Base {
-    pub(crate) root: Cid,
-    pub(crate) size: u64,
+pub struct Base {
+    /// The root of its DAG.
+    pub root: Cid,
+    /// Its size in bytes.
+    pub size: u64,
 }
 
 /// The part of a DAG that was not sent in the upload that commits it.

@@ -146,7 +146,7 @@ const DECODERS: &[Decoder] = &[
         valid: policy::sealed_manifests,
         check: policy::check_sealed_manifest,
     },
-    Decoder { name: "feed_cursor", valid: || vec![vec![1; 61]], check: feed::check_cursor },
+    Decoder { name: "feed_cursor", valid: || vec![vec![1; 73]], check: feed::check_cursor },
 ];
 
 fn check_summary(input: &[u8]) -> bool {

@@ -11,7 +11,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::metadata::feed::{Cursor, Page, Position, Reset, Scope};
+use protocol::metadata::feed::{Cursor, Page, Position, Reset, Ring, Scope};
 use protocol::metadata::policy::{Action, Operation, Rights};
 use protocol::metadata::{BucketName, ObjectKey, ObjectName, Source, UserName, query};
 use protocol::{Fault, Kind, api};
@@ -77,7 +77,7 @@ async fn follow(
 
     let (scope, _) = feed.describe(&caller, Vec::new()).await?;
     let Some(cursor) = cursor else {
-        let head = api.node.meta().with_change_feed(|ring| ring.head());
+        let head = api.node.meta().with_change_feed(Ring::head);
         return Ok(respond(Vec::new(), Cursor::new(scope, head), false));
     };
     // With stale reads, a peer without quorum would report "no changes" indefinitely.

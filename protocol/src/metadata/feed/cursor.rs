@@ -1,26 +1,40 @@
 //! The text that a follower holds between requests.
 //!
-//! A cursor is not a credential. Every request is authorised by itself.
+//! A cursor is not a credential: every request is authorised by itself. It is signed so that a user
+//! cannot make up an earlier one and see the names of files deleted before they had access.
 
 use core::fmt;
 use core::str::FromStr;
 
+use aws_lc_rs::{constant_time, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::reset::Reset;
 use super::ring::{Mark, Position};
+use crate::catalog::ClusterSeed;
 use crate::metadata::policy::Rights;
 use crate::metadata::{Source, SourceError, UserName, query};
 use crate::{Cid, ClusterId, Codec};
 
 const VERSION: u8 = 1;
 
+/// Separates these signatures from other uses of the cluster's secret.
+const PURPOSE: &[u8] = b"shoal change feed cursor";
+
 type Fingerprint = [u8; 8];
+type Signature = [u8; 12];
+
+/// Issues and accepts the cursors of one user in one bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Scope {
+    terms: Terms,
+    secret: ClusterSeed,
+}
 
 /// What must stay the same for a follower's earlier listing to remain valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Scope {
+struct Terms {
     cluster: [u8; 16],
     /// The number of disaster recoveries.
     generation: u64,
@@ -44,12 +58,20 @@ impl Scope {
         let is_restricting = settings.block.is_some_and(|block| block.restrict_public_buckets);
         // Read and write access show the same objects.
         let is_granted = rights.base_access().is_some();
-        Ok(Self {
+        let terms = Terms {
             cluster: *cluster.as_bytes(),
             generation: query::recovery(source)?.map_or(0, |last| last.generation),
             bucket: fingerprint(&format!("{} {}", bucket.created.as_unix_millis(), bucket.name)),
             rights: fingerprint(&format!("{policy} {is_restricting} {is_granted} {user}")),
-        })
+        };
+        // The secret is missing only while the cluster is being founded.
+        Ok(Self { terms, secret: ClusterSeed(query::catalog_key(source)?.unwrap_or_default()) })
+    }
+
+    fn sign(&self, position: Position) -> Signature {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.secret.0);
+        let tag = hmac::sign(&key, &[PURPOSE, &encode(&self.terms, position)].concat());
+        core::array::from_fn(|at| tag.as_ref()[at])
     }
 }
 
@@ -61,14 +83,15 @@ fn fingerprint(text: &str) -> Fingerprint {
 /// A position in the log, and the scope in which it was issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cursor {
-    scope: Scope,
+    terms: Terms,
     position: Position,
+    signature: Signature,
 }
 
 impl Cursor {
     #[must_use]
-    pub const fn new(scope: Scope, position: Position) -> Self {
-        Self { scope, position }
+    pub fn new(scope: Scope, position: Position) -> Self {
+        Self { terms: scope.terms, position, signature: scope.sign(position) }
     }
 
     /// Returns the position, if the cursor is valid in `scope`.
@@ -76,12 +99,16 @@ impl Cursor {
     /// # Errors
     /// [`Reset`] with the first difference.
     pub fn position_in(&self, scope: &Scope) -> Result<Position, Reset> {
-        let own = &self.scope;
+        let (own, now) = (&self.terms, &scope.terms);
+        let signature = scope.sign(self.position);
+        let is_forged =
+            constant_time::verify_slices_are_equal(&signature, &self.signature).is_err();
         let differences = [
-            (own.cluster != scope.cluster, Reset::OtherCluster),
-            (own.generation != scope.generation, Reset::ClusterRecovered),
-            (own.bucket != scope.bucket, Reset::BucketReplaced),
-            (own.rights != scope.rights, Reset::RightsChanged),
+            (own.cluster != now.cluster, Reset::OtherCluster),
+            (own.generation != now.generation, Reset::ClusterRecovered),
+            (own.bucket != now.bucket, Reset::BucketReplaced),
+            (own.rights != now.rights, Reset::RightsChanged),
+            (is_forged, Reset::OtherCluster),
         ];
         let first = differences.into_iter().find(|(differs, _)| *differs);
         first.map_or(Ok(self.position), |(_, reset)| Err(reset))
@@ -92,7 +119,7 @@ impl Cursor {
         if crc32c::crc32c(rest).to_be_bytes() != *checksum || take::<1>(&mut rest)? != [VERSION] {
             return None;
         }
-        let scope = Scope {
+        let terms = Terms {
             cluster: take(&mut rest)?,
             generation: u64::from_be_bytes(take(&mut rest)?),
             bucket: take(&mut rest)?,
@@ -101,8 +128,22 @@ impl Cursor {
         let next = u64::from_be_bytes(take(&mut rest)?);
         let index = u64::from_be_bytes(take(&mut rest)?);
         let last = Mark { index, tag: u32::from_be_bytes(take(&mut rest)?) };
-        rest.is_empty().then_some(Self { scope, position: Position { next, last } })
+        let signature = take(&mut rest)?;
+        rest.is_empty().then_some(Self { terms, position: Position { next, last }, signature })
     }
+}
+
+/// Returns the signed part of a cursor.
+fn encode(terms: &Terms, position: Position) -> Vec<u8> {
+    let mut bytes = vec![VERSION];
+    bytes.extend(terms.cluster);
+    bytes.extend(terms.generation.to_be_bytes());
+    bytes.extend(terms.bucket);
+    bytes.extend(terms.rights);
+    bytes.extend(position.next.to_be_bytes());
+    bytes.extend(position.last.index.to_be_bytes());
+    bytes.extend(position.last.tag.to_be_bytes());
+    bytes
 }
 
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
@@ -113,15 +154,8 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scope, position } = self;
-        let mut bytes = vec![VERSION];
-        bytes.extend(scope.cluster);
-        bytes.extend(scope.generation.to_be_bytes());
-        bytes.extend(scope.bucket);
-        bytes.extend(scope.rights);
-        bytes.extend(position.next.to_be_bytes());
-        bytes.extend(position.last.index.to_be_bytes());
-        bytes.extend(position.last.tag.to_be_bytes());
+        let mut bytes = encode(&self.terms, self.position);
+        bytes.extend(self.signature);
         let checksum = crc32c::crc32c(&bytes);
         bytes.extend(checksum.to_be_bytes());
         f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
@@ -145,12 +179,13 @@ impl FromStr for Cursor {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cursor, Mark, Position, Reset, Scope};
+    use super::{ClusterSeed, Cursor, Mark, Position, Reset, Scope, Terms};
 
-    const SCOPE: Scope = Scope { cluster: [1; 16], generation: 2, bucket: [3; 8], rights: [4; 8] };
+    const TERMS: Terms = Terms { cluster: [1; 16], generation: 2, bucket: [3; 8], rights: [4; 8] };
+    const SCOPE: Scope = Scope { terms: TERMS, secret: ClusterSeed([8; 32]) };
     const POSITION: Position = Position { next: 6, last: Mark { index: 5, tag: 7 } };
-    const GOLDEN: &str =
-        "AQEBAQEBAQEBAQEBAQEBAQEAAAAAAAAAAgMDAwMDAwMDBAQEBAQEBAQAAAAAAAAABgAAAAAAAAAFAAAAB_dgp_Q";
+    const GOLDEN: &str = "AQEBAQEBAQEBAQEBAQEBAQEAAAAAAAAAAgMDAwMDAwMDBAQEBAQEBAQAAAAAAAAABgAAAA\
+        AAAAAFAAAAB9nqx6s7jkk17Pd9nBlQZLM";
 
     #[test]
     fn the_text_is_stable_and_damage_is_detected() {
@@ -169,13 +204,26 @@ mod tests {
     fn each_difference_in_scope_has_its_own_reason() {
         let cursor = Cursor::new(SCOPE, POSITION);
         assert_eq!(cursor.position_in(&SCOPE), Ok(POSITION));
-        for (scope, reset) in [
-            (Scope { cluster: [0; 16], ..SCOPE }, Reset::OtherCluster),
-            (Scope { generation: 3, ..SCOPE }, Reset::ClusterRecovered),
-            (Scope { bucket: [0; 8], ..SCOPE }, Reset::BucketReplaced),
-            (Scope { rights: [0; 8], ..SCOPE }, Reset::RightsChanged),
+        for (terms, reset) in [
+            (Terms { cluster: [0; 16], ..TERMS }, Reset::OtherCluster),
+            (Terms { generation: 3, ..TERMS }, Reset::ClusterRecovered),
+            (Terms { bucket: [0; 8], ..TERMS }, Reset::BucketReplaced),
+            (Terms { rights: [0; 8], ..TERMS }, Reset::RightsChanged),
         ] {
-            assert_eq!(cursor.position_in(&scope), Err(reset));
+            assert_eq!(cursor.position_in(&Scope { terms, ..SCOPE }), Err(reset));
+        }
+    }
+
+    #[test]
+    fn a_cursor_that_the_cluster_did_not_issue_is_refused() {
+        let issued = Cursor::new(SCOPE, POSITION);
+        let other_user = Scope { terms: Terms { rights: [0; 8], ..TERMS }, ..SCOPE };
+        for forged in [
+            Cursor { position: Position { next: 1, ..POSITION }, ..issued },
+            Cursor { terms: TERMS, ..Cursor::new(other_user, POSITION) },
+            Cursor::new(Scope { secret: ClusterSeed([0; 32]), ..SCOPE }, POSITION),
+        ] {
+            assert_eq!(forged.position_in(&SCOPE), Err(Reset::OtherCluster));
         }
     }
 }

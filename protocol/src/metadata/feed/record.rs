@@ -6,8 +6,8 @@ use super::ring::Mark;
 use crate::metadata::keys::table::{ATTRIBUTES, BUCKET};
 use crate::metadata::table::{corrupt_name, number_in};
 use crate::metadata::{
-    ApplyError, BucketName, Draft, Effect, ObjectKey, Outcome, Refusal, Source, StampedCommand,
-    apply_stamped, query,
+    ApplyError, BucketName, Draft, Effect, ObjectKey, ObjectName, Outcome, Refusal, Source,
+    StampedCommand, apply_stamped, query,
 };
 
 /// One change by one command.
@@ -17,6 +17,14 @@ pub struct Record {
     pub(super) bucket: BucketName,
     /// `None` if the bucket was removed.
     pub(super) key: Option<ObjectKey>,
+}
+
+impl Record {
+    /// Returns whether it reports a change of this object.
+    #[must_use]
+    pub fn is_of(&self, name: &ObjectName) -> bool {
+        self.bucket == name.bucket && self.key.as_ref().is_none_or(|key| *key == name.key)
+    }
 }
 
 /// Like [`apply_stamped`], and appends the command's changes to `records`.

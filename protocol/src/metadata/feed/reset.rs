@@ -10,7 +10,7 @@ pub enum Reset {
     PeerRestarted,
     #[error("the cursor is older than the snapshot from which this peer caught up")]
     SnapshotInstalled,
-    #[error("the cursor belongs to another cluster")]
+    #[error("this cluster did not issue the cursor")]
     OtherCluster,
     #[error("the cursor is from before a disaster recovery")]
     ClusterRecovered,

@@ -36,7 +36,7 @@ pub enum Property {
     Quota,
     /// The daemon does not panic or break the contract of its environment.
     Sound,
-    /// A webhook receives every committed change that a rule selects.
+    /// The change feed and the webhooks report every committed change.
     Delivered,
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::meta::{Observed, Observer};
-use protocol::metadata::{ClusterClock, Draft, StampedCommand, apply_stamped, query, session_of};
+use protocol::metadata::{ClusterClock, Draft, StampedCommand, feed, query, session_of};
 use protocol::raft::{Content, Record, decode};
 use protocol::{Cid, OwnerId, WallTime};
 
@@ -118,8 +118,8 @@ impl Ledger {
         };
         let stamped = StampedCommand::decode(&bytes)?;
         let command = &stamped.command;
-        let mut draft = Draft::new(&inner.state);
-        let result = apply_stamped(&mut draft, index, &stamped)?;
+        let (mut draft, mut records) = (Draft::new(&inner.state), Vec::new());
+        let result = feed::apply_recording(&mut draft, index, &stamped, &mut records)?;
         for (key, value) in draft.into_changes() {
             match value {
                 Some(value) => inner.state.insert(key, value),
@@ -141,12 +141,11 @@ impl Ledger {
             after: &after,
             now: self.world.elapsed(),
         };
-        for (property, check) in checks::CHECKS {
-            if let Err(detail) = check(&change) {
-                self.record_violation(
-                    *property,
-                    format!("{detail}, by entry {index}: {command:?}"),
-                );
+        let results = checks::CHECKS.iter().map(|(property, check)| (*property, check(&change)));
+        let feed = (Property::Delivered, checks::feed::check(&change, &records));
+        for (property, result) in results.chain([feed]) {
+            if let Err(detail) = result {
+                self.record_violation(property, format!("{detail}, by entry {index}: {command:?}"));
             }
         }
         if let Err(detail) = self.check_conversion(&change, &inner.rebuilds) {

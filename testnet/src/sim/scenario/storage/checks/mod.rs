@@ -2,6 +2,7 @@
 
 pub(super) mod classes;
 mod deadlines;
+pub(super) mod feed;
 mod locks;
 pub(super) mod notifications;
 mod permissions;

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::UploadOptions;
 use node::objects::s3::Staged;
-use node::objects::{Change, Description, EditAt, edit_object, put_object};
+use node::objects::{
+    Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object,
+    refer_with_base,
+};
 use protocol::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
-use protocol::metadata::{Access, Actor, ObjectName, Op, Precondition};
+use protocol::metadata::{Access, Actor, Content, ObjectName, Op, Precondition, Tags};
 use protocol::{Cid, Fault, OwnerId};
 
 use super::versions::retention;
@@ -141,6 +144,33 @@ pub(super) async fn s3_copy(mut client: Client) -> Result<(), Fault> {
     let object = NewObject { attributes: source.attributes.inherited(), ..NewObject::default() };
     let put = put_of(to, (content.root, content.size, content.upload), object, origin);
     commit_put(&mut client, put, None).await
+}
+
+/// Commits an upload that sends no block and takes them all from a stored version, as a sync does
+/// after a rename. That version may be deleted and collected meanwhile.
+pub(super) async fn reuse_blocks(mut client: Client) -> Result<(), Fault> {
+    let ((from, source), to) = (client.version()?, client.name()?);
+    let content = client.pick(source.object.content)?;
+    let (root, size) = (content.root, content.size);
+    let Change { actor, request, precondition, .. } = change(&mut client, &to)?;
+    let base = client.view.may_read(client.sender(&actor), &from).then_some(Base { root, size });
+    let objects = client.objects();
+    let (upload, _) = begin_upload(&objects, actor.clone()).await?;
+    let op = Op::Put {
+        bucket: to.bucket.clone(),
+        key: to.key.clone(),
+        content: Content { upload, ..content },
+        tags: Tags::default(),
+        public: false,
+        precondition,
+        create_bucket: false,
+    };
+    let result = Box::pin(refer_with_base(&objects, actor.clone(), request, op, base)).await;
+    if result.is_ok() {
+        expect_current(&client, &to, root);
+    }
+    end_upload(&objects, actor, upload).await?;
+    result.map(drop)
 }
 
 pub(super) async fn rename(mut client: Client) -> Result<(), Fault> {
