@@ -50,6 +50,8 @@ threePeers(
     expectedErrors.push(/status of 50[34].*(locks|invites)/);
     await cluster.kill(victim === "a1" ? "a2" : "a1");
     await expect(ui.health).toContainText("no quorum");
+    // A poll can reach the peer after the session has ended.
+    expectedErrors.push(/status of 401.*(locks|invites)/);
     await ui.click("Sign out");
     await expect(ui.button("Sign in")).toBeVisible();
     await page.reload();

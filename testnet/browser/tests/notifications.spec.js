@@ -10,19 +10,25 @@ own("a webhook is created, chosen for a bucket and deleted", async ({ ui }) => {
   await ui.cluster.api("PUT", "buckets/scans");
   await ui.signIn("webhooks");
   await ui.click("New webhook");
+  await ui.inspect("new-webhook");
   await ui.submit("Create", { Name: "indexer", URL: "https://receiver.invalid/events" });
   await expect(ui.dialog.getByRole("textbox", { name: "Signing secret" })).toHaveValue(/^whsec_/);
+  await ui.inspect("secret");
   await ui.complete("Done");
 
   await ui.open("bucket", { name: "scans" });
   await ui.click("Add notification");
+  await ui.inspect("new-rule");
   await ui.complete("Add", { Suffix: ".pdf" });
   await expect(ui.region("Notifications")).toContainText("indexer");
   expect((await stored()).QueueConfigurations[0].Filter.Key.FilterRules).toEqual([
     { Name: "suffix", Value: ".pdf" },
   ]);
+  await ui.inspect("rules");
 
   await ui.open("webhooks");
+  await expect(ui.button("Delete indexer")).toBeVisible();
+  await ui.inspect("webhooks");
   await ui.click("Delete indexer");
   await expect(ui.dialog).toContainText("1 bucket rule");
   await ui.complete("Delete");

@@ -128,7 +128,7 @@ test("a policy is checked, and confirmed if it is public", async ({
 });
 
 test("the preset against deletes also covers versions", async ({ ui }) => {
-  const stored = await openBucket(ui, "ledgers");
+  const stored = await openBucket(ui, "undeletable");
   await ui.click("Edit", ui.region("Policy"));
   await ui.submit("Nobody deletes");
   await ui.complete("Save");
