@@ -364,6 +364,17 @@ def check_deletion(a: Cluster, b: Cluster) -> None:
     assert set(b.objects("target")) == {"two", "kept.tmp", ".hidden"}
 
 
+def check_renames(a: Cluster, b: Cluster) -> None:
+    """The old name of an object stays while its new name cannot be stored."""
+    a.shoal("bucket", "create", "renamed", "--owner", "ann")
+    b.shoal("bucket", "create", "renamed", "--owner", "ann", "--quota", "1MB")
+    a.put("renamed/old", random_bytes("renamed", 600_000))
+    sync("renamed", "renamed")
+    a.shoal("mv", "renamed/old", "renamed/new")
+    assert counts(sync("renamed", "renamed", "--delete", status=5)) == [0, 0, 1, 0]
+    assert set(b.objects("renamed")) == {"old"}
+
+
 def check_profiles(a: Cluster, b: Cluster) -> None:
     """Each token reaches only its own cluster, and folders in one cluster must not overlap."""
     folder = prepare(a, b, "logins")
@@ -384,7 +395,7 @@ def check_profiles(a: Cluster, b: Cluster) -> None:
     run("shoal", "sync", f"shoal://{folder}", "local", "--from-profile=ann-a", SHOAL_TOKEN=b.token)
     run("shoal", "sync", "local", f"shoal://{folder}/pushed", "--to-profile=ann-b", SHOAL_TOKEN=a.token)
     assert b.api("GET", f"objects/{folder}/pushed/x/file") == b"content"
-    assert "local directory" in run("shoal", "sync", "local", f"shoal://{folder}", *PROFILES, status=2).stderr
+    assert "local path" in run("shoal", "sync", "local", f"shoal://{folder}", *PROFILES, status=2).stderr
     assert a.relay.tokens == {a.ann} and b.relay.tokens == {b.ann, b.token}
 
     # The two profiles have different addresses for the same cluster.
@@ -407,13 +418,13 @@ def follow(heading: str, *replacements: tuple[str, str]) -> str:
 
 def check_manual(stack: ExitStack) -> None:
     """Each method on the page makes a copy, and its drill restores it."""
-    home, away, spare = (Cluster(name, stack) for name in ["home", "away", "spare"])
+    home, offsite, spare = (Cluster(name, stack) for name in ["home", "offsite", "spare"])
     files = {"empty": b"", "2024/note.txt": b"a private note", "2024/film": random_bytes("film", 3 * MIB + 1)}
     for key, content in files.items():
         home.put(f"photos/{key}?tag=place=Oslo&metadata=author=ann", content)
     in_step = f"dry run: 0 transferred (0 B), {len(files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"
 
-    addresses = [(rf"https://{cluster.name}\.example\.net:4780", cluster.url) for cluster in (home, away)]
+    addresses = [(rf"https://{cluster.name}\.example\.net:4780", cluster.url) for cluster in (home, offsite)]
     assert follow("A second cluster", *addresses).endswith(in_step)
     assert_equal(home, spare, "photos")
 
@@ -449,7 +460,8 @@ def main() -> None:
             a.add_ann()
             b.add_ann()
             run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
-            for check in [check_shapes, check_reuse, check_locks, check_refusals, check_deletion, check_profiles]:
+            checks = [check_shapes, check_reuse, check_locks, check_refusals, check_deletion, check_renames]
+            for check in [*checks, check_profiles]:
                 check(a, b)
                 print(f"{check.__name__.removeprefix('check_')}: ok", flush=True)
         with ExitStack() as stack:

@@ -99,7 +99,7 @@ impl Profiles {
             let advice = if names.is_empty() {
                 "`shoal login` creates one".to_owned()
             } else {
-                format!("choose one with --profile: {}", names.join(", "))
+                format!("the saved profiles are: {}", names.join(", "))
             };
             let detail = format!("no profile {name:?} in {}; {advice}", self.path.display());
             Fault::new(Kind::Invalid, detail)

@@ -38,7 +38,7 @@ impl<'a> Sides<'a> {
             if let (Location::Local(path), Some(_)) = (location, profile) {
                 let path = path.display();
                 return Err(invalid(&format!(
-                    "{flag} needs a shoal://BUCKET/PREFIX, but {path} is a local directory"
+                    "{flag} needs a shoal://BUCKET/PREFIX, but {path} is a local path"
                 )));
             }
         }

@@ -16,8 +16,15 @@ use super::report::Report;
 /// The period to which `--max-delete` applies.
 const WINDOW: Duration = Duration::from_secs(3600);
 
-pub(super) const REMEDY: &str =
-    "if that is intended, run the same sync once with --trust-source and without --watch";
+/// Says how to accept a source that a guard has refused.
+pub(super) const fn remedy(is_watch: bool) -> &'static str {
+    match is_watch {
+        true => {
+            "if that is intended, run the same sync once with --trust-source and without --watch"
+        }
+        false => "if that is intended, add --trust-source",
+    }
+}
 
 /// The recent deletions of a watch.
 #[derive(Debug)]
@@ -40,7 +47,7 @@ impl Budget {
         let used: usize = recent.iter().map(|(_, count)| count).sum();
         if used + count > limit {
             return Err(format!(
-                "the number of deletions, {count} after {used} in the last hour, exceeds --max-delete {limit}; to make them, run the same sync once with a higher limit and without --watch"
+                "the limit is --max-delete {limit} an hour (already deleted: {used}, waiting: {count}); to delete them now, run the same sync once with a higher limit and without --watch"
             ));
         }
         recent.push_back((now, count));
@@ -76,7 +83,7 @@ impl Gate<'_> {
     async fn check(&self, count: usize) -> Result<(), Fault> {
         let conflict = |reason: String| Fault::new(Kind::Conflict, reason);
         if let Some(reason) = &self.distrust {
-            return Err(conflict(format!("{reason}; files kept: {count}; {REMEDY}")));
+            return Err(conflict(format!("{reason}; files kept: {count}; {}", remedy(true))));
         }
         let now = self.locations.identify().await?;
         if now != *self.identity {

@@ -35,13 +35,26 @@ pub(super) async fn is_remote_emptied(sync: SyncContext<'_>) -> bool {
         return true;
     }
     let (folder, directory) = (sync.folder, sync.directory.display());
+    let remedy = sync.remedy();
     sync.report.fail(Fault::new(
         Kind::Conflict,
         format!(
-            "nothing was deleted: {folder} is empty and is not the folder that was last synced with {directory}; check the cluster and bucket, or add --trust-source if it is meant to be empty"
+            "nothing was deleted: {folder} is empty and is not the folder that was last synced with {directory}; check the cluster and bucket; {remedy}"
         ),
     ));
     false
+}
+
+/// Returns whether the last sync of this directory and folder had another source directory.
+pub(super) async fn is_directory_replaced(sync: SyncContext<'_>) -> Result<bool, Fault> {
+    let (old, now) = (Baseline::load(sync).layout, Layout::of(sync.directory, []).await?);
+    Ok(old.directories.get(ROOT).is_some_and(|id| now.directories.get(ROOT) != Some(id)))
+}
+
+/// Returns whether the last sync of this directory and folder had another bucket than the one that
+/// was `created` at this time.
+pub(super) fn is_bucket_replaced(sync: SyncContext<'_>, created: Option<&str>) -> bool {
+    Baseline::load(sync).bucket_created.zip(created).is_some_and(|(old, now)| old != now)
 }
 
 /// Why a local directory may not be the one that the remote objects came from.
@@ -187,13 +200,14 @@ fn report_missing(
             format!("{} is no longer mounted", sync.directory.join(mount).display())
         }
         Suspicion::Empty => format!(
-            "{} is empty and is not the directory that was synced last time",
+            "{} is empty, and no earlier sync saw files in this directory, so a disk may be unmounted",
             sync.directory.join(directory).display()
         ),
     };
     let detail = format!(
-        "{reason}; objects kept in {}{directory}: {objects}; mount it, or add --trust-source if the change is intended",
-        sync.folder
+        "{reason}; objects kept in {}{directory}: {objects}; {}",
+        sync.folder,
+        sync.remedy()
     );
     if sync.delete || matches!(suspicion, Suspicion::Unmounted(_)) {
         sync.report.fail(Fault::new(Kind::Conflict, detail));

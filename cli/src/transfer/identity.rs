@@ -76,7 +76,7 @@ impl Locations<'_> {
             (_, _, Some((_, folder))) if expected.bucket_created != now.bucket_created => {
                 format!("{folder} is not in the bucket that was synced before")
             }
-            _ => "the source looked missing when the watch began".to_owned(),
+            _ => "the source looked missing or replaced when the watch began".to_owned(),
         }
     }
 }

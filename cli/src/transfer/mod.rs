@@ -20,6 +20,7 @@ pub(crate) mod preserve;
 pub(crate) mod pull;
 pub(crate) mod push;
 pub(crate) mod remote;
+mod renames;
 pub(crate) mod report;
 mod resumable;
 pub(crate) mod route;
@@ -82,6 +83,10 @@ impl<'a> SyncContext<'a> {
 
     fn index(self) -> Option<&'a index::Index> {
         self.pass?.index
+    }
+
+    fn remedy(self) -> &'static str {
+        gate::remedy(self.pass.is_some())
     }
 
     fn request_rescan(self) {

@@ -17,6 +17,7 @@ use super::baseline::{Baseline, Layout};
 use super::compare::is_synced;
 use super::fetch::Fetch;
 use super::remote::{RemoteFile, RemoteFiles, has_children};
+use super::renames::FailedSizes;
 use super::scan::{EntryKind, Scan};
 use super::source::open_regular;
 use super::{SyncContext, guard, parents, partial, preserve};
@@ -48,8 +49,12 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     let SyncContext { endpoints, directory, folder, report, .. } = sync;
     let mut remote = match sync.list_remote().await? {
         Some(remote) => remote,
+        None if folder.is_bucket() => RemoteFiles::new(),
         // A watch waits for the first object, and outlasts the deletion of the last.
-        None if folder.is_bucket() || sync.pass.is_some() => RemoteFiles::new(),
+        None if sync.pass.is_some() => {
+            report.warn(&format!("no object has the prefix {folder} (the watch keeps waiting)"));
+            RemoteFiles::new()
+        }
         // A mistyped prefix must not empty the destination.
         None => {
             let detail = format!("cannot download {folder}: no object has this prefix");
@@ -59,7 +64,8 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     if let Some(scope) = sync.scope().filter(|_| sync.delete) {
         remote.extend(scope.list_markers(sync).await?);
     }
-    let skipped = remove_unwritable(sync, &mut remote);
+    let failed = FailedSizes::default();
+    let skipped = remove_unwritable(sync, &mut remote, &failed);
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
         let count =
@@ -100,10 +106,15 @@ pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<Rem
     let removed = obstacles.iter().filter(|_| sync.dry_run).map(|(path, _)| *path).collect();
     let puller = Puller { sync, replace, progress, removed };
     let download = async |(relative, file): (&String, &RemoteFile)| {
-        folder.retrying(endpoints, report, async |_| puller.file(relative, file).await).await
+        let attempt = async |_| puller.file(relative, file).await;
+        failed.record(file.size, folder.retrying(endpoints, report, attempt).await)
     };
     report.for_each(&remote, sync.jobs, download).await;
     report_case_collisions(sync, &remote);
+    others.retain(|(path, kind)| {
+        let EntryKind::File { bytes } = kind else { return true };
+        failed.allows_deleting(report, path, *bytes)
+    });
     delete(sync, &others).await;
     Ok(remote)
 }
@@ -130,7 +141,11 @@ fn report_case_collisions(sync: SyncContext<'_>, remote: &RemoteFiles) {
 }
 
 /// Reports and removes the keys that cannot become files, and returns them.
-fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSet<String> {
+fn remove_unwritable(
+    sync: SyncContext<'_>,
+    remote: &mut RemoteFiles,
+    failed: &FailedSizes,
+) -> BTreeSet<String> {
     let skip = |key: &str, reason| sync.report.omit(format!("{}{key}", sync.folder), reason);
     remote.retain(|key, file| {
         // An empty object whose key ends in a slash marks a folder.
@@ -141,6 +156,7 @@ fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSe
         let is_safe = path.split('/').all(|part| !matches!(part, "" | "." | ".."));
         if !is_safe {
             skip(key, "its key is not a safe relative path; rename it with `shoal mv`");
+            failed.insert(file.size);
         }
         is_safe
     });
@@ -148,7 +164,7 @@ fn remove_unwritable(sync: SyncContext<'_>, remote: &mut RemoteFiles) -> BTreeSe
         remote.keys().filter(|key| has_children(remote, key)).cloned().collect();
     for key in &clashing {
         skip(key, "a folder has the same name; rename it with `shoal mv`");
-        remote.remove(key);
+        failed.insert(remote.remove(key).map_or(0, |file| file.size));
     }
     clashing
 }

@@ -10,6 +10,7 @@ use super::compare::{is_identical, is_synced};
 use super::guard::{self, SourceCheck};
 use super::index::Observation;
 use super::remote::RemoteFile;
+use super::renames::FailedSizes;
 use super::scan::{EntryKind, Scan, VANISHED};
 use super::source::Source;
 use super::store::{Uploader, with_live_file};
@@ -25,8 +26,11 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     // List the remote folder first. Otherwise an object created after the local scan would look
     // extraneous and could be deleted.
     let remote = match sync.list_remote().await {
-        // The first upload creates the bucket.
-        Err(fault) if fault.kind == Kind::NotFound => None,
+        // Only a full pass can refill a bucket that was removed.
+        Err(fault) if fault.kind == Kind::NotFound && sync.scope().is_none() => {
+            folder.warn_of_missing_bucket(report);
+            None
+        }
         listed => listed?,
     };
     let remote = remote.unwrap_or_default();
@@ -36,11 +40,12 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     let bytes = local.files().map(|(_, bytes)| bytes).sum();
     let progress = &report.start_progress(&folder.to_string(), Some(bytes));
     let uploader = Uploader { endpoints, storage: Storage::default(), progress };
-    let upload = async |(relative, _): (&str, u64)| {
+    let failed = FailedSizes::default();
+    let upload = async |(relative, size): (&str, u64)| {
         let attempt = async |is_retry| {
             push_file(sync, uploader, relative, remote.get(relative), is_retry).await
         };
-        folder.retrying(endpoints, report, attempt).await
+        failed.record(size, folder.retrying(endpoints, report, attempt).await)
     };
     report.for_each(local.files(), jobs, upload).await;
     if !local.unreadable.is_empty() {
@@ -56,8 +61,13 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         return Ok(());
     }
     let extraneous = remote.keys().map(String::as_str).filter(|key| is_extraneous(&local, key));
-    let extraneous = check.finish(sync, &local, extraneous.collect()).await?;
-    if !sync.delete || !guard::allows_deletions(sync, extraneous.len()).await {
+    let mut extraneous = check.finish(sync, &local, extraneous.collect()).await?;
+    if !sync.delete || extraneous.is_empty() {
+        return Ok(());
+    }
+    local.invalid_sizes().await?.into_iter().for_each(|size| failed.insert(size));
+    extraneous.retain(|key| failed.allows_deleting(report, key, remote[*key].size));
+    if !guard::allows_deletions(sync, extraneous.len()).await {
         return Ok(());
     }
     let delete = async |relative: &str| {

@@ -139,6 +139,14 @@ impl Folder {
         read_bucket(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
     }
 
+    /// Says that the first write will create the bucket, because its name may be mistyped.
+    pub(super) fn warn_of_missing_bucket(&self, report: &Report) {
+        let bucket = &self.0.bucket;
+        report.warn(&format!(
+            "the destination has no bucket {bucket}; the first upload creates it with default settings"
+        ));
+    }
+
     /// Fails unless the bucket can be listed.
     pub(crate) async fn probe(&self, endpoints: &Endpoints) -> Result<(), Fault> {
         list_request(&self.0, false).parameter("limit", 1).execute(endpoints).await

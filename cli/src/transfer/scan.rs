@@ -121,6 +121,17 @@ impl Scan {
         })
     }
 
+    /// Returns the sizes of the files at and below the names that are not UTF-8.
+    pub(super) async fn invalid_sizes(&self) -> Result<Vec<u64>, Fault> {
+        let paths = self.invalid_names.clone();
+        blocking(move || {
+            let entries = paths.iter().flat_map(WalkDir::new).flatten();
+            let files = entries.filter(|entry| entry.file_type().is_file());
+            Ok(files.filter_map(|file| Some(file.metadata().ok()?.len())).collect())
+        })
+        .await
+    }
+
     /// Yields every directory in the tree except the root.
     pub(super) fn directories(&self) -> impl Iterator<Item = &str> {
         let directories = self.entries.iter().filter(|(_, kind)| **kind == EntryKind::Directory);

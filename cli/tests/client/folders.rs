@@ -247,3 +247,24 @@ fn folders_are_copied_and_moved_unless_they_overlap() {
     }
     assert_eq!(f.keys("POST"), ["pp/p/x", "pp/x", "q/p/p/x", "q/p/x", "r/p/x", "r/x"]);
 }
+
+#[test]
+fn delete_keeps_the_old_name_of_a_file_whose_new_name_fails() {
+    let f = Fixture::new();
+    f.remote(&["old", "older", "oldest", "unrelated"]);
+    f.local(&["new"]);
+    f.peer.script("PUT /api/v1/objects/b/p/new", &[(403, &refused(403, "denied", "no").1)]);
+    let invalid = |name: &[u8]| f.path("in").join(OsStr::from_bytes(name));
+    fs::write(invalid(b"\xe9"), "older").unwrap();
+    fs::create_dir(invalid(b"\xe8")).unwrap();
+    fs::write(invalid(b"\xe8/file"), "oldest").unwrap();
+    assert_eq!(f.counts("sync in shoal://b/p --delete", 2), [0, 0, 3, 3, 1]);
+    assert_eq!(f.keys("DELETE"), ["p/unrelated"]);
+
+    let f = Fixture::new();
+    f.remote(&["link/a", "../b"]);
+    f.local(&["folder", "file", "unrelated"]);
+    symlink("nowhere", f.path("in/link")).unwrap();
+    assert_eq!(f.counts("sync shoal://b/p in --delete", 4)[4], 1);
+    assert_eq!([f.read("in/file"), f.read("in/folder")], ["file", "folder"]);
+}

@@ -86,7 +86,7 @@ fn the_profile_flag_overrides_variables_for_another_cluster() {
         assert_exit(&run(&args), 0, "");
         assert_eq!(last_token(&lab).unwrap(), "secret");
     }
-    assert_exit(&run(&["ls", "--profile", "lba"]), 2, "choose one with --profile: lab");
+    assert_exit(&run(&["ls", "--profile", "lba"]), 2, "the saved profiles are: lab");
     assert_eq!(other.requests_with(""), 0);
 }
 

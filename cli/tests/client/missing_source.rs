@@ -35,7 +35,7 @@ fn bucket(f: &Fixture, created: &str) {
 fn replaced_empty_source_deletes_nothing() {
     let f = synced(&["a", "d/b"]);
     replace(&f, "in");
-    assert_exit(&f.run(PUSH), 4, "is not the directory that was synced last time");
+    assert_exit(&f.run(PUSH), 4, "no earlier sync saw files in this directory");
     assert_exit(&f.run(&format!("{PUSH} --dry-run")), 4, "objects kept in b/p/: 2");
     // Neither another run nor an empty subdirectory makes it trusted.
     assert_exit(&f.run("sync in shoal://b/p"), 0, "--trust-source");

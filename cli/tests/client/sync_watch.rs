@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Child;
 use std::thread::sleep;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use crate::fake::{LOST, SILENT, object};
+use crate::fake::{LOST, SILENT, object, refused};
 use crate::folders::Fixture;
 use crate::{MIB, assert_exit, bytes_of, command, names_in};
 
@@ -143,8 +144,66 @@ fn a_source_that_was_empty_at_the_start_is_not_trusted_once_it_has_a_file() {
     fs::create_dir(f.path("in")).unwrap();
     let watch = Watch::synced(&f, PUSH);
     f.local(&["stray"]);
-    watch.wait_for("the source looked missing when the watch began");
+    watch.wait_for("the source looked missing or replaced when the watch began");
     assert_eq!(f.keys("DELETE"), NONE);
+}
+
+#[test]
+fn the_first_watch_notices_a_source_that_was_replaced_since_a_single_sync() {
+    let f = identical(&["a", "bb"]);
+    assert_exit(&f.run("sync in shoal://b/p"), 0, "");
+    fs::rename(f.path("in"), f.path("old")).unwrap();
+    f.local(&["a"]);
+    for _restart in 0..2 {
+        Watch::start(&f, PUSH).wait_for("replaced when the watch began; files kept: 1");
+    }
+    assert_eq!(f.keys("DELETE"), NONE);
+
+    let f = identical(&["a", "bb"]);
+    bucket(&f, "first", &[]);
+    assert_exit(&f.run("sync shoal://b/p in"), 0, "");
+    f.remote(&["a"]);
+    bucket(&f, "recreated", &[]);
+    Watch::start(&f, PULL).wait_for("replaced when the watch began; files kept: 1");
+    assert_eq!(f.read("in/bb"), "bb");
+}
+
+#[test]
+fn a_renamed_file_that_keeps_changing_is_stored_before_its_old_name_is_deleted() {
+    let f = identical(&["log", "kept"]);
+    let watch = Watch::synced(&f, "in shoal://b/p --delete --settle 50ms");
+    let mut log = File::options().append(true).open(f.path("in/log")).unwrap();
+    fs::rename(f.path("in/log"), f.path("in/new")).unwrap();
+    watch.until(|| {
+        log.write_all(b"line\n").unwrap();
+        !f.keys("DELETE").is_empty()
+    });
+    assert!(f.keys("PUT").iter().any(|key| key.starts_with("p/new")), "{}", watch.log());
+}
+
+#[test]
+fn a_removed_destination_bucket_is_refilled_at_once() {
+    let f = identical(&["a"]);
+    let watch = Watch::synced(&f, PUSH);
+    let missing = refused(404, "not-found", "no such bucket").1;
+    for request in ["b?", "b?prefix=p%2F&"] {
+        f.peer.script(&format!("GET /api/v1/objects/{request}"), &[(404, &missing)]);
+    }
+    f.local(&["new"]);
+    watch.wait_for("the destination has no bucket b");
+    watch.wait_for("2 transferred");
+}
+
+#[test]
+fn follows_a_symlink_to_a_directory_that_appears_later() {
+    let f = identical(&["a"]);
+    let watch = Watch::synced(&f, &format!("{PUSH} --follow-symlinks"));
+    let is_stored = |key: &str| f.keys("PUT").iter().any(|it| it.starts_with(key));
+    f.write("outside/first", "1");
+    symlink("../outside", f.path("in/link")).unwrap();
+    watch.until(|| is_stored("p/link/first"));
+    f.write("outside/second", "2");
+    watch.until(|| is_stored("p/link/second"));
 }
 
 #[test]
@@ -154,7 +213,7 @@ fn max_delete_counts_across_passes() {
     fs::remove_file(f.path("in/a")).unwrap();
     watch.wait_for("1 deleted");
     fs::remove_file(f.path("in/b")).unwrap();
-    watch.wait_for("after 1 in the last hour, exceeds --max-delete 1");
+    watch.wait_for("--max-delete 1 an hour (already deleted: 1, waiting: 1)");
     assert_eq!(f.keys("DELETE"), ["p/a"]);
 }
 

@@ -41,4 +41,5 @@ fn a_rule_is_added_to_the_existing_ones() {
         "Filter": { "Key": { "FilterRules": [{ "Name": "suffix", "Value": ".jpg" }] } },
     });
     assert_eq!(sent(&f, "PUT"), json!({ "QueueConfigurations": [old, new] }));
+    assert_exit(&f.run(&line.replace(".jpg", "*.jpg")), 2, "no wildcards");
 }

@@ -66,7 +66,11 @@ impl Addition {
         if namesakes.is_empty() {
             entries.extend(new);
         } else if namesakes != new {
-            let detail = format!("{id:?} exists with other values; remove it first with `rm --id`");
+            let remedy = match list == NOTIFICATION_RULES {
+                true => "give the new rule another --id, or remove the old one with `rm --id`",
+                false => "remove it first with `rm --id`",
+            };
+            let detail = format!("{id:?} exists with other values; {remedy}");
             return Err(Fault::new(Kind::Conflict, detail));
         }
         // The version of an existing policy stays, because it decides what `${` means.
@@ -120,6 +124,10 @@ pub(super) fn cors_rule(new: &NewCorsRule) -> Result<Addition, Fault> {
 pub(super) fn notification_rule(new: &NewNotificationRule) -> Result<Addition, Fault> {
     let webhook = new.webhook.parse::<WebhookName>();
     let webhook = webhook.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    if [&new.prefix, &new.suffix].into_iter().flatten().any(|text| text.contains('*')) {
+        let detail = "--prefix and --suffix take no wildcards; write --suffix .jpg, not '*.jpg'";
+        return Err(Fault::new(Kind::Invalid, detail));
+    }
     let events: Vec<_> = new.events.iter().map(|family| family.s3_name()).collect();
     let mut rule = json!({ "QueueArn": webhook.arn(), "Events": events });
     let parts: Vec<Value> = [("prefix", &new.prefix), ("suffix", &new.suffix)]

@@ -50,7 +50,11 @@ fn assess(webhooks: &[WebhookInfo]) -> Vec<Finding> {
         );
         if let Some(error) = &status.error {
             let remedy = "Start the receiver, or correct its URL with `shoal webhook set`. Any peer that can become the leader must reach it.";
-            check.report(Warning, format!("webhook {name} fails ({error}); {backlog}"), remedy);
+            check.report(
+                Warning,
+                format!("webhook {name} is failing ({error}); {backlog}"),
+                remedy,
+            );
         } else if status.oldest_ms > LAG_MS_MAX || status.backlog > status.max_backlog / 2 {
             let remedy = "Make the receiver faster, or raise --batch-size or --max-backlog with `shoal webhook set`.";
             check.report(Warning, format!("webhook {name} is behind; {backlog}"), remedy);

@@ -13,7 +13,7 @@ use protocol::{Fault, Kind};
 use super::{Mirror, Side};
 use crate::client::metadata::read_bucket;
 use crate::client::request::ApiRequest;
-use crate::transfer::cache;
+use crate::transfer::{cache, gate};
 
 /// How much of the folders a pass compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +93,8 @@ impl<'a> Guard<'a> {
         let reason = if is_suspect {
             let state = if has_files { "" } else { "is empty and " };
             format!(
-                "{source} {state}is not the folder that was last synced to {destination}; check the cluster and bucket, or add --trust-source if the change is intended"
+                "the source {source} {state}is not in the cluster and bucket that the destination {destination} was last synced from; {}",
+                gate::remedy(self.mirror.gate.is_some())
             )
         } else if let Some(limit) = self.mirror.max_delete.filter(|limit| extraneous > *limit) {
             format!(

@@ -22,6 +22,7 @@ pub(crate) use self::side::Side;
 use self::side::{Entries, Entry, is_file};
 use super::filter::Filter;
 use super::gate::Gate;
+use super::renames::FailedSizes;
 use super::report::Report;
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::Match;
@@ -53,8 +54,10 @@ impl Mirror<'_> {
         // List the destination first. Otherwise an object that is created on both sides between the
         // listings would look extraneous.
         let destination = match self.destination.list(self.filter).await {
-            // The first write creates the bucket.
-            Err(fault) if fault.kind == Kind::NotFound => None,
+            Err(fault) if fault.kind == Kind::NotFound => {
+                self.destination.folder.warn_of_missing_bucket(self.report);
+                None
+            }
             listed => listed?,
         };
         let destination = destination.unwrap_or_default();
@@ -84,6 +87,10 @@ impl Mirror<'_> {
     pub(crate) async fn run_keys(self, keys: &BTreeSet<String>) -> Result<Vec<String>, Fault> {
         let guard = Guard::open(self).await?;
         let (source, destination) = Box::pin(self.read_keys(keys)).await?;
+        if destination.is_empty() {
+            // Only a full pass can refill a bucket that was removed.
+            self.destination.folder.probe(self.destination.endpoints).await?;
+        }
         let extraneous = extraneous(&source, &destination);
         let mut has_files = source.keys().any(|key| is_file(key));
         if !has_files && self.delete && !extraneous.is_empty() {
@@ -148,13 +155,15 @@ impl Mirror<'_> {
         let progress = &report.start_progress(&self.destination.folder.to_string(), Some(bytes));
         let wanted: BTreeSet<_> = changed.iter().map(|key| source[*key].cid).collect();
         let copier = Copier::new(self, progress, &wanted, destination);
+        let failed = FailedSizes::default();
         let copy = async |key: &str| {
             let is_listed = destination.contains_key(key);
             let attempt = async |is_retry: bool| copier.copy(key, is_listed, is_retry).await;
-            settle(key, self.retrying(attempt).await)
+            settle(key, failed.record(source[key].size, self.retrying(attempt).await))
         };
         report.for_each(changed, jobs, copy).await;
 
+        deletions.retain(|key| failed.allows_deleting(report, key, destination[*key].size));
         if let Some(gate) = self.gate
             && !deletions.is_empty()
             && !report.is_stopped()

@@ -15,8 +15,8 @@ use crate::transfer::route::Route;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Anchor {
     pub(super) identity: Identity,
-    /// False if the source looked missing at the first pass. One new file in it must not turn that
-    /// into permission to delete the rest.
+    /// False if the source looked missing or replaced at the first pass. A new file in it must not
+    /// turn that into permission to delete the rest.
     pub(super) is_trusted: bool,
 }
 

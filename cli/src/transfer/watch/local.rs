@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use notify::{Config, ErrorKind, Event, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher};
+use notify::event::{ModifyKind, RenameMode};
+use notify::{
+    Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher,
+};
 use protocol::Fault;
 use rustix::io::Errno;
 
@@ -58,10 +61,11 @@ impl Watches {
                 root: fs::canonicalize(&directory).unwrap_or(directory),
                 cache: cache::directory().and_then(fs::canonicalize).ok(),
                 filter,
+                follow_symlinks,
                 queue,
                 has_failed: AtomicBool::new(false),
             });
-            *current = start(&handler, follow_symlinks).map(|it| (it, handler.root.clone()));
+            *current = start(&handler).map(|it| (it, handler.root.clone()));
             if !handler.has_failed.load(Ordering::Relaxed) {
                 handler.queue.stop_polling();
             }
@@ -72,10 +76,11 @@ impl Watches {
 }
 
 /// Returns a watcher even if it covers only a part of the tree.
-fn start(handler: &Arc<Handler>, follow_symlinks: bool) -> Option<RecommendedWatcher> {
+fn start(handler: &Arc<Handler>) -> Option<RecommendedWatcher> {
     // Closing after a write is the only event that a write through a memory map causes.
     let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
-    let config = Config::default().with_follow_symlinks(follow_symlinks).with_event_kinds(kinds);
+    let config =
+        Config::default().with_follow_symlinks(handler.follow_symlinks).with_event_kinds(kinds);
     let receiver = Arc::clone(handler);
     let receive = move |event: notify::Result<Event>| receiver.receive(event);
     let created = RecommendedWatcher::new(receive, config);
@@ -92,6 +97,7 @@ struct Handler {
     /// Each pass may write to the cache, which must not cause another pass.
     cache: Option<PathBuf>,
     filter: Filter,
+    follow_symlinks: bool,
     queue: Arc<Queue>,
     has_failed: AtomicBool,
 }
@@ -103,7 +109,7 @@ impl Handler {
                 output::warning("the kernel's queue of file events overflowed; rescanning");
                 self.queue.rescan();
             }
-            Ok(event) => event.paths.iter().for_each(|path| self.change(path)),
+            Ok(event) => self.change(&event),
             // The pass reports an unreadable directory, unless it is excluded.
             Err(notify::Error { kind: ErrorKind::Io(error), .. })
                 if matches!(Errno::from_io_error(&error), Some(Errno::ACCESS | Errno::LOOP)) => {}
@@ -114,17 +120,34 @@ impl Handler {
         }
     }
 
-    fn change(&self, path: &Path) {
-        let Ok(relative) = path.strip_prefix(&self.root) else { return };
-        let relative = relative.to_string_lossy();
+    fn change(&self, event: &Event) {
+        let paths: Vec<String> =
+            event.paths.iter().filter_map(|path| self.relative(path)).collect();
+        // Only a full pass adds watches to the target of a new symlink.
+        let is_new_tree = |path: &String| {
+            let path = self.root.join(path);
+            self.follow_symlinks && path.is_symlink() && path.is_dir()
+        };
+        let is_named =
+            matches!(event.kind, EventKind::Create(_) | EventKind::Modify(ModifyKind::Name(_)));
+        if paths.iter().any(|path| path.is_empty() || (is_named && is_new_tree(path))) {
+            self.queue.rescan();
+        } else if let [from, to] = paths.as_slice()
+            && event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::Both))
+        {
+            self.queue.rename(from, to);
+        } else {
+            paths.iter().for_each(|path| self.queue.change(path));
+        }
+    }
+
+    /// Returns a path relative to the root, unless the sync ignores it.
+    fn relative(&self, path: &Path) -> Option<String> {
+        let relative = path.strip_prefix(&self.root).ok()?.to_string_lossy();
         let is_ignored = self.cache.as_ref().is_some_and(|cache| path.starts_with(cache))
             || relative.rsplit('/').next().is_some_and(partial::is_partial)
             || self.filter.excludes_key(&relative);
-        if relative.is_empty() {
-            self.queue.rescan();
-        } else if !is_ignored {
-            self.queue.change(&relative);
-        }
+        (relative.is_empty() || !is_ignored).then(|| relative.into_owned())
     }
 
     fn fail(&self, error: &notify::Error) {
@@ -165,6 +188,7 @@ mod tests {
             root: "/in".into(),
             cache: Some("/in/cache".into()),
             filter: Filter { patterns: vec!["*.tmp".parse().unwrap()], no_hidden: false },
+            follow_symlinks: false,
             queue: Arc::new(Queue::new(Duration::ZERO)),
             has_failed: AtomicBool::new(false),
         }

@@ -27,12 +27,12 @@ use self::anchor::{Anchor, AnchorStore};
 use self::local::Watches;
 use self::queue::Queue;
 use self::schedule::{Job, Outcome, PASSES_MAX};
-use super::gate::{Budget, Gate, REMEDY};
+use super::gate::{Budget, Gate, remedy};
 use super::identity::Identity;
 use super::index::Index;
 use super::report::Report;
 use super::route::Route;
-use super::{Pass, cache, is_transient, preserve};
+use super::{Pass, cache, guard, is_transient, preserve};
 use crate::failure::io_fault;
 use crate::output;
 
@@ -171,7 +171,7 @@ impl Watch<'_> {
 
     async fn run_pass(&self, job: &Job) -> Result<Outcome, Fault> {
         let (is_full, locations) = (job.scope.is_none(), self.route.locations());
-        let anchor = self.anchors.load();
+        let mut anchor = self.anchors.load();
         self.prepare_directory(is_full, anchor.as_ref()).await?;
         if let Route::Push { sync, .. } | Route::Pull(sync) = self.route
             && sync.preserve
@@ -180,6 +180,10 @@ impl Watch<'_> {
             preserve::check_supported(sync.endpoints).await?;
         }
         let identity = locations.identify().await?;
+        if anchor.is_none() && self.is_replaced_since_last_sync(&identity).await? {
+            let distrusted = Anchor { identity: identity.clone(), is_trusted: false };
+            self.anchors.save(anchor.insert(distrusted).clone());
+        }
         let distrust = anchor
             .as_ref()
             .filter(|anchor| !anchor.is_trusted || anchor.identity != identity)
@@ -224,6 +228,17 @@ impl Watch<'_> {
         })
     }
 
+    /// Whether a sync without `--watch` recorded another source. Between clusters, each pass checks that.
+    async fn is_replaced_since_last_sync(&self, identity: &Identity) -> Result<bool, Fault> {
+        Ok(match self.route {
+            Route::Push { sync, .. } => guard::is_directory_replaced(sync).await?,
+            Route::Pull(sync) => {
+                guard::is_bucket_replaced(sync, identity.bucket_created.as_deref())
+            }
+            Route::Mirror { .. } => false,
+        })
+    }
+
     /// Fails if the local side cannot be used. That is found before a remote folder is listed,
     /// because the pass is retried every few seconds.
     async fn prepare_directory(&self, is_full: bool, anchor: Option<&Anchor>) -> Result<(), Fault> {
@@ -248,7 +263,10 @@ impl Watch<'_> {
                     return Ok(());
                 }
                 let reason = locations.describe_change(expected, &now);
-                Err(Fault::new(Kind::Conflict, format!("cannot download: {reason}; {REMEDY}")))
+                Err(Fault::new(
+                    Kind::Conflict,
+                    format!("cannot download: {reason}; {}", remedy(true)),
+                ))
             }
             Route::Push { .. } | Route::Mirror { .. } => Ok(()),
         }

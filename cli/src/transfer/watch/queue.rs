@@ -32,6 +32,11 @@ impl Queue {
         self.changed.notify_one();
     }
 
+    pub(super) fn rename(&self, from: &str, to: &str) {
+        self.with(|schedule, now| schedule.rename(from, to, now));
+        self.changed.notify_one();
+    }
+
     pub(super) fn rescan(&self) {
         self.with(|schedule, now| schedule.rescan(now));
         self.changed.notify_one();
@@ -41,7 +46,9 @@ impl Queue {
     pub(super) fn start_polling(&self, reason: &str) {
         if self.with(|schedule, now| schedule.set_polling(true, now)) {
             let seconds = POLL_INTERVAL.as_secs();
-            output::warning(&format!("{reason}; meanwhile, rescanning every {seconds} s"));
+            output::warning(&format!(
+                "{reason}; until changes can be observed, rescanning every {seconds} s"
+            ));
         }
         self.changed.notify_one();
     }

@@ -3,7 +3,7 @@
 //! A *partial pass* syncs a batch of changed paths, and several run at once on disjoint paths. A
 //! *full pass* compares everything and runs alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,8 @@ use crate::transfer::scope::Scope;
 
 /// The most changed paths held. More become a full pass, which is cheaper than their requests.
 const PENDING_MAX: usize = 10_000;
+/// The most old names that wait for one path. An editor adds a temporary one with each save.
+const OLD_NAMES_MAX: usize = 16;
 /// The most paths in a partial pass.
 const BATCH_MAX: usize = 1000;
 /// Concurrent partial passes, so that one long transfer does not delay other changes.
@@ -88,6 +90,9 @@ impl Change {
 pub(super) struct Schedule {
     settle: Duration,
     pending: BTreeMap<String, Change>,
+    /// The old names of each renamed path that is not synced yet. They wait for it, so that a pass
+    /// does not delete them before it has stored their content under the new name.
+    old_names: BTreeMap<String, BTreeSet<String>>,
     running: Vec<Job>,
     next_id: u64,
     rescan_at: Option<Instant>,
@@ -104,6 +109,7 @@ impl Schedule {
         Self {
             settle,
             pending: BTreeMap::new(),
+            old_names: BTreeMap::new(),
             running: Vec::new(),
             next_id: 0,
             rescan_at: None,
@@ -116,6 +122,25 @@ impl Schedule {
     }
 
     pub(super) fn change(&mut self, path: &str, now: Instant) {
+        let renamed = parents(path).chain([path]).filter_map(|path| self.old_names.get(path));
+        let old_names: Vec<String> = renamed.flatten().cloned().collect();
+        for path in old_names.iter().map(String::as_str).chain([path]) {
+            self.postpone(path, now);
+        }
+    }
+
+    pub(super) fn rename(&mut self, from: &str, to: &str, now: Instant) {
+        if self.pending.len() < PENDING_MAX {
+            let earlier = self.old_names.remove(from).unwrap_or_default();
+            let names = self.old_names.entry(to.to_owned()).or_default();
+            let room = OLD_NAMES_MAX - names.len();
+            names.extend(earlier.into_iter().chain([from.to_owned()]).take(room));
+        }
+        self.postpone(from, now);
+        self.change(to, now);
+    }
+
+    fn postpone(&mut self, path: &str, now: Instant) {
         let settled = now + self.settle;
         // A pass over a directory would include this file, so the directory waits too.
         for parent in parents(path) {
@@ -255,6 +280,10 @@ impl Schedule {
                 self.rescan(retry_at.unwrap_or(now + interval));
             }
         }
+        let scopes = self.running.iter().filter_map(|job| job.scope.as_ref());
+        self.old_names.retain(|path, _| {
+            self.pending.contains_key(path) || scopes.clone().any(|scope| scope.contains(path))
+        });
     }
 }
 

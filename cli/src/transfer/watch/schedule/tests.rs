@@ -26,6 +26,27 @@ fn a_path_waits_until_it_is_quiet_and_a_rename_is_one_batch() {
 }
 
 #[test]
+fn old_names_wait_for_a_renamed_path_until_it_is_synced() {
+    let (mut schedule, at) = setup();
+    schedule.rename("first", "second", at(0));
+    schedule.rename("second", "third", at(100));
+    schedule.change("third/log", at(900));
+    assert!(schedule.start(at(1500)).is_none());
+    let job = schedule.start(at(1900)).unwrap();
+    assert_eq!(paths(&job), ["first", "second", "third", "third/log"]);
+    schedule.finish(&job, FAILED, at(2000));
+    schedule.change("third", at(2500));
+    let job = schedule.start(at(3000)).unwrap();
+    assert_eq!(paths(&job), ["third/log"]);
+    schedule.finish(&job, Outcome::Done, at(3100));
+    let job = schedule.start(at(3500)).unwrap();
+    assert_eq!(paths(&job), ["first", "second", "third"]);
+    schedule.finish(&job, Outcome::Done, at(3600));
+    schedule.change("third", at(4000));
+    assert_eq!(paths(&schedule.start(at(5000)).unwrap()), ["third"]);
+}
+
+#[test]
 fn a_new_directory_waits_for_its_files() {
     let (mut schedule, at) = setup();
     schedule.change("d", at(0));
