@@ -72,7 +72,7 @@ export function shell({ user, cluster }, section, content) {
         <small>${isAdmin() ? "Administration" : "Settings"}</small>
         ${link("Buckets", "bucket")}
         ${isAdmin() ? [link("Users", "user"), link("Groups", "group")] : nothing}
-        ${isAdmin() ? link("Webhooks", "link") : nothing} ${link("Tokens", "key")}
+        ${isAdmin() ? link("Webhooks", "bell") : nothing} ${link("Tokens", "key")}
         ${isAdmin() ? link("Audit", "file") : nothing} ${link("Account", "account")}
       </nav>
       <div class="account">

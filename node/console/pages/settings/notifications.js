@@ -124,7 +124,7 @@ function files(rule) {
   const parts = rule.Filter?.Key.FilterRules ?? [];
   /** @param {string} name */
   const part = (name) => parts.find(({ Name }) => Name === name)?.Value ?? "";
-  return parts.length ? `${part("prefix")}…${part("suffix")}` : "All";
+  return parts.length ? `${part("prefix")}*${part("suffix")}` : "All";
 }
 
 /** @param {string} name */
