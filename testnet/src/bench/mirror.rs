@@ -76,7 +76,7 @@ impl Mirror {
 }
 
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Mirror> {
-    let options = UpOptions { nodes: vec![1, 1], replicas: 1, ..UpOptions::default() };
+    let options = UpOptions { clusters: 2, nodes: vec![1, 1], replicas: 1, ..UpOptions::default() };
     let net = Testnet::up(&scratch.path().join("mirror"), &options).await?;
     let measured = async {
         let (source, destination) = (net.state().node("a0")?, net.state().node("b0")?);
