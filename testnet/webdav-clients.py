@@ -79,7 +79,8 @@ def make_tree(source: Path, root: Path, large_mib: int) -> None:
     (awkward / "empty file").touch()
     for name in NAMES:
         (awkward / name).write_bytes(rng.randbytes(rng.choice([1, 700, 70000])))
-    (root / "large.bin").write_bytes(rng.randbytes(large_mib * MIB + 123))
+    with (root / "large.bin").open("wb") as large:
+        large.writelines(rng.randbytes(size) for size in [MIB] * large_mib + [123])
     for path in root.rglob("*"):
         seconds = rng.randrange(1_000_000_000, 1_700_000_000)
         os.utime(path, (seconds, seconds))

@@ -13,6 +13,7 @@ use protocol::api::RepairStatus;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::heal::REPAIR_TIMEOUT;
 use super::outcome::queue;
 use super::scale::{is_full, scaled};
 use super::segments::{Damage, Record, records};
@@ -195,8 +196,8 @@ async fn store(ctx: &Ctx, cluster: &TestCluster, jobs: u32) -> anyhow::Result<()
         .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
-    // Some replicas finish after the acknowledgement.
-    until(TIMEOUT, async || {
+    // Some replicas finish after the acknowledgement, and repair adds those that failed.
+    until(REPAIR_TIMEOUT, async || {
         for url in &urls {
             let held = ctx.http.metric(url, "shoal_store_blocks").await?;
             ensure!(held == u64::from(jobs), "{held} of {jobs} blocks at {url}");

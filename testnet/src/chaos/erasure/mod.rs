@@ -58,8 +58,8 @@ pub(super) async fn three_zones(ctx: &Ctx) -> anyhow::Result<()> {
     while_down(ctx, &mut cluster, &mut tree, &["a2", "a4"], Content { seed: 9100, size: 1 })
         .await?;
 
-    // Which blocks survive depends on the peer of zone z0 that they leave out.
-    let lost = ["a0", "a4", "a5"];
+    // A coded block survives if it leaves out the lost peer of zone z0. Too few leave out the largest.
+    let lost = ["a6", "a4", "a5"];
     cluster.net().kill_all(&lost)?;
     let url = survivor(&mut cluster).await?;
     let unreadable = tree.unreadable(ctx, &url).await;
