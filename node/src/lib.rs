@@ -1,36 +1,24 @@
 //! The services and subsystems of the Shoal daemon, `shoald`.
 //!
-//! [`api`] calls the subsystems ([`objects`], [`repair`], `cluster`, [`search`], [`federation`]),
-//! which use services such as [`store`], [`meta`] and [`peers`]. They reach the clock, network and
-//! disk through [`mod@env`], which the simulator replaces. Policy lives in the `protocol` crate.
+//! This crate is the public face of the internal crates `node-api` and `node-peer`. [`api`] calls
+//! the subsystems ([`objects`], [`repair`], [`search`], [`federation`]), which use services such as
+//! [`store`], [`meta`] and [`peers`]. Policy lives in the `protocol` crate.
 
-pub mod api;
-pub mod cache;
-mod cluster;
-mod compat;
-pub mod config;
-pub mod disk;
-pub mod env;
-pub mod federation;
-pub mod index;
-pub mod meta;
-pub mod net;
-pub mod node;
-pub mod objects;
-pub mod peers;
-pub mod repair;
-pub mod rpc;
-pub mod search;
-pub mod serve;
-pub mod sessions;
-pub mod store;
-pub mod work;
+pub use node_api::config;
+pub use node_peer::{
+    CatalogQuota, Entry, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings,
+    Planted, Root, StartMode, StartOptions, UploadOptions, Uploaded, WorkSettings, cache, disk,
+    env, federation, flows, foreground, has_cluster, index, is_settled, lock_out_released_build,
+    memory, meta, net, node, objects, peer_key, peers, read_peer_key, repair, rpc, search, serve,
+    sessions, store, work,
+};
 
-pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
-pub use compat::flows::{self, Planted};
-pub use compat::names::root::*;
-pub use compat::paths::{access, foreground, memory, peer_key};
-pub use meta::membership_record::lock_out_released_build;
-pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, StartOptions};
-pub use objects::{Root, UploadOptions, Uploaded};
-pub use repair::{HealSettings, WorkSettings};
+/// The HTTP interfaces for clients.
+pub mod api {
+    pub use node_api::{http, token};
+}
+
+/// Compatibility path of [`api::token`].
+pub mod access {
+    pub use node_api::token::{hash_of, new_token, text_of};
+}

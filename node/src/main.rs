@@ -117,7 +117,7 @@ fn init_logging(settings: &Settings) {
                  openraft::raft::raft_inner=off";
     let filter = format!("{quiet},{}", settings.log);
     // The filter was checked when the settings were read.
-    let filter: Targets = filter.parse().unwrap_or_default();
+    let filter: Targets = daemon::log_targets::translate(&filter).parse().unwrap_or_default();
     let lines = tracing_subscriber::registry().with(filter);
     if settings.log_json {
         lines.with(tracing_subscriber::fmt::layer().json().with_writer(std::io::stderr)).init();

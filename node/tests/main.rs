@@ -4,4 +4,3 @@
 mod api;
 mod compat;
 mod daemon;
-mod layout;

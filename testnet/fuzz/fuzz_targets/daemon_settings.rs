@@ -2,7 +2,7 @@
 #![no_main]
 #![allow(dead_code, reason = "only the parsers of the included module are used")]
 
-#[path = "../../../node/src/config/value.rs"]
+#[path = "../../../node/api/src/config/value.rs"]
 mod value;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

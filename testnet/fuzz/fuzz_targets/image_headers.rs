@@ -1,7 +1,7 @@
 //! EXIF data and WebP chunks: any input gives a valid orientation, and sizes within their fields.
 #![no_main]
 
-#[path = "../../../node/src/objects/thumbnails/headers.rs"]
+#[path = "../../../node/peer/src/objects/thumbnails/headers.rs"]
 mod headers;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

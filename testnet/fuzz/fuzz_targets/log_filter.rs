@@ -2,9 +2,9 @@
 #![no_main]
 #![allow(dead_code, reason = "only the parser of the included modules is used")]
 
-#[path = "../../../node/src/config/log_filter.rs"]
+#[path = "../../../node/api/src/config/log_filter.rs"]
 mod log_filter;
-#[path = "../../../node/src/config/value.rs"]
+#[path = "../../../node/api/src/config/value.rs"]
 mod value;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

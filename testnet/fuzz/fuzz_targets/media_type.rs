@@ -2,7 +2,7 @@
 #![no_main]
 #![allow(dead_code, reason = "only the parsers of the included module are used")]
 
-#[path = "../../../node/src/api/gateway/media_type.rs"]
+#[path = "../../../node/api/src/gateway/media_type.rs"]
 mod media_type;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

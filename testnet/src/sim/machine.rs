@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node::env::{Env, WebhookClient};
+use node_peer::env::{Env, WebhookClient};
 use protocol::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node::env::WebhookClient;
+use node_peer::env::WebhookClient;
 use protocol::{Prng, WallTime};
 use tokio::sync::Notify;
 

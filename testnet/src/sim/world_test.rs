@@ -4,7 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Batch, Disk as _, DiskFile as _, Durability, Env as _, Map, Membership, Net as _};
+use node_peer::env::{
+    Batch, Disk as _, DiskFile as _, Durability, Env as _, Map, Membership, Net as _,
+};
 use protocol::ClusterId;
 use protocol::wire::{Class, Frame};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use node::peers::Placements;
-use node::store::Store;
-use node::{
+use node_peer::peers::Placements;
+use node_peer::store::Store;
+use node_peer::{
     Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
 };
 use protocol::OwnerId;

@@ -5,7 +5,7 @@ mod partition_deletion;
 mod summary;
 
 use bytes::Bytes;
-use node::store::{self, InventoryQuery, Store, StoreSettings};
+use node_peer::store::{self, InventoryQuery, Store, StoreSettings};
 use protocol::repair::Summary;
 use protocol::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::{Machine, SimEnv};

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use node::store::{DeletedPartitions, DeletionGuard, Store};
+use node_peer::store::{DeletedPartitions, DeletionGuard, Store};
 use protocol::OwnerId;
 use protocol::limits::STORE_DROP_ROWS_MAX;
 use protocol::metadata::upload_in;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use node::repair::ScanMetrics;
-use node::store::{DeletionGuard, Store, SummaryCache};
+use node_peer::repair::ScanMetrics;
+use node_peer::store::{DeletionGuard, Store, SummaryCache};
 use protocol::fault_injection::Bugs;
 use protocol::limits::FULL_SCAN_INTERVAL;
 use protocol::metadata::upload_in;

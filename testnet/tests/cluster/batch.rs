@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::HealSettings;
-use node::peers::Placements;
+use node_peer::HealSettings;
+use node_peer::peers::Placements;
 use protocol::metadata::FeatureLevel;
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Codec};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::env::Env as _;
-use node::meta::Freshness;
-use node::{Node, Root, UploadOptions};
+use node_peer::env::Env as _;
+use node_peer::meta::Freshness;
+use node_peer::{Node, Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::metadata::Op;
 use protocol::topology::ReplicaCount;

@@ -1,8 +1,8 @@
-//! The `node::flows` adapters work against a running cluster.
+//! The `node_peer::flows` adapters work against a running cluster.
 
 use bytes::Bytes;
 use futures::stream;
-use node::flows::{self, Context, Planted, Root, UploadOptions};
+use node_peer::flows::{self, Context, Planted, Root, UploadOptions};
 use protocol::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::scenario::requests::actor;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::env::Env as _;
-use node::{Root, UploadOptions};
+use node_peer::env::Env as _;
+use node_peer::{Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Fault};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::{Node, Root};
+use node_peer::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::topology::{ReplicaCount, Zone};
 use protocol::{Cid, Codec, Fault, Kind};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::env::Env as _;
-use node::peers::Placements;
-use node::{Node, UploadOptions};
+use node_peer::env::Env as _;
+use node_peer::peers::Placements;
+use node_peer::{Node, UploadOptions};
 use protocol::{Cid, Fault};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Env as _, Membership, Net as _, NetEvent};
-use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
+use node_peer::env::{Env as _, Membership, Net as _, NetEvent};
+use node_peer::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use protocol::wire::{Class, Frame, Message, Reply, Request};
 use protocol::{ClusterId, Fault, Kind, PeerId};
 use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};

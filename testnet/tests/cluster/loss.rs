@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use node::objects::{Change, Description};
-use node::{Node, Root, UploadOptions};
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, Root, UploadOptions};
 use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op, Precondition};
 use protocol::topology::ReplicaCount;
 use protocol::{Cid, Codec, Fault, Kind};

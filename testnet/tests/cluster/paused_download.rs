@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use node::env::Env as _;
-use node::{Node, Root};
+use node_peer::env::Env as _;
+use node_peer::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::limits::UNREAD_MAX;
 use protocol::{Fault, Kind};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::env::Env as _;
-use node::meta::Freshness;
-use node::meta::recovery::{self, Survivor};
-use node::{Node, Root};
+use node_peer::env::Env as _;
+use node_peer::meta::Freshness;
+use node_peer::meta::recovery::{self, Survivor};
+use node_peer::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 use protocol::topology::{ReplicaCount, Zone};

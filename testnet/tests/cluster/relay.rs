@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use node::Node;
+use node_peer::Node;
 use protocol::topology::ReplicaCount;
 use protocol::transfer::ForwardPolicy;
 use shoal_testnet::sim::SimEnv;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::HealSettings;
+use node_peer::HealSettings;
 use protocol::topology::ReplicaCount;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{CrashKind, DiskProfile};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::meta::Freshness;
-use node::objects::{Change, Description};
-use node::{Node, UploadOptions};
+use node_peer::meta::Freshness;
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, UploadOptions};
 use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op, Precondition, Source, query};
 use protocol::topology::ReplicaCount;
 use shoal_testnet::sim::scenario::cluster::Cluster;

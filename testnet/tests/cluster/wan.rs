@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::select;
-use node::Node;
-use node::objects::Root;
+use node_peer::Node;
+use node_peer::objects::Root;
 use protocol::dag::ByteRange;
 use protocol::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol::metadata::{Actor, ControlOp, Op};

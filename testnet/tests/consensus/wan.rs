@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::env::Env as _;
-use node::meta::Meta;
+use node_peer::env::Env as _;
+use node_peer::meta::Meta;
 use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
 use protocol::{Fault, Kind, WallTime};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use lru::LruCache;
-use node::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
+use node_peer::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
 use protocol::{Cid, Codec};
 
 const OBJECT_BYTES: usize = 1_024;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node::index::Document;
+use node_peer::index::Document;
 use protocol::Prng;
 
 use crate::words::{WORDS, rank, with_errors, word};
@@ -126,7 +126,7 @@ pub(in crate::bench) fn generate_query(kind: usize, names: u64, prng: &mut Prng)
 
 #[cfg(test)]
 mod tests {
-    use node::index::{Index, IndexChange, Page};
+    use node_peer::index::{Index, IndexChange, Page};
     use protocol::search::Query;
     use protocol::{Prng, WallTime};
 

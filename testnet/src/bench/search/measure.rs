@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use node::index::{Index, IndexChange, Page};
+use node_peer::index::{Index, IndexChange, Page};
 use protocol::search::Query;
 use protocol::{Prng, WallTime, byte_count};
 use serde::Serialize;

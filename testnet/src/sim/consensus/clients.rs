@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use node::meta::{Freshness, Meta};
+use node_peer::meta::{Freshness, Meta};
 use protocol::metadata::{Actor, Op, query};
 use protocol::{Fault, Kind, Prng};
 

@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Env as _, Membership, Net as _, NetEvent};
-use node::meta::{Freshness, Meta, MetaSettings, Observer};
-use node::rpc::{Handler, Rpc, RpcMetrics, dispatch};
+use node_peer::env::{Env as _, Membership, Net as _, NetEvent};
+use node_peer::meta::{Freshness, Meta, MetaSettings, Observer};
+use node_peer::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use protocol::metadata::{
     Actor, Command, DisplayName, Label, Member, MemberState, Op, Outcome, RequestId, Source, query,
 };

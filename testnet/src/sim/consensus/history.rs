@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use node::meta::Observed;
+use node_peer::meta::Observed;
 use protocol::metadata::Op;
 use sha2::{Digest, Sha256};
 

@@ -1,6 +1,6 @@
 //! The `meta` scenario: Raft consensus under crashes, partitions and membership changes.
 //!
-//! Each machine runs only `node::meta`. Clients write and read one register, a cluster setting,
+//! Each machine runs only `node_peer::meta`. Clients write and read one register, a cluster setting,
 //! through random peers. Peers report each entry that they apply, and the log order determines
 //! which values a read may return. The checks use no other internal state.
 

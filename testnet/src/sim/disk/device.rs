@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Batch, Database, DiskError, Durability, Map, Space};
+use node_peer::env::{Batch, Database, DiskError, Durability, Map, Space};
 use protocol::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint, small_checksum};
 use protocol::{OwnerId, Prng};
 use tokio::sync::oneshot;

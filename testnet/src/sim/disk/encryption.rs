@@ -1,7 +1,7 @@
 //! Encryption on a simulated device, which stores the same bytes as a real one.
 
 use bytes::Bytes;
-use node::env::{Batch, Change, DiskError, Map, MapReader, ValueCipher};
+use node_peer::env::{Batch, Change, DiskError, Map, MapReader, ValueCipher};
 use protocol::Prng;
 use protocol::sealing::{Cipher, DataKey};
 

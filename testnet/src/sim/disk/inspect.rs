@@ -1,7 +1,7 @@
 //! Lets checks see what a device has synced, without a running process and in no simulated time.
 
 use bytes::Bytes;
-use node::env::Map;
+use node_peer::env::Map;
 use protocol::index::{self, BlockLocation};
 use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
 use protocol::sealing::{Cipher, SEAL_BYTES};

@@ -11,7 +11,7 @@ mod sizes;
 
 use std::io::Write;
 
-use node::net::gossip_params;
+use node_peer::net::gossip_params;
 use protocol::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
 
 use model::{DEADLINE_MS, DELIVERED_MIN, Plan, Row, measure};

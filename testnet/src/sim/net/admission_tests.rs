@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Env as _, GuestProtocol, Membership, Net as _, NetError, NetEvent};
+use node_peer::env::{Env as _, GuestProtocol, Membership, Net as _, NetError, NetEvent};
 use protocol::ClusterId;
 use protocol::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
 use protocol::wire::{Class, Frame};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Weak};
 
-use node::env::{Gossip, GuestProtocol, GuestRequest, Inbound, Membership, NetEvent};
+use node_peer::env::{Gossip, GuestProtocol, GuestRequest, Inbound, Membership, NetEvent};
 use protocol::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
 use protocol::wire::{Class, Frame};
 use protocol::{ClusterId, PeerId};

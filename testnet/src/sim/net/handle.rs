@@ -1,4 +1,4 @@
-//! Implements [`node::env::Net`] for one process on top of the simulated network.
+//! Implements [`node_peer::env::Net`] for one process on top of the simulated network.
 //!
 //! Once the process has ended, its handle returns [`NetError::Stopped`].
 
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{
+use node_peer::env::{
     Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
     NetEvent,
 };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::Inbound;
+use node_peer::env::Inbound;
 use protocol::PeerId;
 use protocol::wire::{Class, Frame};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

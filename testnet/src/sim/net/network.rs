@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
+use node_peer::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
 use protocol::wire::{Class, Frame};
 use protocol::{PeerId, Prng};
 use tokio::sync::mpsc;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::env::{Env as _, Membership, Net as _, NetError, NetEvent};
+use node_peer::env::{Env as _, Membership, Net as _, NetError, NetEvent};
 use protocol::wire::{Class, Frame};
 use protocol::{ClusterId, PeerId};
 

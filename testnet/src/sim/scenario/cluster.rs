@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::index::Index;
-use node::meta::{Freshness, Observed, Observer};
-use node::peers::Placements;
-use node::{
+use node_peer::index::Index;
+use node_peer::meta::{Freshness, Observed, Observer};
+use node_peer::peers::Placements;
+use node_peer::{
     CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
 };
 use protocol::limits::LATE_REPLICA_WAIT_MIN;

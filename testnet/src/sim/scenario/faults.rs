@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use node::peers::Placements;
+use node_peer::peers::Placements;
 use protocol::fault_injection::{Bug, inject};
 
 use super::cluster::Cluster;

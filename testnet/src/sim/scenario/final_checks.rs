@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use node::meta::Freshness;
-use node::{Node, Root};
+use node_peer::meta::Freshness;
+use node_peer::{Node, Root};
 use protocol::dag::ByteRange;
 use protocol::metadata::{ObjectName, ObjectVersion, Source, query};
 use protocol::{Cid, Fault, Kind, Prng};

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node::Node;
-use node::meta::Freshness;
+use node_peer::Node;
+use node_peer::meta::Freshness;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::s3::{self, PageQuery};
 use protocol::metadata::{Source, SourceError, query, session_of};

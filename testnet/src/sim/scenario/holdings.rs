@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 use protocol::dag::pb::Node;
 use protocol::erasure::StorageClass;
 use protocol::limits::LIST_ROWS_MAX;
@@ -152,7 +152,7 @@ pub fn is_intact(host: &Host, key: &Cid) -> bool {
 /// no fragments.
 pub async fn check_settled(cluster: &Cluster) -> Result<(), String> {
     let via = cluster.hosts().into_iter().find(|host| host.node().is_some());
-    let list = async |node: node::Node<_>| {
+    let list = async |node: node_peer::Node<_>| {
         let listing = node.meta().read(Freshness::Latest, list).await?;
         Ok((listing, Arc::clone(node.peers().view().placement())))
     };

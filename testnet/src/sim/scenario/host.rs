@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::env::Env as _;
-use node::index::Id;
-use node::{Node, NodeSettings, StartMode, StartOptions};
+use node_peer::env::Env as _;
+use node_peer::index::Id;
+use node_peer::{Node, NodeSettings, StartMode, StartOptions};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::{ClusterId, Fault};
 use tokio::sync::oneshot;

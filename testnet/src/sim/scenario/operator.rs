@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node::env::Env as _;
-use node::{Founding, StartMode};
+use node_peer::env::Env as _;
+use node_peer::{Founding, StartMode};
 use protocol::invite::{Ticket, secret_hash};
 use protocol::metadata::voters::voter_count;
 use protocol::metadata::{Actor, DisplayName, Label, MemberState, Op, query};
@@ -15,7 +15,7 @@ use protocol::{Fault, Kind, PeerId, Prng};
 
 use super::cluster::{Cluster, Host};
 use super::plan::Plan;
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 
 /// Virtual time allowed to form a cluster without faults. Each join and each voter promotion takes
 /// a second or two.

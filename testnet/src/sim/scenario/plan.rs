@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node::HealSettings;
-use node::meta::Observer;
-use node::store::StoreSettings;
+use node_peer::HealSettings;
+use node_peer::meta::Observer;
+use node_peer::store::StoreSettings;
 use protocol::Prng;
 use protocol::limits::REPAIR_AWAY;
 use protocol::repair::ScrubSettings;

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::Node;
-use node::env::{Disk as _, Env as _};
-use node::meta::Freshness;
-use node::store::{InventoryPage, InventoryQuery};
+use node_peer::Node;
+use node_peer::env::{Disk as _, Env as _};
+use node_peer::meta::Freshness;
+use node_peer::store::{InventoryPage, InventoryQuery};
 use protocol::metadata::Source;
 use protocol::metadata::query::{self, UploadState};
 use protocol::placement::{Partition, Placement};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use node::env::Env as _;
-use node::meta::Freshness;
-use node::objects::{Change, Description, EditAt};
-use node::{Node, Root, UploadOptions};
+use node_peer::env::Env as _;
+use node_peer::meta::Freshness;
+use node_peer::objects::{Change, Description, EditAt};
+use node_peer::{Node, Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::metadata::{
     Actor, BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, RequestId, Tag, UserName,

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use node::meta::Freshness;
-use node::objects::{EditAt, s3};
-use node::{Root, UploadOptions};
+use node_peer::meta::Freshness;
+use node_peer::objects::{EditAt, s3};
+use node_peer::{Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::metadata::s3::{
     Assembly, Condition, NewObject, Origin, Part, PutObject, S3Op, S3Outcome,

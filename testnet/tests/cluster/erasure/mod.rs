@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use node::objects::{Change, Description};
-use node::{Node, Root, UploadOptions};
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, Root, UploadOptions};
 use protocol::dag::ByteRange;
 use protocol::erasure::StorageClass;
 use protocol::metadata::{BucketName, ClassOp, ObjectKey, ObjectName, Op, Precondition};

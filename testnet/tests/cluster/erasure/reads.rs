@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use node::Root;
-use node::peers::Placements;
+use node_peer::Root;
+use node_peer::peers::Placements;
 use protocol::Kind;
 use protocol::api::FsckState;
 use protocol::dag::ByteRange;

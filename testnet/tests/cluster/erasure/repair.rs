@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::meta::Freshness;
-use node::{Root, UploadOptions};
+use node_peer::meta::Freshness;
+use node_peer::{Root, UploadOptions};
 use protocol::erasure::{Fragment, Point};
 use protocol::metadata::{Op, Source, query};
 use protocol::topology::Zone;

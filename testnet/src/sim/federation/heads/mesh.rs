@@ -5,7 +5,7 @@
 //!
 //! Source: gossipsub v1.1, as implemented by libp2p-gossipsub.
 
-use node::net::GossipParams;
+use node_peer::net::GossipParams;
 use protocol::Prng;
 
 use super::network::{Network, Peer, millis};
@@ -223,7 +223,7 @@ impl Mesh {
 
 #[cfg(test)]
 mod tests {
-    use node::net::gossip_params;
+    use node_peer::net::gossip_params;
     use protocol::Prng;
 
     use super::Mesh;

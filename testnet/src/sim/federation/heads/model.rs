@@ -9,7 +9,7 @@
     reason = "peer, head and slot counts are small"
 )]
 
-use node::net::GossipParams;
+use node_peer::net::GossipParams;
 use protocol::Prng;
 use protocol::catalog::refresh_period;
 use protocol::limits::{CATALOG_ASK_PAUSE, HEAD_BUDGET_BYTES};

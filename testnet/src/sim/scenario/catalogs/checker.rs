@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 use protocol::ClusterId;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::{Source, query};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node::objects::{Change, Description};
-use node::{Node, UploadOptions};
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, UploadOptions};
 use protocol::Prng;
 use protocol::metadata::{ObjectName, Op, Precondition};
 

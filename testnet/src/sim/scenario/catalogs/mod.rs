@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use node::peers::Placements;
+use node_peer::peers::Placements;
 use protocol::Prng;
 use protocol::fault_injection::{Bug, inject};
 use protocol::topology::{ReplicaCount, Zone};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 use protocol::metadata::s3::{Attributes, Condition, S3Op};
 use protocol::metadata::{Actor, BucketSetting, Op, SettingOp, UserName};
 use protocol::{Cid, Fault, Kind, OwnerId};

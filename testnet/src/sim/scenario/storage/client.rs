@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use node::Node;
-use node::objects::ObjectContext;
-use node::objects::s3::{self, Staged};
+use node_peer::Node;
+use node_peer::objects::ObjectContext;
+use node_peer::objects::s3::{self, Staged};
 use protocol::metadata::policy::RequestContext;
 use protocol::metadata::s3::{BucketChange, S3Op, Version};
 use protocol::metadata::{

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 use protocol::metadata::{Op, Source, query};
 use protocol::topology::Zone;
 use protocol::{Fault, Kind};

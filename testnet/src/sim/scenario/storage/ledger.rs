@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::meta::{Observed, Observer};
+use node_peer::meta::{Observed, Observer};
 use protocol::metadata::{ClusterClock, Draft, StampedCommand, feed, query, session_of};
 use protocol::raft::{Content, Record, decode};
 use protocol::{Cid, OwnerId, WallTime};

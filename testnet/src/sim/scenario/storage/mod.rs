@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::peers::Placements;
+use node_peer::peers::Placements;
 use protocol::fault_injection::{Bug, inject};
 use protocol::{Prng, WallTime};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use node::env::{Disk as _, Env as _, Map};
-use node::meta::recovery::{self, Survivor};
+use node_peer::env::{Disk as _, Env as _, Map};
+use node_peer::meta::recovery::{self, Survivor};
 use protocol::backup::BackupDecoder;
 use protocol::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
 use protocol::raft::{Progress, decode};

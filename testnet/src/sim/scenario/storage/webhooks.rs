@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use node::env::WebhookClient;
+use node_peer::env::WebhookClient;
 use protocol::Prng;
 use protocol::metadata::notification::{
     BACKLOG_DEFAULT, NotificationOp, Rule, SignedRequest, Webhook, WebhookName, WebhookSecret,

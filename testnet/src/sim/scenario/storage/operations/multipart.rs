@@ -1,6 +1,6 @@
 //! S3 multipart uploads. Parts are smaller than the S3 API allows, which keeps runs cheap.
 
-use node::objects::s3;
+use node_peer::objects::s3;
 use protocol::metadata::s3::{Assembly, Origin, Part, S3Op, S3Outcome};
 use protocol::metadata::{Access, ObjectName, Op, Outcome};
 use protocol::{Fault, Kind, WallTime};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use node::Root;
-use node::meta::Freshness;
-use node::objects::s3;
+use node_peer::Root;
+use node_peer::meta::Freshness;
+use node_peer::objects::s3;
 use protocol::dag::ByteRange;
 use protocol::metadata::policy::{Action, Operation, Rights};
 use protocol::metadata::s3::{Attributes, query};

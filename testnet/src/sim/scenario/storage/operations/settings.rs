@@ -1,7 +1,7 @@
 //! Requests that set policies and related settings, and writes that test them.
 
-use node::env::Env as _;
-use node::objects::s3;
+use node_peer::env::Env as _;
+use node_peer::objects::s3;
 use protocol::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use protocol::metadata::s3::{NewObject, Origin, S3Op, Website};
 use protocol::metadata::{

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use node::env::Env as _;
-use node::meta::Freshness;
+use node_peer::env::Env as _;
+use node_peer::meta::Freshness;
 use protocol::Fault;
 use protocol::metadata::policy::PublicAccessBlock;
 use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume, query};

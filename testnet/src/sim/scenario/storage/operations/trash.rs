@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::meta::Freshness;
+use node_peer::meta::Freshness;
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::s3::Versioning;
 use protocol::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};

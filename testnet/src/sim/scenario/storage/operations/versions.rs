@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use node::env::Env as _;
+use node_peer::env::Env as _;
 use protocol::Fault;
 use protocol::metadata::s3::{
     Condition, Retention, RetentionMode, S3Op, UserMetadata, Version, VersionChange,

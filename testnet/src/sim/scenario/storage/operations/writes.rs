@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::UploadOptions;
-use node::objects::s3::Staged;
-use node::objects::{
+use node_peer::UploadOptions;
+use node_peer::objects::s3::Staged;
+use node_peer::objects::{
     Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object,
     refer_with_base,
 };

@@ -1,0 +1,96 @@
+//! What the native API, the IPFS gateway and the S3 API share: router state, authentication, errors
+//! and serving stored bytes. It imports none of them.
+
+pub(crate) mod auth;
+pub(crate) mod basic;
+pub(crate) mod body;
+pub(crate) mod client;
+pub(crate) mod conditions;
+pub(crate) mod cookie;
+pub(crate) mod entity;
+pub(crate) mod guests;
+pub(crate) mod headers;
+pub(crate) mod params;
+pub(crate) mod passwords;
+pub(crate) mod problem;
+pub(crate) mod session_store;
+mod throttle;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use prometheus_client::registry::Registry;
+use protocol::Instant;
+use tokio::sync::Semaphore;
+
+use super::monitor::Monitor;
+use cookie::CookieNames;
+use guests::GuestLimits;
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::node::Node;
+use passwords::Passwords;
+use session_store::SessionStore;
+
+/// Backups served at once. Each holds a frozen view, and Raft needs the others for its snapshots.
+const BACKUPS_MAX: usize = 1;
+
+/// Event streams open at once. Each occupies a connection.
+pub(crate) const STREAMS_MAX: usize = 64;
+
+/// The state that all handlers share.
+#[derive(Debug)]
+pub struct Api {
+    /// This peer.
+    pub node: Node<RealEnv>,
+    /// The metrics of all its services.
+    pub registry: Registry,
+    /// Set when shutdown begins, so that readiness probes fail and event streams end.
+    pub stopping: AtomicBool,
+    /// Whether `/healthz`, `/readyz` and `/metrics` require a token.
+    pub private_metrics: bool,
+}
+
+impl Api {
+    pub(crate) fn now(&self) -> Instant {
+        self.node.env().now()
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
+    }
+}
+
+/// State that a router owns. Handlers receive it as a request extension.
+pub(crate) struct Services {
+    pub(crate) monitor: Monitor,
+    pub(crate) guests: GuestLimits,
+    sessions: Mutex<SessionStore>,
+    pub(crate) cookie_names: CookieNames,
+    pub(crate) passwords: Passwords,
+    pub(crate) event_streams: Arc<Semaphore>,
+    pub(crate) backups: Arc<Semaphore>,
+    /// The uptime from which a failed request may be logged as a warning again.
+    pub(crate) next_warning_s: AtomicU64,
+}
+
+impl Services {
+    pub(crate) fn start(api: &Arc<Api>, guest_rate: u64) -> Self {
+        let weak = Arc::downgrade(api);
+        let is_stopping = move || weak.upgrade().is_none_or(|api| api.is_stopping());
+        Self {
+            monitor: Monitor::start(api.node.clone(), is_stopping),
+            guests: GuestLimits::new(guest_rate),
+            sessions: Mutex::default(),
+            cookie_names: CookieNames::new(api.node.cluster(), api.node.peers().view().own()),
+            passwords: Passwords::default(),
+            event_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            next_warning_s: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn sessions(&self) -> MutexGuard<'_, SessionStore> {
+        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

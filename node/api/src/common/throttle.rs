@@ -1,0 +1,201 @@
+//! Limits wrong guesses of passwords, per address, per subject and per pair of both.
+//!
+//! A subject is what the password protects, such as a user name. One address exhausts its own
+//! allowance long before the subject's, so it cannot lock others out. Many addresses together can,
+//! but not an address from which the right password has come before.
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use lru::LruCache;
+use protocol::{Fault, Instant};
+
+use super::session_store::SecretHash;
+use crate::token;
+
+/// Token buckets in memory, at about 100 bytes each. Each new one costs a guesser a password check.
+const BUCKETS_MAX: NonZeroUsize = NonZeroUsize::new(16_384).expect("not zero");
+
+/// Remembered pairs of a subject and an address that knew its password.
+const TRUSTED_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
+
+/// Who guesses what.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Guesser {
+    subject: SecretHash,
+    /// All clients whose address is unknown share `None`.
+    network: Option<IpAddr>,
+}
+
+impl Guesser {
+    pub(super) fn new(subject: &str, address: Option<IpAddr>) -> Self {
+        // An IPv6 host can use any address of its /64.
+        let network = address.map(|address| match address.to_canonical() {
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+            address @ IpAddr::V4(_) => address,
+        });
+        Self { subject: token::hash_of(subject), network }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Bucket {
+    Pair(Guesser),
+    Network(Option<IpAddr>),
+    Subject(SecretHash),
+}
+
+impl Bucket {
+    /// Returns the number of guesses in a burst, and the time in which one is regained.
+    const fn limit(self) -> (u32, Duration) {
+        match self {
+            Self::Pair(_) => (5, Duration::from_secs(60)),
+            Self::Network(_) | Self::Subject(_) => (20, Duration::from_secs(10)),
+        }
+    }
+}
+
+/// The buckets that paid for a guess.
+pub(super) struct Charge(Vec<Bucket>);
+
+pub(super) struct Throttle {
+    /// When each token bucket is full again.
+    full_at: LruCache<Bucket, Instant>,
+    trusted: LruCache<Guesser, ()>,
+}
+
+impl Default for Throttle {
+    fn default() -> Self {
+        Self { full_at: LruCache::sparse(BUCKETS_MAX), trusted: LruCache::sparse(TRUSTED_MAX) }
+    }
+}
+
+impl Throttle {
+    fn buckets(&self, guesser: Guesser) -> Vec<Bucket> {
+        let mut buckets = vec![Bucket::Pair(guesser)];
+        if !self.trusted.contains(&guesser) {
+            buckets.extend([Bucket::Network(guesser.network), Bucket::Subject(guesser.subject)]);
+        }
+        buckets
+    }
+
+    /// Returns `busy` if no guess is left. A rejected guess costs nothing, so it cannot prolong
+    /// the wait.
+    pub(super) fn check(&self, guesser: Guesser, now: Instant) -> Result<(), Fault> {
+        let wait_for = |bucket: Bucket| {
+            let (burst, interval) = bucket.limit();
+            let full_at = self.full_at.peek(&bucket).map_or(now, |at| now.max(*at));
+            full_at.since(now).saturating_sub(interval * (burst - 1))
+        };
+        let wait = self.buckets(guesser).into_iter().map(wait_for).max().unwrap_or_default();
+        if wait.is_zero() {
+            return Ok(());
+        }
+        let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
+        let detail = format!("too many wrong passwords; try again in {seconds} s");
+        Err(Fault::busy(detail, Duration::from_secs(seconds)))
+    }
+
+    /// Counts a guess before its result is known, so that concurrent guesses cannot exceed the
+    /// limit.
+    pub(super) fn charge(&mut self, guesser: Guesser, now: Instant) -> Result<Charge, Fault> {
+        self.check(guesser, now)?;
+        let buckets = self.buckets(guesser);
+        for bucket in &buckets {
+            let full_at = self.full_at.get_or_insert_mut(*bucket, || now);
+            *full_at = now.max(*full_at).after(bucket.limit().1);
+        }
+        Ok(Charge(buckets))
+    }
+
+    /// Takes back a guess that was right. Earlier wrong ones still count, because they may have
+    /// come from someone else at the same address.
+    pub(super) fn refund(&mut self, Charge(buckets): Charge) {
+        for bucket in buckets {
+            if let Some(full_at) = self.full_at.peek_mut(&bucket) {
+                let interval = u64::try_from(bucket.limit().1.as_nanos()).unwrap_or(u64::MAX);
+                *full_at = Instant::from_nanos(full_at.as_nanos().saturating_sub(interval));
+            }
+        }
+    }
+
+    /// Records that an address knew the password.
+    pub(super) fn trust(&mut self, guesser: Guesser) {
+        self.trusted.put(guesser, ());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::{BUCKETS_MAX, Duration, Guesser, Instant, Throttle};
+
+    const START: Instant = Instant::from_millis(1000);
+
+    fn from(subject: &str, address: u32) -> Guesser {
+        Guesser::new(subject, Some(Ipv4Addr::from_bits(address).into()))
+    }
+
+    fn second(count: u64) -> Instant {
+        START.after(Duration::from_secs(count))
+    }
+
+    #[test]
+    fn one_address_is_slowed_down_and_locks_nobody_else_out() {
+        let (mut throttle, mut guesses) = (Throttle::default(), 0);
+        for time in (0..=3600).map(second) {
+            while throttle.charge(from("ann", 1), time).is_ok() {
+                guesses += 1;
+            }
+            assert!(throttle.check(from("ann", 2), time).is_ok());
+            assert!(throttle.check(from("bob", 1), time).is_ok());
+        }
+        assert_eq!(guesses, 5 + 60);
+        let fault = throttle.check(from("ann", 1), second(3600)).unwrap_err();
+        assert_eq!(fault.retry_after, Some(Duration::from_secs(60)));
+        assert!(throttle.check(from("ann", 1), second(3660)).is_ok());
+    }
+
+    #[test]
+    fn many_names_or_many_addresses_share_a_limit_that_spares_trusted_pairs() {
+        let mut throttle = Throttle::default();
+        throttle.trust(from("ann", 0));
+        let spray = (0..100).filter(|it| throttle.charge(from(&it.to_string(), 0), START).is_ok());
+        assert_eq!(spray.count(), 20);
+        let spread = (1..100).filter(|it| throttle.charge(from("ann", *it), START).is_ok());
+        assert_eq!(spread.count(), 20);
+        assert!(throttle.check(from("ann", 200), START).is_err());
+        assert!(throttle.check(from("ann", 200), second(10)).is_ok());
+        let trusted = (0..100).filter(|_| throttle.charge(from("ann", 0), START).is_ok());
+        assert_eq!(trusted.count(), 5);
+    }
+
+    #[test]
+    fn right_guesses_are_free_and_do_not_reset_the_count() {
+        let (mut throttle, guesser) = (Throttle::default(), from("ann", 1));
+        for _ in 0..4 {
+            assert!(throttle.charge(guesser, START).is_ok());
+        }
+        for _ in 0..100 {
+            let charge = throttle.charge(guesser, START).unwrap();
+            throttle.refund(charge);
+        }
+        assert!(throttle.charge(guesser, START).is_ok());
+        assert!(throttle.charge(guesser, START).is_err());
+    }
+
+    #[test]
+    fn an_ipv6_network_counts_as_one_address_and_memory_is_bounded() {
+        let of = |address: &str| Guesser::new("ann", address.parse().ok());
+        assert!(of("2001:db8::1") == of("2001:db8::ffff:2"));
+        assert!(of("2001:db8::1") != of("2001:db8:0:1::1"));
+        assert!(of("::ffff:192.0.2.1") == of("192.0.2.1") && of("192.0.2.1") != of("192.0.2.2"));
+        let mut throttle = Throttle::default();
+        for number in 0..6000 {
+            assert!(throttle.charge(from(&number.to_string(), number), START).is_ok());
+        }
+        assert_eq!(throttle.full_at.len(), BUCKETS_MAX.get());
+    }
+}

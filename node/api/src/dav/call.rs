@@ -1,0 +1,108 @@
+//! An authenticated request, and its access to the metadata.
+
+use std::sync::Arc;
+
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method};
+use protocol::Kind;
+use protocol::api::dav::{DavPath, IfHeader};
+use protocol::metadata::{Op, Outcome, Source};
+
+use super::error::{DavError, Result};
+use crate::common::auth::Caller;
+use crate::common::{Api, Services};
+use node_peer::meta::Freshness;
+use node_peer::objects::{new_request, propose};
+
+/// The value of the `Depth` header.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    Zero,
+    One,
+    Infinity,
+}
+
+pub(super) struct DavRequest {
+    pub(super) caller: Caller,
+    pub(super) method: Method,
+    pub(super) path: DavPath,
+    pub(super) headers: HeaderMap,
+    pub(super) if_header: IfHeader,
+}
+
+impl DavRequest {
+    pub(super) fn new(Parts { method, uri, headers, .. }: Parts, caller: Caller) -> Result<Self> {
+        // A write with an unescaped question mark would go to another file than the client means.
+        let url = match uri.path_and_query() {
+            Some(url) if !method.is_safe() => url.as_str(),
+            Some(_) | None => uri.path(),
+        };
+        let path = DavPath::parse(url).map_err(|fault| match method.as_str() {
+            "PUT" | "MKCOL" | "LOCK" => {
+                DavError::Fault(fault).with_kind(Kind::NotFound, Kind::Denied)
+            }
+            _ => DavError::Fault(fault),
+        })?;
+        let mut request = Self { caller, method, path, headers, if_header: IfHeader::default() };
+        request.if_header =
+            request.header("if")?.map(IfHeader::parse).transpose()?.unwrap_or_default();
+        Ok(request)
+    }
+
+    /// Returns a header that may appear once.
+    pub(super) fn header(&self, name: &'static str) -> Result<Option<&str>> {
+        let mut values = self.headers.get_all(name).iter();
+        let Some(value) = values.next() else { return Ok(None) };
+        match str::from_utf8(value.as_bytes()) {
+            Ok(text) if values.next().is_none() => Ok(Some(text.trim())),
+            Ok(_) | Err(_) => {
+                Err(DavError::new(Kind::Invalid, format!("header {name} is repeated or not UTF-8")))
+            }
+        }
+    }
+
+    pub(super) fn depth(&self) -> Result<Depth> {
+        match self.header("depth")?.map(str::to_ascii_lowercase).as_deref() {
+            Some("0") => Ok(Depth::Zero),
+            Some("1") => Ok(Depth::One),
+            Some("infinity") | None => Ok(Depth::Infinity),
+            Some(_) => Err(DavError::new(Kind::Invalid, "Depth must be 0, 1 or infinity")),
+        }
+    }
+}
+
+/// A request and one snapshot of the metadata.
+pub(super) struct View<'a> {
+    pub(super) state: &'a dyn Source,
+    pub(super) request: &'a DavRequest,
+}
+
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) api: Arc<Api>,
+    pub(super) services: Arc<Services>,
+    pub(super) request: Arc<DavRequest>,
+}
+
+impl Call {
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        query: impl Fn(&View<'_>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let request = Arc::clone(&self.request);
+        let read = move |state: &dyn Source| match query(&View { state, request: &request }) {
+            Err(DavError::Unreadable(error)) => Err(error),
+            result => Ok(result),
+        };
+        self.api.node.meta().read(freshness, read).await?
+    }
+
+    /// Proposes a command as the caller. The request was well-formed, so a command that the state
+    /// machine finds invalid conflicts with the stored state.
+    pub(super) async fn propose(&self, op: Op) -> Result<Outcome> {
+        let (meta, actor) = (self.request.caller.meta(&self.api), self.request.caller.actor());
+        let outcome = propose(&meta, new_request(self.api.node.env()), op, actor).await;
+        outcome.map_err(|fault| DavError::Fault(fault).with_kind(Kind::Invalid, Kind::Conflict))
+    }
+}

@@ -1,0 +1,229 @@
+//! Deletes, copies or moves everything below a folder, with one atomic command for each object.
+//!
+//! A member that fails stays where it was, and so keeps its folders in existence.
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt as _, stream};
+use protocol::Kind;
+use protocol::api::dav::DavPath;
+use protocol::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
+
+use super::call::{Call, View};
+use super::error::{DavError, Result};
+use super::lock::{self, FileLock};
+use super::multistatus;
+use crate::common::auth::GUARDED;
+use node_peer::meta::Freshness;
+
+/// Commands in flight for one request. They share Raft's syncs.
+const COMMANDS_MAX: usize = 32;
+
+/// Failures after which a request gives up. It bounds the response.
+const FAILURES_MAX: usize = 100;
+
+/// What happens to each member.
+#[derive(Clone)]
+pub(super) enum Job {
+    /// Deletes the members whose version is below `before`.
+    Delete { before: u64 },
+    /// Copies or moves the members to the same names below `target`.
+    Transfer { target: DavPath, is_move: bool, precondition: Precondition },
+}
+
+impl Job {
+    pub(super) const DELETE_ALL: Self = Self::Delete { before: u64::MAX };
+}
+
+/// One command, and the lock that ends with it.
+pub(super) struct Step {
+    op: Op,
+    lock: Option<FileLock>,
+}
+
+impl Step {
+    pub(super) fn delete(
+        view: &View<'_>,
+        path: &DavPath,
+        precondition: Precondition,
+    ) -> Result<Self> {
+        let ObjectName { bucket, key } = path.object()?;
+        Ok(Self { op: Op::Delete { bucket, key, precondition }, lock: view.check_unlocked(path)? })
+    }
+
+    /// Plans a copy or a move. Each side has its precondition. A lock on the target stays.
+    pub(super) fn transfer(
+        view: &View<'_>,
+        is_move: bool,
+        (source, from_precondition): (&DavPath, Precondition),
+        (target, to_precondition): (&DavPath, Precondition),
+    ) -> Result<Self> {
+        let (from, to) = (source.object()?, target.object()?);
+        view.check_unlocked(target)?;
+        if is_move {
+            let op = Op::Move { from, to, from_precondition, to_precondition };
+            return Ok(Self { op, lock: view.check_unlocked(source)? });
+        }
+        let (version, tags, content_type) = (None, None, None);
+        let op =
+            Op::Copy { from, version, to, from_precondition, to_precondition, tags, content_type };
+        Ok(Self { op, lock: None })
+    }
+
+    /// Returns the version that the command wrote, unless it deleted.
+    pub(super) async fn run(self, call: &Call) -> Result<Option<u64>> {
+        let outcome = call.propose(self.op).await?;
+        lock::discard(call, self.lock).await;
+        Ok(if let Outcome::Written(written) = outcome { Some(written.version) } else { None })
+    }
+}
+
+/// The results of a request's commands.
+#[derive(Default)]
+pub(super) struct Report {
+    has_changed: bool,
+    /// The lowest version that the request wrote. Versions are log indexes.
+    pub(super) first_version: Option<u64>,
+    failures: Vec<(DavPath, DavError)>,
+}
+
+impl Report {
+    pub(super) fn record(&mut self, path: DavPath, result: Result<Option<u64>>) {
+        match result {
+            Ok(version) => {
+                self.has_changed = true;
+                self.first_version = self.first_version.into_iter().chain(version).min();
+            }
+            Err(error) => self.failures.push((path, error)),
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
+    /// Responds with 207 only after a partial change, because some clients take it for success.
+    pub(super) fn respond(mut self, success: StatusCode) -> Result<Response> {
+        if !self.has_failed() {
+            return Ok(success.into_response());
+        }
+        if !self.has_changed {
+            return Err(self.failures.swap_remove(0).1);
+        }
+        let failures = self.failures.iter().map(|(path, error)| multistatus::failure(path, error));
+        Ok(multistatus::whole(&failures.collect::<String>()))
+    }
+}
+
+struct Page {
+    steps: Vec<(DavPath, Result<Step>)>,
+    next: Option<String>,
+}
+
+fn step(
+    view: &View<'_>,
+    folder: &DavPath,
+    job: &Job,
+    path: &DavPath,
+    object: &ObjectVersion,
+) -> Result<Step> {
+    match job {
+        Job::Delete { .. } if !path.has_url() || (path.is_folder() && object.size() > 0) => {
+            let detail = format!(
+                "the folder holds the object {:?}, which WebDAV cannot show; remove it with shoal rm",
+                path.key()
+            );
+            Err(DavError::new(Kind::Conflict, detail))
+        }
+        Job::Delete { .. } => {
+            Step::delete(view, path, Precondition::is(Tag::Version(object.version)))
+        }
+        Job::Transfer { target, is_move, precondition } => {
+            let relative = path.key().strip_prefix(folder.key()).unwrap_or_default();
+            let target = target.with_key(format!("{}{relative}", target.key()));
+            let source = (path, Precondition::default());
+            Step::transfer(view, *is_move, source, (&target, precondition.clone()))
+        }
+    }
+}
+
+async fn page(
+    call: &Call,
+    freshness: Freshness,
+    folder: DavPath,
+    job: Job,
+    after: Option<String>,
+) -> Result<Page> {
+    let read = move |view: &View<'_>| -> Result<Page> {
+        let listing = view.tree(&folder)?.page(&folder, true, after.as_deref())?;
+        let mut steps = Vec::new();
+        for found in listing.objects {
+            if matches!(job, Job::Delete { before } if found.object.version >= before) {
+                continue;
+            }
+            let path = folder.with_key(found.name.key);
+            match step(view, &folder, &job, &path, &found.object) {
+                Err(error @ DavError::Unreadable(_)) => return Err(error),
+                planned => steps.push((path, planned)),
+            }
+        }
+        Ok(Page { steps, next: listing.next })
+    };
+    call.read(freshness, read).await
+}
+
+/// Fails if a member is locked or cannot have its new name, so that the folder is not split.
+pub(super) async fn check(call: &Call, folder: &DavPath, job: &Job) -> Result<()> {
+    let mut after = None;
+    loop {
+        let Page { steps, next } = page(call, GUARDED, folder.clone(), job.clone(), after).await?;
+        steps.into_iter().try_for_each(|(_, step)| step.map(drop))?;
+        after = next;
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Runs a job. If it stops early, the folder itself is among the failures.
+pub(super) async fn run(call: &Call, folder: &DavPath, job: &Job, report: &mut Report) {
+    if let Err(error) = run_pages(call, folder, job, report).await {
+        report.record(folder.clone(), Err(error));
+    }
+}
+
+async fn run_pages(call: &Call, folder: &DavPath, job: &Job, report: &mut Report) -> Result<()> {
+    let mut after = None;
+    loop {
+        let Page { steps, next } =
+            page(call, Freshness::Latest, folder.clone(), job.clone(), after).await?;
+        let mut results = stream::iter(steps)
+            .map(|(path, step)| run_step(call, path, step))
+            .buffer_unordered(COMMANDS_MAX);
+        while let Some((path, result)) = results.next().await {
+            match result {
+                Err(error) if error.is(Kind::Unavailable) => return Err(error),
+                result => report.record(path, result),
+            }
+        }
+        after = next;
+        if after.is_none() {
+            return Ok(());
+        }
+        if report.failures.len() >= FAILURES_MAX {
+            let detail = "too many members failed, so the remaining ones were not attempted";
+            return Err(DavError::Status(StatusCode::FAILED_DEPENDENCY, detail.to_owned()));
+        }
+    }
+}
+
+async fn run_step(
+    call: &Call,
+    path: DavPath,
+    step: Result<Step>,
+) -> (DavPath, Result<Option<u64>>) {
+    match step {
+        Ok(step) => (path, step.run(call).await),
+        Err(error) => (path, Err(error)),
+    }
+}

@@ -1,0 +1,140 @@
+//! COPY and MOVE.
+//!
+//! The target is never deleted first. A file replaces a file in one command, which keeps the
+//! target's history. What else the target held is deleted only after everything has arrived.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::Kind;
+use protocol::api::dav::{DavPath, Properties};
+use protocol::metadata::Precondition;
+use protocol::metadata::policy::Action;
+
+use super::call::{Call, DavRequest, Depth, View};
+use super::conditions::unchanged;
+use super::error::{DavError, Result};
+use super::members::{self, Job, Report, Step};
+use super::{folder, put};
+use crate::common::auth::GUARDED;
+
+/// What is written.
+enum Work {
+    File(Box<Step>),
+    Members(Job),
+    /// A folder without its members.
+    Marker,
+}
+
+struct Plan {
+    source: DavPath,
+    target: DavPath,
+    work: Work,
+    /// The properties of the target's marker, if no member creates the folder.
+    properties: Properties,
+    /// What has the target's name now.
+    replaced: Option<DavPath>,
+    /// Deletes a file that a folder replaces.
+    removal: Option<Step>,
+    implicit_parent: Option<DavPath>,
+}
+
+pub(super) async fn serve(call: Call) -> Result<Response> {
+    let Plan { source, target, work, properties, replaced, removal, implicit_parent } =
+        call.read(GUARDED, plan).await?;
+    let replaced_folder = replaced.as_ref().filter(|path| path.is_folder());
+    if let Some(old) = replaced_folder {
+        members::check(&call, old, &Job::DELETE_ALL).await?;
+    }
+    let mut report = Report::default();
+    match work {
+        Work::File(step) => report.record(source, step.run(&call).await),
+        Work::Members(job) => {
+            members::check(&call, &source, &job).await?;
+            members::run(&call, &source, &job, &mut report).await;
+        }
+        Work::Marker => {}
+    }
+    if target.is_folder() && report.first_version.is_none() && !report.has_failed() {
+        let written = put::empty(&call, &target, properties, Precondition::default()).await?;
+        report.record(target.clone(), Ok(Some(written.version)));
+    }
+    if let Some(before) = report.first_version.filter(|_| !report.has_failed()) {
+        if let Some(old) = replaced_folder {
+            members::run(&call, old, &Job::Delete { before }, &mut report).await;
+        } else if let Some(step) = removal {
+            report.record(target.as_file(), step.run(&call).await);
+        }
+    }
+    folder::keep(&call, implicit_parent).await;
+    report.respond(if replaced.is_some() { StatusCode::NO_CONTENT } else { StatusCode::CREATED })
+}
+
+fn plan(view: &View<'_>) -> Result<Plan> {
+    let request = view.request;
+    let (destination, may_overwrite) = destination(request)?;
+    let is_move = request.method == "MOVE";
+    let from = view.tree(&request.path)?;
+    let source = from.get(&request.path)?;
+    if source.path.key().is_empty() {
+        return Err(DavError::new(Kind::Denied, "a bucket cannot be copied, moved or renamed"));
+    }
+    if is_move {
+        from.check(Action::DeleteObject, &source)?;
+    }
+    let is_folder = source.path.is_folder();
+    let target = if is_folder { destination.as_folder() } else { destination.as_file() };
+    let to = view.tree_for_write(&target)?;
+    if target.overlaps(&source.path) {
+        let detail = "the source and the destination are the same, or one contains the other";
+        return Err(DavError::new(Kind::Denied, detail));
+    }
+    let replaced = to.occupant(&target)?;
+    let from_precondition = view.check_conditions(Some(&source))?;
+    if replaced.is_some() && !may_overwrite {
+        return Err(DavError::new(
+            Kind::Precondition,
+            format!("{target} exists and Overwrite is F"),
+        ));
+    }
+    let work = match (is_folder, request.depth()?) {
+        (false, _) => {
+            let to_precondition = match !may_overwrite || request.if_header.tests_etag() {
+                true => unchanged(replaced.as_ref()),
+                false => Precondition::default(),
+            };
+            let (from, to) = ((&source.path, from_precondition), (&target, to_precondition));
+            Work::File(Box::new(Step::transfer(view, is_move, from, to)?))
+        }
+        (true, Depth::Infinity) => {
+            let precondition =
+                if replaced.is_some() { Precondition::default() } else { Precondition::absent() };
+            Work::Members(Job::Transfer { target: target.clone(), is_move, precondition })
+        }
+        (true, Depth::Zero) if !is_move => Work::Marker,
+        (true, Depth::Zero | Depth::One) => {
+            return Err(DavError::new(Kind::Invalid, "Depth must be infinity, or 0 for a copy"));
+        }
+    };
+    let removal = match &replaced {
+        Some(old) if is_folder && !old.path.is_folder() => {
+            Some(Step::delete(view, &old.path, unchanged(Some(old)))?)
+        }
+        Some(_) | None => None,
+    };
+    let implicit_parent = folder::implicit_parent(&from, &source.path)?.filter(|_| is_move);
+    let (properties, replaced) = (source.properties, replaced.map(|old| old.path));
+    Ok(Plan { source: source.path, target, work, properties, replaced, removal, implicit_parent })
+}
+
+/// Parses `Destination` and `Overwrite`.
+fn destination(request: &DavRequest) -> Result<(DavPath, bool)> {
+    let invalid = |detail: &str| DavError::new(Kind::Invalid, detail);
+    let url = request.header("destination")?.ok_or_else(|| invalid("Destination is required"))?;
+    let path = DavPath::parse(url)
+        .map_err(|fault| DavError::Fault(fault).with_kind(Kind::NotFound, Kind::Denied))?;
+    match request.header("overwrite")? {
+        Some("T" | "t") | None => Ok((path, true)),
+        Some("F" | "f") => Ok((path, false)),
+        Some(_) => Err(invalid("Overwrite must be T or F")),
+    }
+}

@@ -1,0 +1,49 @@
+//! The permission checks of native reads.
+
+use protocol::Fault;
+use protocol::metadata::policy::{Operation, Rights};
+use protocol::metadata::{BucketName, Principal, Source, SourceError};
+
+use super::missing;
+use crate::common::Api;
+use crate::common::auth::Caller;
+use crate::common::problem::Failure;
+use node_peer::meta::Freshness;
+
+/// Why a query in a bucket ended early.
+pub(super) enum Stop {
+    Refused(Failure),
+    Unreadable(SourceError),
+}
+
+impl From<SourceError> for Stop {
+    fn from(error: SourceError) -> Self {
+        Self::Unreadable(error)
+    }
+}
+
+/// Checks an operation in a visible bucket.
+pub(super) fn check(rights: &Rights, operation: &Operation<'_>) -> Result<(), Stop> {
+    rights.check(operation).map_err(|refusal| Stop::Refused(Fault::from(refusal).into()))
+}
+
+/// Runs a query with the caller's rights in a bucket. A hidden bucket is reported as missing.
+pub(super) async fn in_bucket<T: Send + 'static>(
+    api: &Api,
+    caller: &Caller,
+    (name, freshness): (&BucketName, Freshness),
+    query: impl Fn(&dyn Source, &Rights) -> Result<T, Stop> + Clone + Send + Sync + 'static,
+) -> Result<T, Failure> {
+    let (name, principal): (_, Principal) = (name.clone(), caller.principal.clone());
+    let read = move |state: &dyn Source| {
+        let Some(rights) = principal.visible(state, &name)? else {
+            return Ok(Err(missing::bucket(&name)));
+        };
+        match query(state, &rights) {
+            Ok(found) => Ok(Ok(found)),
+            Err(Stop::Refused(failure)) => Ok(Err(failure)),
+            Err(Stop::Unreadable(error)) => Err(error),
+        }
+    };
+    api.node.meta().read(freshness, read).await?
+}

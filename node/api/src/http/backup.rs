@@ -1,0 +1,57 @@
+//! `/api/v1/cluster/backup`: streams a snapshot of the metadata.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use futures::stream;
+use protocol::{Fault, api};
+use tokio::sync::mpsc;
+
+use crate::common::auth::Caller;
+use crate::common::problem::Failure;
+use crate::common::{Api, Services};
+use node_peer::env::Env;
+
+/// How long a client may stall before its backup is abandoned.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
+///
+/// It contains no blocks, but does contain the catalog signing key. Requires an administrator.
+#[utoipa::path(get, path = "/api/v1/cluster/backup", responses(
+    (status = 200, body = String, content_type = "application/octet-stream"), (status = 429, body = api::Problem)))]
+pub(super) async fn download(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+) -> Result<Response, Failure> {
+    caller.must_be_admin()?;
+    let slot = Arc::clone(&services.backups).try_acquire_owned().map_err(|_| {
+        Fault::busy("this peer is already serving a backup", Duration::from_secs(5))
+    })?;
+    let mut backup = api.node.meta().backup().await?;
+    let (sender, mut receiver) = mpsc::channel(1);
+    let env = api.node.env().clone();
+    // A task of its own can time out while the connection is not being polled.
+    api.node.env().spawn("backup", async move {
+        let _slot = slot;
+        while let Some(chunk) = backup.next().await.transpose() {
+            let has_failed = chunk.is_err();
+            let sent = env.within(STALL_TIMEOUT, sender.send(chunk)).await;
+            if has_failed || !matches!(sent, Some(Ok(()))) {
+                return;
+            }
+        }
+    });
+    let body = Body::from_stream(stream::poll_fn(move |context| receiver.poll_recv(context)));
+    let headers = [
+        (header::CONTENT_TYPE, "application/octet-stream"),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"metadata.backup\""),
+    ];
+    Ok((headers, body).into_response())
+}

@@ -1,0 +1,228 @@
+//! `/api/v1/buckets`: buckets, their quotas and their storage classes.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::{Extension, Json};
+use protocol::erasure::StorageClass;
+use protocol::metadata::policy::Rights;
+use protocol::metadata::{
+    AccessOp, BucketName, BucketSetting, ClassOp, Op, RequestId, SettingOp, Source, UserName,
+};
+use protocol::{Fault, Kind, api};
+
+use super::{PAGE_MAX, access, acl, classes, info, limit_of, named, proposed, request_id};
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+use crate::common::{Api, Services};
+use node_peer::meta::Freshness;
+use node_peer::objects::{dry_run, propose};
+
+/// Lists the buckets that the caller can see, sorted by name.
+#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketInfoList)),
+    params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
+pub(super) async fn list(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::BucketInfoList>, Failure> {
+    let mut params = Params::new(query);
+    let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
+    let limit = limit_of(&mut params)?;
+    let read = move |state: &dyn Source| {
+        let found = caller.principal.listed_buckets(state, after.as_ref(), limit)?;
+        found.iter().map(|found| info::bucket(state, found, false)).collect::<Result<Vec<_>, _>>()
+    };
+    let mut found = api.node.meta().read(GUARDED, read).await?;
+    classes::explain_waits(&api, &services, &mut found).await?;
+    let next =
+        found.last().filter(|_| found.len() == limit).map(|last| last.details.bucket.name.clone());
+    debug_assert!(limit <= PAGE_MAX);
+    Ok(Json(api::BucketInfoList { buckets: found, next }))
+}
+
+/// Returns a bucket's settings, usage and conversion progress.
+#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketInfo)))]
+pub(super) async fn show(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(name): Path<String>,
+) -> Result<Json<api::BucketInfo>, Failure> {
+    bucket(&api, &services, caller, named(BucketName::new(&name))?).await.map(Json)
+}
+
+/// Creates a bucket.
+///
+/// If the class or another setting is refused, no bucket is created.
+#[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketRequest,
+    responses((status = 201, body = api::BucketInfo)))]
+pub(super) async fn create(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Option<Json<api::BucketRequest>>,
+) -> Result<(StatusCode, Json<api::BucketInfo>), Failure> {
+    let name = named(BucketName::new(&name))?;
+    let request = request_id(&api, &headers)?;
+    let mut ops = vec![Op::CreateBucket { name: name.clone() }];
+    if let Some(Json(mut set)) = body {
+        // A new bucket is replicated already, at every feature level.
+        set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
+        if set != api::BucketRequest::default() {
+            ops.extend(setting_ops(&name, set)?);
+        }
+    }
+    let mut ops = checked(&api, &caller, request, ops).await?.into_iter();
+    let meta = caller.meta(&api);
+    let run = |op| propose(&meta, request, op, caller.actor());
+    if let Some(create) = ops.next() {
+        run(create).await?;
+    }
+    for op in ops {
+        let Err(fault) = run(op).await else { continue };
+        // The cluster changed after the check. A bucket that has been written to meanwhile stays.
+        if fault.kind == Kind::Conflict {
+            run(Op::RemoveBucket { name: name.clone() }).await.ok();
+        }
+        return Err(fault.into());
+    }
+    Ok((StatusCode::CREATED, Json(bucket(&api, &services, caller, name).await?)))
+}
+
+/// Returns the commands of one request, unless the cluster would reject any of them.
+async fn checked(
+    api: &Api,
+    caller: &Caller,
+    request: RequestId,
+    ops: Vec<Op>,
+) -> Result<Vec<Op>, Fault> {
+    if ops.len() > 1 {
+        dry_run(&caller.meta(api), request, &ops, &caller.actor()).await?;
+    }
+    Ok(ops)
+}
+
+/// Updates a bucket's owner, quotas, version limit, trash period or storage class.
+///
+/// A new class converts the existing data in the background. If the class or another setting is
+/// refused, nothing changes.
+#[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::BucketRequest,
+    responses((status = 200, body = api::BucketInfo)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(set): Json<api::BucketRequest>,
+) -> Result<Json<api::BucketInfo>, Failure> {
+    let name = named(BucketName::new(&name))?;
+    let request = request_id(&api, &headers)?;
+    for op in checked(&api, &caller, request, setting_ops(&name, set)?).await? {
+        propose(&caller.meta(&api), request, op, caller.actor()).await?;
+    }
+    bucket(&api, &services, caller, name).await.map(Json)
+}
+
+/// Removes an empty bucket.
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}", responses((status = 204)))]
+pub(super) async fn remove(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let name = named(BucketName::new(&name))?;
+    proposed(&api, &caller, &headers, Op::RemoveBucket { name }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Makes a bucket public, including the objects that are added later.
+///
+/// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
+/// owner or an administrator.
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
+pub(super) async fn publish(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<api::BucketInfo>, Failure> {
+    set_public(&api, &services, caller, &name, &headers, true).await
+}
+
+/// Makes a public bucket private at once.
+///
+/// Also removes the bucket's `public-read` ACL. Objects that are public individually stay public.
+/// Requires the bucket's owner or an administrator.
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
+pub(super) async fn unpublish(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<Json<api::BucketInfo>, Failure> {
+    set_public(&api, &services, caller, &name, &headers, false).await
+}
+
+async fn set_public(
+    api: &Api,
+    services: &Services,
+    caller: Caller,
+    name: &str,
+    headers: &HeaderMap,
+    public: bool,
+) -> Result<Json<api::BucketInfo>, Failure> {
+    let name = named(BucketName::new(name))?;
+    let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
+    proposed(api, &caller, headers, op).await?;
+    if !public {
+        acl::revoke_bucket(api, &caller, &name).await?;
+    }
+    bucket(api, services, caller, name).await.map(Json)
+}
+
+/// Returns the commands that apply `set`. The class comes first, because a change of the cluster can
+/// still make it fail after the check.
+fn setting_ops(name: &BucketName, mut set: api::BucketRequest) -> Result<Vec<Op>, Failure> {
+    let mut ops = Vec::new();
+    if let Some(class) = set.class.take() {
+        ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));
+    }
+    if let Some(period) = set.keep_deleted_ms.take() {
+        let setting = BucketSetting::KeepDeleted((period > 0).then_some(period));
+        ops.push(Op::Setting(SettingOp::Bucket { name: name.clone(), setting }));
+    }
+    if !ops.is_empty() && set == api::BucketRequest::default() {
+        return Ok(ops);
+    }
+    ops.push(Op::SetBucket {
+        name: name.clone(),
+        owner: set.owner.map(|owner| named(UserName::new(&owner))).transpose()?,
+        // 0 removes a limit.
+        keep_versions: set.keep_versions.map(|count| (count > 0).then_some(count)),
+        quota_bytes: set.quota_bytes.map(|bytes| (bytes > 0).then_some(bytes)),
+        quota_objects: set.quota_objects.map(|count| (count > 0).then_some(count)),
+    });
+    Ok(ops)
+}
+
+async fn bucket(
+    api: &Api,
+    services: &Services,
+    caller: Caller,
+    name: BucketName,
+) -> Result<api::BucketInfo, Failure> {
+    let read = |state: &dyn Source, rights: &Rights| Ok(info::bucket(state, rights, true)?);
+    let mut found = access::in_bucket(api, &caller, (&name, Freshness::Latest), read).await?;
+    classes::explain_waits(api, services, std::slice::from_mut(&mut found)).await?;
+    Ok(found)
+}

@@ -1,0 +1,59 @@
+//! `/api/v1/classes`: what each storage class would give, and why a conversion waits.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use protocol::Fault;
+use protocol::api::{self, ClassFacts, ClassPreview};
+use protocol::erasure::{Coding, StorageClass};
+use protocol::metadata::{FeatureLevel, Source, query};
+
+use crate::common::auth::GUARDED;
+use crate::common::problem::Failure;
+use crate::common::{Api, Services};
+use node_peer::meta::Freshness;
+
+/// Lists the storage classes, each with its overhead and the losses that it would tolerate.
+///
+/// A class that this cluster cannot use has the reason in `refusal`.
+#[utoipa::path(get, path = "/api/v1/classes", responses((status = 200, body = api::ClassList)))]
+pub(super) async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::ClassList>, Failure> {
+    let read = |state: &dyn Source| {
+        let layout = query::layout(state)?;
+        let too_old = query::level(state)?.require(FeatureLevel::DATA_SAFETY).err();
+        let mut classes = vec![ClassPreview::new(&layout, StorageClass::Replicated, None)];
+        for class in Coding::all().map(StorageClass::Coded) {
+            let refusal = match &too_old {
+                Some(fault) => Some(fault.detail.clone()),
+                None => query::check_class(state, class)?.err().map(|it| it.to_string()),
+            };
+            classes.push(ClassPreview::new(&layout, class, refusal));
+        }
+        Ok(api::ClassList { classes })
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
+}
+
+/// Fills in what the buckets' conversions wait for.
+pub(super) async fn explain_waits(
+    api: &Api,
+    services: &Services,
+    buckets: &mut [api::BucketInfo],
+) -> Result<(), Fault> {
+    if buckets.iter().all(|bucket| bucket.conversion.is_none()) {
+        return Ok(());
+    }
+    let facts = api.node.meta().read(Freshness::Local, ClassFacts::read).await?;
+    // Only the members themselves know whether they are full.
+    let report = services.monitor.status().await?;
+    for bucket in buckets {
+        if let Some(conversion) = &mut bucket.conversion
+            && conversion.pending_versions > 0
+            && let Ok(class) = bucket.class.parse()
+        {
+            conversion.waiting_for = facts.waiting_for(class, &report.status.peers);
+        }
+    }
+    Ok(())
+}

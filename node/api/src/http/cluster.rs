@@ -1,0 +1,220 @@
+//! `/api/v1/cluster`: members and join tickets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use protocol::api;
+use protocol::metadata::{Label, Member, MemberState, Op, Outcome, Source, TicketState, query};
+use protocol::topology::Zone;
+use protocol::{Fault, Kind, PeerId, WallTime};
+
+use super::{PAGE_MAX, documents, id_of, named, proposed};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+use crate::monitor::cluster;
+use node_peer::cluster::removal;
+use node_peer::env::Env;
+use node_peer::meta::Freshness;
+
+/// The default lifetime of a join ticket.
+const TICKET_VALID: Duration = Duration::from_secs(24 * 3600);
+
+/// The longest lifetime, so that a forgotten ticket cannot admit a peer years later.
+const TICKET_VALID_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// How long one request waits for a drain. The client repeats it to wait longer.
+const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
+
+/// The poll interval while waiting for a drain.
+const DRAIN_LOOK: Duration = Duration::from_millis(200);
+
+/// Returns the cluster and its members, as this peer sees them.
+#[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = api::Cluster)))]
+pub(super) async fn show(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
+    Ok(Json(cluster(&api.node).await?))
+}
+
+/// Lists the members. Alias of `GET /api/v1/cluster`.
+#[utoipa::path(get, path = "/api/v1/cluster/peers", responses((status = 200, body = api::Cluster)))]
+pub(super) async fn peers(State(api): State<Arc<Api>>) -> Result<Json<api::Cluster>, Failure> {
+    Ok(Json(cluster(&api.node).await?))
+}
+
+/// Looks up a member by the peer id in a request path.
+async fn member(api: &Api, peer: &str) -> Result<Member, Failure> {
+    let peer = named(peer.parse::<PeerId>())?;
+    let read = move |state: &dyn Source| query::member_of(state, peer);
+    api.node.meta().read(Freshness::Latest, read).await?.ok_or_else(|| {
+        Failure(Fault::new(Kind::NotFound, format!("peer {peer} is not a member of this cluster")))
+    })
+}
+
+async fn shown(api: &Api, peer: PeerId) -> Result<api::Peer, Failure> {
+    let id = peer.to_string();
+    let found = cluster(&api.node).await?.peers.into_iter().find(|peer| peer.peer_id == id);
+    found.ok_or_else(|| Failure(Fault::new(Kind::NotFound, format!("peer {peer} was removed"))))
+}
+
+/// Updates a peer's zone or capacity.
+///
+/// Requires an administrator.
+#[utoipa::path(patch, path = "/api/v1/cluster/peers/{id}", request_body = api::SetPeer,
+    responses((status = 200, body = api::Peer)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    Json(set): Json<api::SetPeer>,
+) -> Result<Json<api::Peer>, Failure> {
+    let member = member(&api, &id).await?;
+    let zone = match set.zone {
+        Some(name) => Some(
+            Zone::new(&name)
+                .ok_or_else(|| Failure::invalid(format!("{name:?} is not a valid zone name")))?,
+        ),
+        None => None,
+    };
+    let (raft_id, capacity_bytes) = (member.raft_id, set.capacity);
+    let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
+    proposed(&api, &caller, &headers, op).await?;
+    shown(&api, member.peer).await.map(Json)
+}
+
+/// Removes a peer from the cluster.
+///
+/// The peer is disconnected at once, and can rejoin only with an empty data directory and a new
+/// ticket. Fails if the cluster would lose quorum. An online peer must be drained first, unless
+/// `force` is set. Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/cluster/peers/{id}", params(("force" = Option<bool>, Query)),
+    responses((status = 204)))]
+pub(super) async fn remove(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let mut params = Params::new(query);
+    let force = params.flag("force")?.unwrap_or(false);
+    caller.must_be_admin()?;
+    let member = member(&api, &id).await?;
+    let op = removal(api.node.membership(), &member, force).await?;
+    proposed(&api, &caller, &headers, op).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Moves a peer's blocks to other peers.
+///
+/// Responds with 202 while draining, and with 200 once the peer can be removed. Requires an
+/// administrator.
+#[utoipa::path(post, path = "/api/v1/cluster/peers/{id}/drain", params(("wait_ms" = Option<u64>, Query)),
+    responses((status = 200, body = api::Peer), (status = 202, body = api::Peer)))]
+pub(super) async fn drain(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
+) -> Result<(StatusCode, Json<api::Peer>), Failure> {
+    let mut params = Params::new(query);
+    let wait = params.parse("wait_ms", "a number of milliseconds")?.map(Duration::from_millis);
+    caller.must_be_admin()?;
+    let member = member(&api, &id).await?;
+    if member.state == MemberState::Active {
+        proposed(&api, &caller, &headers, Op::Drain { raft_id: member.raft_id }).await?;
+    }
+    let env = api.node.env();
+    let until = env.now().after(wait.unwrap_or_default().min(DRAIN_WAIT_MAX));
+    loop {
+        let peer = shown(&api, member.peer).await?;
+        if peer.drained {
+            return Ok((StatusCode::OK, Json(peer)));
+        }
+        if env.now() >= until {
+            return Ok((StatusCode::ACCEPTED, Json(peer)));
+        }
+        env.sleep_until(env.now().after(DRAIN_LOOK)).await;
+    }
+}
+
+/// Creates a join ticket.
+///
+/// Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/cluster/invites", request_body = api::CreateInvite,
+    responses((status = 201, body = api::Invited)))]
+pub(super) async fn invite(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    body: Option<Json<api::CreateInvite>>,
+) -> Result<(StatusCode, Json<api::Invited>), Failure> {
+    let Json(create) = body.unwrap_or_default();
+    let valid = create.valid_ms.map_or(TICKET_VALID, Duration::from_millis);
+    if valid.is_zero() || valid > TICKET_VALID_MAX {
+        let days = TICKET_VALID_MAX.as_secs() / 86_400;
+        return Err(Failure::invalid(format!(
+            "valid_ms must be between 1 millisecond and {days} days"
+        )));
+    }
+    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
+    let expires = WallTime::from_unix_millis(api.node.env().wall().as_unix_millis() + valid_ms);
+    let (secret, ticket) = api.node.new_ticket(expires)?;
+    let label = named(Label::new(&create.label))?;
+    let op = Op::Invite { secret_hash: protocol::invite::secret_hash(&secret), expires, label };
+    let Outcome::Invited { id } = proposed(&api, &caller, &HeaderMap::new(), op).await? else {
+        return Err(documents::unexpected_outcome().into());
+    };
+    let expires = documents::time_text(expires);
+    let invited = api::Invited { id: id.to_string(), ticket: ticket.to_text(), expires };
+    Ok((StatusCode::CREATED, Json(invited)))
+}
+
+/// Creates a join ticket. Alias of `POST /api/v1/cluster/invites`.
+///
+/// Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/cluster/peers", request_body = api::CreateInvite,
+    responses((status = 201, body = api::Invited)))]
+pub(super) async fn add(
+    api: State<Arc<Api>>,
+    caller: Caller,
+    body: Option<Json<api::CreateInvite>>,
+) -> Result<(StatusCode, Json<api::Invited>), Failure> {
+    invite(api, caller, body).await
+}
+
+/// Lists the valid join tickets.
+///
+/// Requires an administrator.
+#[utoipa::path(get, path = "/api/v1/cluster/invites", responses((status = 200, body = api::Invites)))]
+pub(super) async fn invites(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::Invites>, Failure> {
+    caller.must_be_admin()?;
+    let found =
+        api.node.meta().read(GUARDED, |state| query::tickets(state, None, PAGE_MAX)).await?;
+    let now = api.node.env().wall();
+    let open =
+        found.iter().filter(|ticket| ticket.state == TicketState::Open && ticket.expires > now);
+    Ok(Json(api::Invites { invites: open.map(documents::invite).collect() }))
+}
+
+/// Revokes a join ticket.
+///
+/// Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/cluster/invites/{id}", responses((status = 204)))]
+pub(super) async fn withdraw(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = Op::RevokeTicket { id: id_of(&id, "a ticket")? };
+    proposed(&api, &caller, &headers, op).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,178 @@
+//! `/api/v1/grants`: access to buckets for users who do not own them, and for groups.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use protocol::Fault;
+use protocol::api::{self, GROUP_PREFIX, GrantAccess};
+use protocol::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupName, GroupOp};
+use protocol::metadata::policy::Action;
+use protocol::metadata::{
+    Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, SourceError, UserName,
+    query,
+};
+
+use super::groups::group_name;
+use super::{named, proposed};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+
+/// Who holds a grant. The API writes a group as `@NAME`.
+#[derive(Clone, PartialEq, Eq)]
+enum Grantee {
+    User(UserName),
+    Group(GroupName),
+}
+
+impl Grantee {
+    fn parse(text: &str) -> Result<Self, Failure> {
+        match text.strip_prefix(GROUP_PREFIX) {
+            Some(name) => group_name(name).map(Self::Group),
+            None => named(UserName::new(text)).map(Self::User),
+        }
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Self::User(user) => user.to_string(),
+            Self::Group(group) => format!("{GROUP_PREFIX}{group}"),
+        }
+    }
+}
+
+/// Lists the grants on a bucket, or of a user or a group (`user=@GROUP`).
+///
+/// With `bucket`, requires its owner or an administrator. Otherwise lists the caller's own grants;
+/// only an administrator can name another `user`. Without `bucket`, a user's grants include those of
+/// their groups.
+#[utoipa::path(get, path = "/api/v1/grants",
+    params(("bucket" = Option<String>, Query), ("user" = Option<String>, Query)),
+    responses((status = 200, body = api::Grants)))]
+pub(super) async fn list(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::Grants>, Failure> {
+    let mut params = Params::new(query);
+    let bucket = params.take("bucket")?.map(|text| named(BucketName::new(&text))).transpose()?;
+    let grantee = params.take("user")?.map(|text| Grantee::parse(&text)).transpose()?;
+    let own = Grantee::User(caller.user().name.clone());
+    if bucket.is_none() && grantee.as_ref().is_some_and(|grantee| *grantee != own) {
+        caller.must_be_admin()?;
+    }
+    let read = move |state: &dyn Source| {
+        let Some(bucket) = &bucket else { return held_by(state, grantee.as_ref().unwrap_or(&own)) };
+        let rights = caller.principal.rights(state, bucket)?;
+        let rights = rights.ok_or_else(|| Refusal::NoBucket { bucket: bucket.clone() });
+        let allowed = rights.and_then(|rights| rights.check_owner(Action::GetBucketAcl));
+        let mut grants = given_on(state, bucket)?;
+        grants.retain(|grant| grantee.as_ref().is_none_or(|only| only.text() == grant.user));
+        Ok(allowed.map(|()| grants))
+    };
+    let mut grants = api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
+    grants.sort_by(|one, other| (&one.bucket, &one.user).cmp(&(&other.bucket, &other.user)));
+    Ok(Json(api::Grants { grants }))
+}
+
+fn given_on(state: &dyn Source, bucket: &BucketName) -> Result<Vec<api::Grant>, SourceError> {
+    let mut grants: Vec<_> = query::grants_on(state, bucket)?.into_iter().map(of_user).collect();
+    for (group, access) in accounts::query::grants_on(state, bucket)? {
+        grants.push(document(bucket, &Grantee::Group(group), access));
+    }
+    Ok(grants)
+}
+
+fn held_by(
+    state: &dyn Source,
+    grantee: &Grantee,
+) -> Result<Result<Vec<api::Grant>, Refusal>, SourceError> {
+    let (mut grants, mut groups) = (Vec::new(), Vec::new());
+    match grantee {
+        Grantee::User(user) => {
+            if query::user(state, user)?.is_none() {
+                return Ok(Err(Refusal::NoUser { user: user.clone() }));
+            }
+            grants.extend(query::grants_of(state, user)?.into_iter().map(of_user));
+            groups.extend(accounts::query::groups_of(state, user)?);
+        }
+        Grantee::Group(group) => {
+            if accounts::query::group(state, group)?.is_none() {
+                return Ok(Err(AccountRefusal::NoGroup(group.clone()).into()));
+            }
+            groups.push(group.clone());
+        }
+    }
+    for group in &groups {
+        for GroupGrant { bucket, group, access } in accounts::query::grants_of(state, group)? {
+            grants.push(document(&bucket, &Grantee::Group(group), access));
+        }
+    }
+    Ok(Ok(grants))
+}
+
+/// Gives a user, or a group written as `@GROUP`, read or write access to a bucket.
+///
+/// Replaces their earlier grant. Requires the bucket's owner or an administrator.
+#[utoipa::path(put, path = "/api/v1/grants/{bucket}/{user}", request_body = api::SetGrant,
+    responses((status = 200, body = api::GrantDetails)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path((bucket, user)): Path<(String, String)>,
+    headers: HeaderMap,
+    Json(set): Json<api::SetGrant>,
+) -> Result<Json<api::GrantDetails>, Failure> {
+    let (bucket, grantee) = (named(BucketName::new(&bucket))?, Grantee::parse(&user)?);
+    let access = match set.access {
+        GrantAccess::Read => Access::Read,
+        GrantAccess::Write => Access::Write,
+    };
+    let grant = document(&bucket, &grantee, access);
+    let op = match grantee.clone() {
+        Grantee::User(user) => Op::Access(AccessOp::Grant(Grant { bucket, user, access })),
+        Grantee::Group(group) => Op::Group(GroupOp::Grant(GroupGrant { bucket, group, access })),
+    };
+    proposed(&api, &caller, &headers, op).await?;
+    let mut unrestricted = false;
+    if let Grantee::User(user) = grantee {
+        let read = move |state: &dyn Source| Principal::named(state, &user);
+        let found = api.node.meta().read(GUARDED, read).await?;
+        unrestricted = found.is_some_and(|user| !user.is_restricted());
+    }
+    Ok(Json(api::GrantDetails { grant, unrestricted }))
+}
+
+/// Revokes the grant of a user or a group on a bucket.
+///
+/// Requires the bucket's owner or an administrator.
+#[utoipa::path(delete, path = "/api/v1/grants/{bucket}/{user}", responses((status = 204)))]
+pub(super) async fn revoke(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path((bucket, user)): Path<(String, String)>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let op = match Grantee::parse(&user)? {
+        Grantee::User(user) => Op::Access(AccessOp::Revoke { bucket, user }),
+        Grantee::Group(group) => Op::Group(GroupOp::Revoke { bucket, group }),
+    };
+    proposed(&api, &caller, &headers, op).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn of_user(Grant { bucket, user, access }: Grant) -> api::Grant {
+    document(&bucket, &Grantee::User(user), access)
+}
+
+fn document(bucket: &BucketName, grantee: &Grantee, access: Access) -> api::Grant {
+    let access = match access {
+        Access::Read => GrantAccess::Read,
+        Access::Write | Access::Manage => GrantAccess::Write,
+    };
+    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access }
+}

@@ -1,0 +1,76 @@
+//! Not-found errors that say which part of a name is missing: the bucket, the key or the version.
+//!
+//! A bucket that is hidden from the caller is reported as missing.
+
+use protocol::metadata::policy::{Action, Operation, Rights};
+use protocol::metadata::{
+    BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query,
+};
+use protocol::{Fault, Kind};
+
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::problem::Failure;
+use node_peer::meta::Freshness;
+
+pub(super) fn bucket(name: &BucketName) -> Failure {
+    not_found(format!("bucket {name} does not exist"))
+}
+
+/// Explains why a read found no object, or not the requested version.
+pub(super) async fn object(
+    api: &Api,
+    caller: &Caller,
+    name: &ObjectName,
+    version: Option<u64>,
+) -> Failure {
+    let (name, principal) = (name.clone(), caller.principal.clone());
+    let explain = move |state: &dyn Source| {
+        let Some(rights) = principal.visible(state, &name.bucket)? else {
+            return Ok(bucket(&name.bucket));
+        };
+        let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
+        let reason = match (newest, version) {
+            (Some(_), Some(version)) => format!("has no version {version}"),
+            (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),
+            (None, None) if is_folder(state, &rights, &name)? => {
+                "does not exist; it is a folder, which `shoal download`, `cp` and `mv` accept with -r".to_owned()
+            }
+            (Some(_), None) | (None, _) => "does not exist".to_owned(),
+        };
+        Ok(not_found(format!("object {}/{} {reason}", name.bucket, name.key)))
+    };
+    api.node.meta().read(GUARDED, explain).await.unwrap_or_else(Failure)
+}
+
+fn is_folder(state: &dyn Source, rights: &Rights, name: &ObjectName) -> Result<bool, SourceError> {
+    let prefix = format!("{}/", name.key.as_str().trim_end_matches('/'));
+    if !rights.allows(&Operation::listing(Action::ListBucket, &prefix, None)) {
+        return Ok(false);
+    }
+    let first = ListQuery { prefix, limit: 1, ..ListQuery::default() };
+    Ok(!query::list(state, &name.bucket, &first)?.objects.is_empty())
+}
+
+/// Replaces the not-found error of a write if the whole bucket is missing.
+pub(super) async fn check_bucket<T>(
+    api: &Api,
+    caller: &Caller,
+    name: &BucketName,
+    result: Result<T, Failure>,
+) -> Result<T, Failure> {
+    if matches!(&result, Err(Failure(fault)) if fault.kind == Kind::NotFound) {
+        let (wanted, user) = (name.clone(), caller.user().clone());
+        // The caller of a write may have been loaded from stale state.
+        let read =
+            move |state: &dyn Source| Principal::of(state, user.clone())?.visible(state, &wanted);
+        if let Ok(None) = api.node.meta().read(Freshness::Latest, read).await {
+            return Err(bucket(name));
+        }
+    }
+    result
+}
+
+fn not_found(detail: String) -> Failure {
+    Failure(Fault::new(Kind::NotFound, detail))
+}

@@ -1,0 +1,316 @@
+//! The native HTTP API, and the routers that serve it with the other front ends.
+//! `protocol::api` defines the JSON types.
+
+mod access;
+mod acl;
+mod audit;
+mod backup;
+mod block_reuse;
+mod blocks;
+mod browser_sessions;
+mod bucket_settings;
+mod buckets;
+mod catalog;
+mod changes;
+mod classes;
+mod cluster;
+mod content;
+mod digest;
+mod documents;
+mod encryption;
+mod fsck;
+mod grants;
+mod groups;
+mod headers;
+mod health;
+mod health_socket;
+mod info;
+mod invitations;
+mod listeners;
+mod listings;
+mod locks;
+mod missing;
+mod objects;
+mod observe;
+mod openapi;
+mod passwords;
+mod public;
+mod queue;
+mod quotas;
+mod repair;
+mod s3_keys;
+mod search;
+mod server;
+mod session;
+mod settings;
+mod shares;
+mod stale;
+mod status;
+mod thumbnails;
+mod trash;
+mod user_metadata;
+mod users;
+mod visitor;
+mod webhooks;
+mod zip;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::http::HeaderMap;
+use axum::middleware;
+use axum::routing::get;
+use axum::{Extension, Router};
+use protocol::api::{Listener, Listeners};
+use protocol::limits::GUEST_RATE;
+use protocol::metadata::{Op, Outcome, RequestId};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::common::Services;
+use super::common::auth::{self, Caller};
+use super::common::params::{self, Params};
+use super::common::problem::{self, Failure};
+use node_peer::objects::{new_request, propose};
+
+pub use super::common::Api;
+pub use health_socket::HealthSocket;
+pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
+
+/// The default and maximum page size of a listing.
+const PAGE_MAX: usize = 1000;
+
+/// Options of [`router_with`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct RouterOptions {
+    /// Bytes per second that public links share.
+    pub guest_rate: u64,
+    /// Whether to serve reads from the local metadata when there is no quorum.
+    pub stale_reads: bool,
+    /// Where the S3 router is served, if it is. `GET listeners` reports this and the next two.
+    pub s3_address: Option<SocketAddr>,
+    /// Where the website router is served, if it is.
+    pub website_address: Option<SocketAddr>,
+    /// Whether those listeners use TLS.
+    pub is_tls: bool,
+}
+
+impl Default for RouterOptions {
+    fn default() -> Self {
+        Self {
+            guest_rate: GUEST_RATE,
+            stale_reads: false,
+            s3_address: None,
+            website_address: None,
+            is_tls: false,
+        }
+    }
+}
+
+/// Returns the routes of the API, with the default options.
+pub fn router(api: Arc<Api>) -> Router {
+    router_with(api, RouterOptions::default())
+}
+
+/// Returns the routes of the API and starts its monitoring tasks.
+pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
+    let services = Arc::new(Services::start(&api, options.guest_rate));
+    stale::apply(native_routes(api, services, Listeners::default()), options)
+}
+
+/// Like [`router_with`], and also returns the router of the S3 API. Both share their request
+/// metrics. Subdomains of `s3_domains` name buckets.
+pub fn routers_with_s3(
+    api: Arc<Api>,
+    options: RouterOptions,
+    s3_domains: &[String],
+) -> (Router, Router) {
+    let Routers { native, s3, .. } = routers(api, options, s3_domains, &[]);
+    (native, s3)
+}
+
+/// The routers of all listeners.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Routers {
+    pub native: Router,
+    pub s3: Router,
+    /// It lets stored pages run scripts, so it must have a listener of its own.
+    pub website: Router,
+}
+
+/// Like [`routers_with_s3`], and also returns the router of websites. `website_domains` and their
+/// subdomains name buckets.
+pub fn routers(
+    api: Arc<Api>,
+    options: RouterOptions,
+    s3_domains: &[String],
+    website_domains: &[String],
+) -> Routers {
+    let services = Arc::new(Services::start(&api, options.guest_rate));
+    let state = (Arc::clone(&api), Arc::clone(&services));
+    let s3 = super::s3::router(&api.node, &services, s3_domains)
+        .layer(middleware::from_fn_with_state(state.clone(), observe::observe_s3));
+    let website = super::s3::website::router(&api, &services, website_domains)
+        .layer(middleware::from_fn_with_state(state, observe::observe_website));
+    let mut listeners = Listeners::default();
+    listeners.s3 = options.s3_address.map(|at| Listener::new(at, options.is_tls, s3_domains));
+    listeners.website =
+        options.website_address.map(|at| Listener::new(at, options.is_tls, website_domains));
+    Routers {
+        native: stale::apply(native_routes(api, services, listeners), options),
+        s3: stale::apply(s3, options),
+        website: stale::apply(website, options),
+    }
+}
+
+fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -> Router {
+    let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+        .routes(routes!(listings::owned))
+        .routes(routes!(listings::list))
+        .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
+        .routes(routes!(listings::versions))
+        .routes(routes!(listings::public_versions))
+        .routes(routes!(content::pins, content::store))
+        .routes(routes!(buckets::list))
+        .routes(routes!(buckets::show, buckets::create, buckets::set, buckets::remove))
+        .routes(routes!(buckets::publish, buckets::unpublish))
+        .merge(bucket_settings::routes())
+        .merge(shares::routes())
+        .merge(trash::routes())
+        .merge(changes::routes())
+        .routes(routes!(classes::list))
+        .routes(routes!(content::read, content::pin, content::set, content::delete))
+        .routes(routes!(content::import))
+        .routes(routes!(blocks::read, blocks::store))
+        .routes(routes!(blocks::begin))
+        .routes(routes!(blocks::end))
+        .routes(routes!(blocks::join))
+        .routes(routes!(block_reuse::look_up))
+        .routes(routes!(thumbnails::read))
+        .routes(routes!(fsck::check))
+        .routes(routes!(search::find))
+        .routes(routes!(catalog::clusters))
+        .routes(routes!(locks::list))
+        .routes(routes!(locks::show, locks::change))
+        .routes(routes!(cluster::set, cluster::remove))
+        .routes(routes!(cluster::drain))
+        .routes(routes!(settings::upgrade))
+        .routes(routes!(settings::set_gc))
+        .routes(routes!(backup::download))
+        .routes(routes!(cluster::invites, cluster::invite))
+        .routes(routes!(cluster::withdraw))
+        .routes(routes!(users::whoami))
+        .routes(routes!(users::list, users::create))
+        .routes(routes!(users::show, users::set, users::remove))
+        .merge(passwords::routes())
+        .merge(invitations::routes())
+        .merge(browser_sessions::routes())
+        .merge(groups::routes())
+        .merge(webhooks::routes())
+        .routes(routes!(quotas::show, quotas::set))
+        .routes(routes!(grants::list))
+        .routes(routes!(grants::set, grants::revoke))
+        .routes(routes!(audit::list))
+        .routes(routes!(users::tokens, users::create_token))
+        .routes(routes!(s3_keys::create))
+        .routes(routes!(users::revoke_token));
+    let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+        .routes(routes!(status::show))
+        .routes(routes!(status::events))
+        .routes(routes!(cluster::show))
+        .routes(routes!(settings::show, settings::set))
+        .routes(routes!(encryption::show, encryption::set))
+        .routes(routes!(listeners::show))
+        .routes(routes!(cluster::peers, cluster::add))
+        .routes(routes!(repair::show))
+        .routes(routes!(repair::scrub))
+        .routes(routes!(repair::collect))
+        .routes(routes!(queue::show))
+        .routes(routes!(queue::retry))
+        .routes(routes!(queue::forget));
+    let session = OpenApiRouter::new()
+        .routes(routes!(session::show, session::create, session::delete))
+        .merge(passwords::anonymous_routes())
+        .merge(invitations::anonymous_routes());
+    let local = middleware::from_fn_with_state(Arc::clone(&api), auth::guard_local);
+    let guard = middleware::from_fn_with_state(Arc::clone(&api), auth::guard);
+    let guarded = described(guarded).route_layer(guard);
+    let (routes, description) = guarded
+        .merge(described(without_quorum).route_layer(local.clone()))
+        .merge(described(session))
+        .routes(routes!(public::read))
+        .merge(zip::routes(&api))
+        .merge(super::gateway::router(&api))
+        .split_for_parts();
+    let description = openapi::document(description);
+    let described = move || {
+        let description = description.clone();
+        async move { openapi::respond(description) }
+    };
+    let watched: Router<Arc<Api>> = Router::new()
+        .route("/healthz", get(health::healthz))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(health::metrics));
+    let watched = if api.private_metrics { watched.route_layer(local.clone()) } else { watched };
+    let described: Router<Arc<Api>> =
+        Router::new().route("/openapi.json", get(described)).route_layer(local);
+    routes
+        .merge(described)
+        .merge(watched)
+        .merge(super::console::router())
+        .merge(visitor::router())
+        .merge(super::dav::router())
+        .fallback(problem::no_such_path)
+        .method_not_allowed_fallback(problem::no_such_method)
+        .layer(middleware::from_fn_with_state(Arc::clone(&api), headers::enforce))
+        .layer(Extension(Arc::clone(&services)))
+        .layer(Extension(Arc::new(listeners)))
+        .layer(middleware::map_response(problem::documented))
+        .layer(tower_http::catch_panic::CatchPanicLayer::custom(problem::panicked))
+        .layer(middleware::from_fn_with_state((Arc::clone(&api), services), observe::observe))
+        .with_state(api)
+}
+
+/// Makes `routes` reject query parameters that their OpenAPI description does not list.
+fn described(routes: OpenApiRouter<Arc<Api>>) -> OpenApiRouter<Arc<Api>> {
+    let described = params::Described::of(routes.get_openapi());
+    routes.route_layer(middleware::from_fn_with_state(described, params::described))
+}
+
+/// Proposes a command for the caller, under the client's request id if it sent one.
+async fn proposed(
+    api: &Api,
+    caller: &Caller,
+    headers: &HeaderMap,
+    op: Op,
+) -> Result<Outcome, Failure> {
+    let request = request_id(api, headers)?;
+    Ok(propose(&caller.meta(api), request, op, caller.actor()).await?)
+}
+
+/// Returns the client's request id, or a random one.
+fn request_id(api: &Api, headers: &HeaderMap) -> Result<RequestId, Failure> {
+    Ok(params::request_id(headers)?.unwrap_or_else(|| new_request(api.node.env())))
+}
+
+/// Converts a parse error to an invalid-request error.
+fn named<T>(read: Result<T, impl std::fmt::Display>) -> Result<T, Failure> {
+    read.map_err(|error| Failure::invalid(error.to_string()))
+}
+
+fn id_of(text: &str, what: &str) -> Result<u64, Failure> {
+    text.parse().map_err(|_| {
+        Failure::invalid(format!("{text:?} is not the id of {what} (a decimal number)"))
+    })
+}
+
+/// Takes the `limit` parameter, capped at [`PAGE_MAX`].
+fn limit_of(params: &mut Params) -> Result<usize, Failure> {
+    match params.parse::<usize>("limit", "a number of rows")? {
+        None => Ok(PAGE_MAX),
+        Some(0) => Err(Failure::invalid("limit must be at least 1")),
+        Some(limit) => Ok(limit.min(PAGE_MAX)),
+    }
+}

@@ -1,0 +1,72 @@
+//! `/api/v1/users/{name}/quota`: a user's storage usage and quota.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use protocol::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
+use protocol::{Fault, api};
+
+use super::{named, proposed};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::problem::Failure;
+use node_peer::meta::Freshness;
+
+/// Returns a user's quota and usage.
+///
+/// Requires that user or an administrator.
+#[utoipa::path(get, path = "/api/v1/users/{name}/quota", responses((status = 200, body = api::QuotaReport)))]
+pub(super) async fn show(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+) -> Result<Json<api::QuotaReport>, Failure> {
+    let user = named(UserName::new(&name))?;
+    if user != caller.user().name {
+        caller.must_be_admin()?;
+    }
+    Ok(Json(report(&api, user, GUARDED).await?))
+}
+
+/// Changes a user's quota.
+///
+/// A limit below the current usage removes nothing, but stops growth. Requires an administrator.
+#[utoipa::path(patch, path = "/api/v1/users/{name}/quota", request_body = api::SetQuota,
+    responses((status = 200, body = api::QuotaReport)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(api::SetQuota { quota_bytes, quota_buckets }): Json<api::SetQuota>,
+) -> Result<Json<api::QuotaReport>, Failure> {
+    caller.must_be_admin()?;
+    let user = named(UserName::new(&name))?;
+    // The state machine would reject the command too, but a retry would get its cached rejection.
+    if report(&api, user.clone(), Freshness::Latest).await?.counting {
+        let detail = "existing data is still being counted after the upgrade; try again shortly";
+        return Err(Fault::busy(detail, Duration::from_secs(1)).into());
+    }
+    let op = QuotaOp::Set { user: user.clone(), bytes: quota_bytes, buckets: quota_buckets };
+    proposed(&api, &caller, &headers, Op::Quota(op)).await?;
+    Ok(Json(report(&api, user, Freshness::Latest).await?))
+}
+
+async fn report(
+    api: &Api,
+    name: UserName,
+    freshness: Freshness,
+) -> Result<api::QuotaReport, Fault> {
+    api.node.meta().require_level(FeatureLevel::DATA_SAFETY).await?;
+    let read = move |state: &dyn Source| {
+        let Some(user) = query::user(state, &name)? else {
+            return Ok(Err(Refusal::NoUser { user: name.clone() }));
+        };
+        let (quota, usage) = (query::user_quota(state, &name)?, query::user_usage(state, &name)?);
+        Ok(Ok(api::QuotaReport::new(&user, quota, usage, query::is_counting_usage(state)?)))
+    };
+    Ok(api.node.meta().read(freshness, read).await??)
+}

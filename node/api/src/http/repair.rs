@@ -1,0 +1,62 @@
+//! `/api/v1/repair`: repair progress, scrubbing and garbage collection.
+
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use protocol::api;
+
+use crate::common::auth::Caller;
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+use crate::common::{Api, Services};
+
+/// Returns repair and scrub progress, and known data loss.
+///
+/// Covers the whole cluster, or only this peer if `own` is set. If a peer does not respond within
+/// two seconds, it is left out and `is_more` is true.
+#[utoipa::path(get, path = "/api/v1/repair", params(("own" = Option<bool>, Query)),
+    responses((status = 200, body = api::RepairReport)))]
+pub(super) async fn show(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::RepairReport>, Failure> {
+    let own = Params::new(query).flag("own")?.unwrap_or(false);
+    let (status, lost_objects) = if own {
+        (api.node.repair_status().await?, api.node.lost_objects())
+    } else {
+        let (status, cluster) =
+            tokio::join!(api.node.repair_status_of_all(), services.monitor.status());
+        (status?, cluster?.status.health.lost_objects)
+    };
+    Ok(Json(api::RepairReport { status, lost_objects }))
+}
+
+/// Starts verifying all blocks on this peer at the maximum scrub rate.
+///
+/// Restarts a pass that is in progress. Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/repair/scrub", responses((status = 202, description = "The scrub has started")))]
+pub(super) async fn scrub(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<StatusCode, Failure> {
+    caller.must_be_admin()?;
+    api.node.begin_scrub().await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+/// Starts garbage collection on every online peer.
+///
+/// Collection also runs automatically. Deleted data is still kept for the grace period. Requires an
+/// administrator.
+#[utoipa::path(post, path = "/api/v1/repair/collect", responses((status = 202, description = "Collection is queued")))]
+pub(super) async fn collect(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<StatusCode, Failure> {
+    caller.must_be_admin()?;
+    api.node.collect().await?;
+    Ok(StatusCode::ACCEPTED)
+}

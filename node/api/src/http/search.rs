@@ -1,0 +1,144 @@
+//! `/api/v1/search`: search over names and tags.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Query, State};
+use protocol::catalog::Reachability;
+use protocol::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol::metadata::Source;
+use protocol::search::Query as SearchQuery;
+use protocol::{WallTime, api};
+
+use super::documents::time_text;
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+use node_peer::env::Env;
+use node_peer::index::{Page, Visible};
+use node_peer::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
+
+/// The default page size.
+const HITS: usize = 20;
+
+/// Searches the local objects that the caller can see, and the published objects of other clusters.
+///
+/// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
+/// `size:>1MB`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or two typos. An
+/// empty `q` matches everything. Set `cluster` to a name or id to search one cluster, or `local` to
+/// search only this one.
+///
+/// A cluster whose catalog exceeds the local quota is queried remotely if it is likely to have good
+/// hits. That takes at most one second and adds at most 100 hits to `total`.
+#[utoipa::path(get, path = "/api/v1/search",
+    params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
+        ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
+    responses((status = 200, body = api::Found)))]
+pub(super) async fn find(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::Found>, Failure> {
+    let mut params = Params::new(query);
+    let text = params.take("q")?.unwrap_or_default();
+    let cluster = params.take("cluster")?;
+    let local = params.flag("local")?.unwrap_or(false);
+    let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(HITS);
+    let after =
+        params.parse::<usize>("after", "the `next` value of the previous page")?.unwrap_or(0);
+    if limit == 0 {
+        return Err(Failure::invalid("limit must be at least 1"));
+    }
+    let parsed = SearchQuery::parse(&text).map_err(|error| Failure::invalid(error.to_string()))?;
+    let scope = match (local, cluster) {
+        (false, None) => Scope::All,
+        (true, None) => Scope::Local,
+        (false, Some(cluster)) => Scope::Cluster(cluster),
+        (true, Some(_)) => {
+            return Err(Failure::invalid("cluster and local cannot be used together"));
+        }
+    };
+    let page = Page { after, limit: limit.min(SEARCH_HITS_MAX) };
+    let begun = api.node.env().now();
+    let read = move |state: &dyn Source| Visible::to(state, &caller.principal);
+    let visible = api.node.meta().read(GUARDED, read).await?;
+    let searched = api.node.search_within(visible, parsed, scope, page).await?;
+    let took = api.node.env().now().since(begun);
+    Ok(Json(document(searched, page, millis(took))))
+}
+
+fn document(searched: Searched, page: Page, took_ms: u64) -> api::Found {
+    let Searched { hits, total, clusters } = searched;
+    let end = page.after + hits.len();
+    let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
+    let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
+    let hit = |FoundHit { document, score, part, marks }: FoundHit| {
+        let part = clusters.get(part);
+        api::Hit {
+            cluster: part.map(|part| part.name.clone()).unwrap_or_default(),
+            cluster_id: part.map(|part| part.cluster.to_string()).unwrap_or_default(),
+            bucket: document.bucket,
+            key: document.key,
+            cid: document.cid,
+            size: document.size,
+            content_type: document.content_type,
+            owner: document.owner,
+            tags: document.tags,
+            modified: time_text(WallTime::from_unix_millis(document.modified_ms)),
+            score,
+            age_ms: part.and_then(|part| part.age).map(millis),
+            marks,
+        }
+    };
+    api::Found {
+        total,
+        next: is_more.then(|| end.to_string()),
+        hits: hits.into_iter().map(hit).collect(),
+        clusters: named.into_iter().map(searched_of).collect(),
+        clusters_total: clusters.len() as u64,
+        took_ms,
+    }
+}
+
+/// Selects the clusters to list in a response. This one and those that had hits or were queried
+/// come first. The list is capped, because anyone can create thousands of clusters.
+fn named(clusters: &[Part], with_hits: BTreeSet<usize>) -> Vec<&Part> {
+    let is_informative = |at: usize, part: &Part| {
+        part.reach.is_none()
+            || with_hits.contains(&at)
+            || matches!(part.asked, Some(QueryOutcome::Answered | QueryOutcome::Late))
+    };
+    let (informative, rest): (Vec<_>, Vec<_>) =
+        clusters.iter().enumerate().partition(|(at, part)| is_informative(*at, part));
+    let mut named: Vec<_> = informative.into_iter().chain(rest).take(SEARCH_CLUSTERS_MAX).collect();
+    named.sort_unstable_by_key(|(at, _)| *at);
+    named.into_iter().map(|(_, part)| part).collect()
+}
+
+fn searched_of(part: &Part) -> api::Searched {
+    let (id, name) = (part.cluster.to_string(), part.name.clone());
+    api::Searched { id, name, age_ms: part.age.map(millis), state: state_of(part) }
+}
+
+/// Returns whether and how a cluster was searched.
+pub(super) fn state_of(part: &Part) -> api::SearchState {
+    match part.asked {
+        Some(QueryOutcome::Answered) => return api::SearchState::Asked,
+        Some(QueryOutcome::Late) => return api::SearchState::Unanswered,
+        Some(QueryOutcome::PassedOver) => return api::SearchState::PassedOver,
+        None => {}
+    }
+    match (part.reach, part.age) {
+        (Some(Reachability::CutOff), _) => api::SearchState::CutOff,
+        (Some(Reachability::TooLarge), _) => api::SearchState::TooLarge,
+        (Some(Reachability::Unreached), _) => api::SearchState::Unreachable,
+        (_, None) => api::SearchState::Building,
+        (_, Some(_)) => api::SearchState::Searched,
+    }
+}
+
+pub(super) fn millis(time: std::time::Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

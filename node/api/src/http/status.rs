@@ -1,0 +1,61 @@
+//! `/api/v1/status` and `/api/v1/events`: the health and load of the cluster.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::sse::{Event, Sse};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use futures::stream;
+use protocol::{Fault, api};
+
+use crate::common::auth::Credential;
+use crate::common::problem::Failure;
+use crate::common::{Api, STREAMS_MAX, Services};
+use crate::monitor::INTERVAL;
+use node_peer::env::Env;
+
+/// Returns the health of the cluster and the load of every peer.
+///
+/// Works without quorum. A snapshot is reused for one second.
+#[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = api::StatusReport)))]
+pub(super) async fn show(
+    Extension(services): Extension<Arc<Services>>,
+) -> Result<Response, Failure> {
+    Ok(Json(&*services.monitor.status().await?).into_response())
+}
+
+/// Streams the cluster status as server-sent events.
+///
+/// Sends a `status` event about once a second, with the JSON of `GET /api/v1/status`. Works without
+/// quorum. The stream ends when the peer stops, the session ends or the token is revoked or expires.
+#[utoipa::path(get, path = "/api/v1/events",
+    responses((status = 200, body = String, content_type = "text/event-stream"), (status = 429, body = api::Problem)))]
+pub(super) async fn events(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    Extension(credential): Extension<Credential>,
+) -> Result<Response, Failure> {
+    let slot = Arc::clone(&services.event_streams).try_acquire_owned().map_err(|_| {
+        let detail = format!(
+            "this peer already serves {STREAMS_MAX} event streams; close one or use another peer"
+        );
+        Fault::busy(detail, 5 * INTERVAL)
+    })?;
+    // An event is built only when the connection can take it, so a slow client queues nothing here.
+    let events = stream::unfold((api.node.env().now(), slot), move |(due, slot)| {
+        let (api, services) = (Arc::clone(&api), Arc::clone(&services));
+        async move {
+            api.node.env().sleep_until(due).await;
+            if api.is_stopping() {
+                return None;
+            }
+            credential.local_caller(&api, &services).await.ok()??;
+            let status = services.monitor.status().await.ok()?;
+            let event = Event::default().event("status").json_data(&*status);
+            Some((event, (api.node.env().now().after(INTERVAL), slot)))
+        }
+    });
+    // nginx would otherwise hold events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], Sse::new(events)).into_response())
+}

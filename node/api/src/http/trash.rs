@@ -1,0 +1,206 @@
+//! `/api/v1/trash` and `/api/v1/restore-plan`: deleted objects, and restores to an earlier time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use protocol::api::{self, TrashRequest};
+use protocol::metadata::policy::{Action, Operation, Rights};
+use protocol::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
+use protocol::metadata::{
+    BucketName, FeatureLevel, ObjectKey, ObjectName, Op, Outcome, Precondition, Refusal, Source,
+    Tag, query,
+};
+use protocol::{Fault, Kind, WallTime};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::access::{self, Stop};
+use super::documents::time_text;
+use super::objects::{name_of, version_of};
+use super::{limit_of, named, proposed};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
+use crate::common::problem::Failure;
+use node_peer::env::Env as _;
+use node_peer::meta::Freshness;
+use node_peer::objects::{new_request, propose};
+
+/// How far a client's clock may be ahead before its time counts as a mistake.
+const FUTURE_MAX: Duration = Duration::from_secs(60);
+
+pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
+    OpenApiRouter::new().routes(routes!(list, change)).routes(routes!(plan))
+}
+
+fn scope_of(params: &mut Params) -> Result<Scope, Failure> {
+    Ok(Scope {
+        prefix: params.take("prefix")?.unwrap_or_default(),
+        start: params.take("after")?.unwrap_or_default(),
+        limit: limit_of(params)?,
+    })
+}
+
+/// Lists the deleted objects in a bucket, with the time for which each is still kept.
+#[utoipa::path(get, path = "/api/v1/trash/{bucket}",
+    params(("prefix" = Option<String>, Query), ("delimiter" = Option<String>, Query),
+        ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+    responses((status = 200, body = api::TrashList)))]
+async fn list(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::TrashList>, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let mut params = Params::new(query);
+    let (scope, delimiter) = (scope_of(&mut params)?, params.take("delimiter")?);
+    let now = api.node.env().wall();
+    let read = move |state: &dyn Source, rights: &Rights| {
+        let delimiter = delimiter.as_deref();
+        let listing = Operation::listing(Action::ListBucketVersions, &scope.prefix, delimiter);
+        if let Err(denied) = access::check(rights, &listing) {
+            let prefixes = rights.folders_towards(&scope.prefix);
+            let is_on_the_way =
+                !prefixes.is_empty() && scope.start.is_empty() && delimiter == Some("/");
+            let page = api::TrashList { objects: Vec::new(), prefixes, next: None };
+            return if is_on_the_way { Ok(page) } else { Err(denied) };
+        }
+        let page = trash::list(state, &rights.bucket().name, &scope, delimiter, now)?;
+        let objects = page.rows.into_iter().map(entry).collect();
+        Ok(api::TrashList { objects, prefixes: page.prefixes, next: page.next })
+    };
+    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+}
+
+fn entry((key, deleted): (ObjectKey, Deleted)) -> api::TrashEntry {
+    let content = deleted.content.as_ref().and_then(|version| version.content.as_ref());
+    api::TrashEntry {
+        key: key.into(),
+        version: deleted.content.as_ref().map(|version| version.version.to_string()),
+        size: content.map_or(0, |content| content.size),
+        content_type: content.map(|content| content.content_type.to_string()).unwrap_or_default(),
+        marker: deleted.marker.version.to_string(),
+        deleted: time_text(deleted.marker.modified),
+        deleted_by: deleted.marker.owner.to_string(),
+        left_ms: deleted.left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX)),
+    }
+}
+
+/// Lists the changes that would return objects to their state at an earlier time.
+///
+/// It changes nothing. Send each step to `POST /api/v1/trash/{bucket}`.
+#[utoipa::path(get, path = "/api/v1/restore-plan/{bucket}",
+    params(("at" = String, Query, description = "The time to return to (RFC 3339)"),
+        ("prefix" = Option<String>, Query), ("after" = Option<String>, Query),
+        ("limit" = Option<usize>, Query)),
+    responses((status = 200, body = api::RestorePlan)))]
+async fn plan(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<Json<api::RestorePlan>, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let (mut params, now) = (Params::new(query), api.node.env().wall());
+    let at = params.take("at")?.ok_or_else(|| Failure::invalid("the parameter at is required"))?;
+    let (scope, to) = (scope_of(&mut params)?, past_time(&at, now)?);
+    // A change counts as made at its timestamp, and a step could get this millisecond.
+    let undo_at = WallTime::from_unix_millis(now.as_unix_millis().saturating_sub(1));
+    let read = move |state: &dyn Source, rights: &Rights| {
+        let refused = |fault: Fault| Stop::Refused(fault.into());
+        access::check(
+            rights,
+            &Operation::listing(Action::ListBucketVersions, &scope.prefix, None),
+        )?;
+        query::level(state)?.require(FeatureLevel::DATA_SAFETY).map_err(refused)?;
+        trash::check_revertible(state, rights.bucket(), to)?.map_err(explained).map_err(refused)?;
+        let page = trash::plan(state, rights.bucket(), &scope, to)?;
+        let steps = page.rows.into_iter().map(step).collect();
+        Ok(api::RestorePlan { steps, undo_at: time_text(undo_at), next: page.next })
+    };
+    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+}
+
+fn step((key, step): (ObjectKey, RevertStep)) -> api::RestoreStep {
+    api::RestoreStep {
+        key: key.into(),
+        action: step.action.name().to_owned(),
+        current: step.current.map(|version| version.to_string()),
+    }
+}
+
+/// Adds the start of the history, which the state machine cannot format.
+fn explained(refusal: TrashRefusal) -> Fault {
+    let mut fault = Fault::from(Refusal::from(refusal.clone()));
+    if let TrashRefusal::BeforeHistory { start, .. } = refusal {
+        fault.detail.push_str(&format!("; the earliest time is {}", time_text(start)));
+    }
+    fault
+}
+
+fn past_time(text: &str, now: WallTime) -> Result<WallTime, Failure> {
+    let parsed = OffsetDateTime::parse(text, &Rfc3339).ok();
+    let millis =
+        parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
+    let time = millis.map(WallTime::from_unix_millis).ok_or_else(|| {
+        Failure::invalid(format!("at={text:?} is not a time such as 2026-05-17T09:30:00Z"))
+    })?;
+    if time.since(now) > FUTURE_MAX {
+        let detail = format!("{text} is in the future; this peer's time is {}", time_text(now));
+        return Err(Failure::invalid(detail));
+    }
+    Ok(time)
+}
+
+/// Restores or purges a deleted object, or returns an object to its state at an earlier time.
+#[utoipa::path(post, path = "/api/v1/trash/{bucket}", request_body = TrashRequest,
+    responses((status = 204), (status = 412, body = api::Problem)))]
+async fn change(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+    headers: HeaderMap,
+    Json(request): Json<TrashRequest>,
+) -> Result<StatusCode, Failure> {
+    let op = op_of(&api, &bucket, request).await?;
+    let mut outcome = proposed(&api, &caller, &headers, op.clone()).await?;
+    // One command purges a bounded number of versions.
+    while matches!(outcome, Outcome::Purged { more: true, .. }) {
+        let request = new_request(api.node.env());
+        outcome = propose(&caller.meta(&api), request, op.clone(), caller.actor()).await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
+    Ok(Op::Trash(match request {
+        TrashRequest::Restore { key, version } => {
+            let (name, version) = (name_of(bucket, &key)?, version_of(&version)?);
+            if api.node.meta().read(Freshness::Local, query::level).await?
+                < FeatureLevel::DATA_SAFETY
+            {
+                let (ObjectName { bucket, key }, precondition) = (name, Precondition::absent());
+                return Ok(Op::Restore { bucket, key, version, precondition });
+            }
+            TrashOp::Undelete { name, version }
+        }
+        TrashRequest::Purge { key, marker } => {
+            TrashOp::Discard { name: name_of(bucket, &key)?, marker: version_of(&marker)? }
+        }
+        TrashRequest::Revert { key, at, current } => TrashOp::Revert {
+            name: name_of(bucket, &key)?,
+            to: past_time(&at, api.node.env().wall())?,
+            precondition: match current {
+                Some(version) => Precondition::is(Tag::Version(version_of(&version)?)),
+                None => Precondition::absent(),
+            },
+        },
+        _ => return Err(Fault::new(Kind::Invalid, "this peer does not know the operation").into()),
+    }))
+}

@@ -1,0 +1,105 @@
+//! Serves file and folder links: their pages, bytes and archives.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use protocol::metadata::policy::{Action, Operation, Rights};
+use protocol::metadata::share::Scope;
+use protocol::metadata::{
+    ListQuery, NamedObject, ObjectKey, ObjectName, Source, SourceError, query, s3,
+};
+
+use super::pages::{self, FolderPage, Media, Row};
+use super::{Visit, unavailable};
+use crate::common::entity::Entity;
+use crate::common::problem::Failure;
+use crate::http::zip::{self, Budget, Plan, Selection};
+use node_peer::meta::Freshness;
+
+/// Files and folders on one page.
+const PAGE_ROWS: usize = 500;
+
+/// The freshness of these reads. Opening the link has already caught up.
+const CAUGHT_UP: Freshness = Freshness::Local;
+
+pub(super) async fn respond(visit: &Visit, budget: &Budget) -> Result<Response, Failure> {
+    // Keys are never normalised, so no path can lead out of the prefix.
+    let key = format!("{}{}", visit.share.scope.key(), visit.path);
+    let is_folder_link = matches!(visit.share.scope, Scope::Folder(_));
+    if !is_folder_link && !visit.path.is_empty() {
+        return Err(unavailable());
+    }
+    if key.is_empty() || key.ends_with('/') {
+        folder(visit, budget, key).await
+    } else {
+        file(visit, &key).await
+    }
+}
+
+async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
+    let key = ObjectKey::new(key).map_err(|_| unavailable())?;
+    let name = ObjectName { bucket: visit.share.bucket.clone(), key };
+    let wanted = name.clone();
+    let read = move |state: &dyn Source| s3::query::current(state, &wanted);
+    let found = visit.api.node.meta().read(CAUGHT_UP, read).await?;
+    let found = found.filter(|found| zip::obstacle(&visit.rights, &name.key, found).is_none());
+    let object = found.ok_or_else(unavailable)?.object;
+    let content = object.content.as_ref().ok_or_else(unavailable)?;
+    let file_name = name.key.as_str().rsplit('/').next().unwrap_or_default();
+    let entity = Entity::object(&name, content, object.modified).known_as(file_name);
+    let media = Media::of(content.content_type.as_str());
+    let has = |parameter: &str| !visit.params().take_all(parameter).is_empty();
+    let entity = match (has("download"), has("preview") && media.is_some()) {
+        (true, _) => entity.with_download_name(&mut visit.params())?,
+        (false, true) => entity,
+        (false, false) => {
+            return Ok(pages::file(visit, file_name, &object, media).respond(StatusCode::OK));
+        }
+    };
+    entity.serve(&visit.api, &visit.request.method, &visit.request.headers).await
+}
+
+async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Response, Failure> {
+    if !visit.rights.allows(&Operation::listing(Action::ListBucket, &prefix, Some("/"))) {
+        return Err(unavailable());
+    }
+    let (rights, mut params) = (visit.rights.clone(), visit.params());
+    if params.take("download")?.is_some() {
+        let disposition = zip::default_disposition(&visit.share.bucket, &prefix);
+        let selection = Selection::new(prefix, Vec::new())?;
+        let plan = Plan::build(&visit.api, budget, rights, selection).await?;
+        return Ok(zip::respond(&visit.api, plan, &disposition, &visit.request.method));
+    }
+    let after = params.take("after")?.map(|name| format!("{prefix}{name}"));
+    let delimiter = Some("/".to_owned());
+    let list = ListQuery { prefix, delimiter, after, limit: PAGE_ROWS, ..ListQuery::default() };
+    let read = move |state: &dyn Source| folder_page(state, &rights, &list);
+    let page = visit.api.node.meta().read(CAUGHT_UP, read).await?.ok_or_else(unavailable)?;
+    Ok(pages::folder(visit, &page).respond(StatusCode::OK))
+}
+
+/// Returns `None` if the folder does not exist.
+fn folder_page(
+    state: &dyn Source,
+    rights: &Rights,
+    list: &ListQuery,
+) -> Result<Option<FolderPage>, SourceError> {
+    let (bucket, is_first) = (&rights.bucket().name, list.after.is_none());
+    let listing = query::list(state, bucket, list)?;
+    let is_empty = listing.objects.is_empty() && listing.prefixes.is_empty();
+    if is_empty && is_first && !list.prefix.is_empty() {
+        return Ok(None);
+    }
+    let relative = |key: &str| key[list.prefix.len()..].to_owned();
+    let mut files = Vec::new();
+    for NamedObject { name, object } in listing.objects {
+        // This is the folder's own marker.
+        if name.key.as_str() == list.prefix {
+            continue;
+        }
+        let version = s3::query::with_attributes(state, bucket, &name.key, object)?;
+        let is_available = zip::obstacle(rights, &name.key, &version).is_none();
+        files.push(Row { name: relative(name.key.as_str()), object: version.object, is_available });
+    }
+    let folders = listing.prefixes.iter().map(String::as_str).map(relative).collect();
+    Ok(Some(FolderPage { folders, files, is_first, next: listing.next.as_deref().map(relative) }))
+}

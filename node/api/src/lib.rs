@@ -1,0 +1,16 @@
+//! The daemon's HTTP interfaces and settings. This crate is internal; programs depend on `node`.
+//!
+//! A handler only parses a request, calls the node and formats the response.
+//!
+//! [`http`] mounts `dav`, `gateway`, `s3` and `console`. What the front ends share is in `common`, which
+//! imports only `monitor` and [`token`].
+
+mod common;
+pub mod config;
+mod console;
+mod dav;
+mod gateway;
+pub mod http;
+mod monitor;
+mod s3;
+pub mod token;

@@ -1,0 +1,28 @@
+//! Stops a peer whose block index was found corrupt, because a rebuild needs a restart.
+
+use protocol::metadata::voters::may_leave;
+
+use super::INTERVAL;
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::node::Node;
+
+pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
+    let env = node.env();
+    while !is_stopping() {
+        if let Some(reason) = env.disk().index_corruption().filter(|_| may_stop(&node)) {
+            return node.objects().store.fail(reason);
+        }
+        env.sleep_until(env.now().after(INTERVAL)).await;
+    }
+}
+
+/// A rebuild reads every segment before the peer votes again. It therefore waits for offline voters
+/// if the quorum depends on this peer meanwhile.
+fn may_stop(node: &Node<RealEnv>) -> bool {
+    let (status, view) = (node.meta().status(), node.peers().view());
+    let online = status.members.iter().filter(|member| view.is_online(member.peer));
+    let online = online.map(|member| member.raft_id.0).collect();
+    let voters = status.voters().iter().map(|voter| voter.0).collect();
+    may_leave(status.raft_id.0, &online, &voters) || voters.is_subset(&online)
+}

@@ -1,0 +1,76 @@
+//! Monitoring for the API front ends: status snapshots, metrics and the quorum log.
+//!
+//! This runs only in the real daemon, so it cannot affect a simulation.
+
+mod classes;
+mod gauges;
+mod index;
+mod members;
+mod process;
+mod quorum;
+mod requests;
+mod sampler;
+mod snapshot;
+mod webhooks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::api::StatusReport;
+use protocol::{Fault, Instant};
+use tokio::sync::Mutex;
+
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::node::Node;
+
+pub(crate) use members::cluster;
+pub(crate) use quorum::outage_reason;
+pub(crate) use requests::{RequestMetrics, RouteLabels, is_failure};
+
+/// Interval between samples, quorum checks and status events.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long to wait for one local figure, so that a hung disk does not hide the others.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The monitoring state of one daemon.
+pub(crate) struct Monitor {
+    node: Node<RealEnv>,
+    pub(crate) requests: RequestMetrics,
+    start_time_s: u64,
+    latest: Mutex<Option<(Instant, Arc<StatusReport>)>>,
+}
+
+impl Monitor {
+    /// Starts the background tasks. They end once `is_stopping` returns true.
+    pub(crate) fn start(
+        node: Node<RealEnv>,
+        is_stopping: impl Fn() -> bool + Clone + Send + 'static,
+    ) -> Self {
+        let requests = RequestMetrics::new();
+        let sampler = sampler::run(node.clone(), requests.clone(), is_stopping.clone());
+        node.env().spawn("monitor.sampler", sampler);
+        node.env()
+            .spawn("monitor.index", index::stop_when_corrupt(node.clone(), is_stopping.clone()));
+        node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
+        let uptime_ms = node.env().now().as_nanos() / 1_000_000;
+        let start_time_s = node.env().wall().as_unix_millis().saturating_sub(uptime_ms) / 1000;
+        Self { node, requests, start_time_s, latest: Mutex::default() }
+    }
+
+    /// Returns a recent snapshot. Clients share it, so more clients cause no more peer traffic.
+    pub(crate) async fn status(&self) -> Result<Arc<StatusReport>, Fault> {
+        let mut latest = self.latest.lock().await;
+        if let Some((taken, report)) = &*latest
+            && self.node.env().now().since(*taken) < INTERVAL
+            // A client whose check has just found a loss must not be told that all is well.
+            && report.status.health.lost_objects >= self.node.lost_objects()
+        {
+            return Ok(Arc::clone(report));
+        }
+        let status = Arc::new(snapshot::take(&self.node).await?);
+        *latest = Some((self.node.env().now(), Arc::clone(&status)));
+        Ok(status)
+    }
+}

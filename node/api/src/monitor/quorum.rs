@@ -1,0 +1,87 @@
+//! Detects and logs the loss and return of quorum.
+
+use protocol::limits::DISK_RESERVE_BYTES_MAX;
+use protocol::{WallTime, api};
+use tracing::{error, info, warn};
+
+use super::{INTERVAL, LOCAL_TIMEOUT, cluster};
+use node_peer::env::real::RealEnv;
+use node_peer::env::{Disk, Env};
+use node_peer::node::Node;
+
+/// Consecutive failed checks before a warning. One can fail just because this process was paused.
+const FAILED_CHECKS: u32 = 2;
+
+/// Consecutive failed checks before a warning at startup, when other peers may be starting too.
+const FAILED_CHECKS_AT_STARTUP: u32 = 10;
+
+/// A peer cannot tell whether the others are gone or were recovered without it.
+const LOST_MAJORITY: &str = "if another peer was recovered, restart this one with --rejoin TICKET; \
+                             if a majority is lost for good, see `shoald recover --help`";
+
+/// Explains from local state why a request found the cluster unavailable, if the cause is known.
+pub(crate) async fn outage_reason(node: &Node<RealEnv>, is_write: bool) -> Option<String> {
+    let reason = quorum_error(node).await;
+    if reason.is_none() && is_write && is_metadata_disk_full(node).await {
+        let reason = "the file system of this peer's data directory is full, so metadata changes \
+                      wait; free some space on it";
+        return Some(reason.to_owned());
+    }
+    reason
+}
+
+async fn is_metadata_disk_full(node: &Node<RealEnv>) -> bool {
+    let space = node.env().within(LOCAL_TIMEOUT, node.env().disk().metadata_space()).await;
+    matches!(space, Some(Ok(space)) if space.free_bytes < DISK_RESERVE_BYTES_MAX)
+}
+
+/// Explains why there is no quorum, from local state. Returns `None` if there is one.
+async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
+    let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
+    let reason = api::quorum_error(&cluster.peers, node.meta().check_quorum_contact().is_ok())?;
+    Some(with_remedy(&reason, node.env().wall()))
+}
+
+/// A wrong clock makes healthy voters look offline, and recovery would then do harm.
+fn with_remedy(reason: &str, now: WallTime) -> String {
+    match api::clock_error(now) {
+        Some(clock) => format!("no quorum: {clock}"),
+        None => format!("{reason}; {LOST_MAJORITY}"),
+    }
+}
+
+/// Logs each outage once, and its end.
+pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
+    let env = node.env();
+    if let Some(reason) = api::clock_error(env.wall()) {
+        error!("{reason}");
+    }
+    let (mut failed, mut threshold) = (0_u32, FAILED_CHECKS_AT_STARTUP);
+    while !is_stopping() {
+        if node.meta().check_quorum_contact().is_ok() {
+            if failed >= threshold {
+                info!("quorum restored");
+            }
+            (failed, threshold) = (0, FAILED_CHECKS);
+        } else {
+            failed = failed.saturating_add(1);
+            if failed == threshold {
+                let reason = quorum_error(&node).await;
+                warn!(reason, "quorum lost");
+            }
+        }
+        env.sleep_until(env.now().after(INTERVAL)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{WallTime, with_remedy};
+
+    #[test]
+    fn recovery_is_not_suggested_to_a_peer_with_an_unset_clock() {
+        let error = |now_ms| with_remedy("no quorum", WallTime::from_unix_millis(now_ms));
+        assert!(error(60_000).contains("clock says 1970") && !error(60_000).contains("recover"));
+        assert!(error(1_800_000_000_000).contains("shoald recover"));
+    }
+}

@@ -1,0 +1,119 @@
+//! Measures this peer: samples its counters for rates, and serves statistics requests.
+
+use std::collections::VecDeque;
+
+use protocol::Instant;
+use protocol::api::{Moved, PeerStats};
+
+use super::process::ProcessUsage;
+use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics};
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::node::Node;
+
+/// Samples kept, one per interval. Rates are measured from the oldest.
+const SAMPLES: usize = 5;
+
+/// Unreachable peers listed, which keeps a snapshot linear in the size of the cluster.
+const UNREACHABLE_MAX: usize = 64;
+
+/// Links listed, for the same reason.
+const LINKS_MAX: usize = 32;
+
+/// Counter values at one instant.
+#[derive(Clone, Copy)]
+struct Sample {
+    at: Instant,
+    requests: u64,
+    errors: u64,
+    peer_requests: u64,
+    bytes_in: u64,
+    bytes_out: u64,
+}
+
+impl Sample {
+    fn take(node: &Node<RealEnv>, http: &RequestMetrics) -> Self {
+        let rpc = node.objects().rpc.metrics();
+        let (received, sent) = node.env().net().metrics().bytes_received_and_sent();
+        Self {
+            at: node.env().now(),
+            requests: http.client_requests.get(),
+            errors: http.errors.get(),
+            peer_requests: rpc.reads_served.requests.get() + rpc.writes_served.requests.get(),
+            bytes_in: http.received_bytes.get() + received,
+            bytes_out: http.sent_bytes.get() + sent,
+        }
+    }
+}
+
+pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: impl Fn() -> bool) {
+    let Some(mut requests) = node.peers().stats().take_requests() else { return };
+    let env = node.env();
+    let mut samples = VecDeque::from([Sample::take(&node, &http); SAMPLES]);
+    while !is_stopping() {
+        tokio::select! {
+            biased; // requests must not starve sampling
+            () = env.sleep_until(samples[SAMPLES - 1].at.after(INTERVAL)) => {
+                samples.pop_front();
+                samples.push_back(Sample::take(&node, &http));
+            }
+            Some(request) = requests.recv() => {
+                // A requester that has timed out needs no measurement.
+                if !request.is_closed() {
+                    request.send(measure(&node, samples[0], Sample::take(&node, &http)).await).ok();
+                }
+            }
+        }
+    }
+}
+
+async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
+    let env = node.env();
+    let (process, report, queue) = tokio::join!(
+        env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
+        node.objects().store.disk_report(),
+        env.in_time(LOCAL_TIMEOUT, node.queue()),
+    );
+    let (process, queue) = (process.unwrap_or_default(), queue.unwrap_or_default());
+    let usage = node.usage();
+    let window = new.at.since(old.at).max(INTERVAL);
+    let rate = |count: u64| count as f64 / window.as_secs_f64();
+    let byte_rate = |bytes: u64| {
+        u64::try_from(u128::from(bytes) * 1000 / window.as_millis()).unwrap_or(u64::MAX)
+    };
+    let jobs = |moved: &[Moved]| moved.iter().map(|moved| moved.jobs).sum();
+    let cache = node.objects().cache.metrics();
+    let (hits, misses) = (cache.hits.get(), cache.misses.get());
+    let view = node.peers().view();
+    let unreachable = view.peers().keys().filter(|peer| !view.is_online(**peer));
+    PeerStats {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        time_ms: env.wall().as_unix_millis(),
+        uptime_s: new.at.as_nanos() / 1_000_000_000,
+        requests_per_s: rate(new.requests - old.requests),
+        errors_per_s: rate(new.errors - old.errors),
+        peer_requests_per_s: rate(new.peer_requests - old.peer_requests),
+        bytes_in_per_s: byte_rate(new.bytes_in - old.bytes_in),
+        bytes_out_per_s: byte_rate(new.bytes_out - old.bytes_out),
+        queue_depth: queue.ready + queue.pausing + queue.running + queue.granted,
+        jobs_failed: queue.dead,
+        lost_objects: node.lost_objects(),
+        jobs_stolen: jobs(&queue.got),
+        jobs_given: jobs(&queue.given),
+        cache_hit_rate: (hits + misses > 0).then(|| hits as f64 / (hits + misses) as f64),
+        disk_free_bytes: report.space.map(|space| space.free_bytes),
+        disk_total_bytes: report.space.map(|space| space.total_bytes),
+        store_free_bytes: report.free_bytes,
+        store_used_bytes: Some(usage.used_bytes),
+        logical_bytes: Some(report.logical_bytes),
+        stored_bytes: Some(report.stored_bytes),
+        compresses: node.objects().store.compresses(),
+        missing_bytes: report.missing_bytes,
+        disks: report.disks,
+        open_files: process.open_files,
+        max_open_files: process.max_open_files,
+        memory_bytes: process.resident_bytes,
+        links: env.net().member_links().into_iter().take(LINKS_MAX).collect(),
+        unreachable_peers: unreachable.take(UNREACHABLE_MAX).map(ToString::to_string).collect(),
+    }
+}

@@ -1,0 +1,112 @@
+//! Builds a status snapshot by querying every online member. Needs no quorum.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use protocol::api::{
+    Capacity, ClassFacts, Health, Peer, PeerStatus, RepairStatus, Status, StatusReport,
+};
+use protocol::metadata::{Source, query};
+use protocol::wire::{Class, Reply, Request};
+use protocol::{Fault, PeerId};
+
+use super::cluster;
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::meta::Freshness;
+use node_peer::node::Node;
+use node_peer::peers::fetch_stats;
+
+/// How long a snapshot waits for a peer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
+    let cluster = cluster(node).await?;
+    let mut peers = join_all(cluster.peers.iter().map(|peer| query(node, peer.clone()))).await;
+    peers.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));
+    let reports = peers.iter().filter_map(|status| status.repair.clone());
+    let mut repair = reports.reduce(|sum, report| sum.and(&report)).unwrap_or_default();
+    repair.is_more |= peers.iter().any(|status| status.peer.is_online() && status.repair.is_none());
+    let view = node.peers().view();
+    let topology = view.placement().topology();
+    let has_leader = node.meta().check_quorum_contact().is_ok();
+    // Several peers can know of the same loss, so their counts cannot be added.
+    let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
+    let facts = node.meta().read(Freshness::Local, ClassFacts::read).await?;
+    let (classes, copies) = (facts.assess(&peers), topology.copies());
+    let capacity = Capacity::assess(&peers, copies);
+    let capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
+    let health = Health::assess_with_classes(&cluster.peers, has_leader, copies, &repair, &classes)
+        .with_disks(&peers)
+        .with_clock(node.env().wall())
+        .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
+        .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
+    let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
+    let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
+    let status = Status {
+        feature_level,
+        gc_paused,
+        timeouts: node.meta().timeouts(),
+        time_ms: node.env().wall().as_unix_millis(),
+        cluster_id: cluster.id,
+        cluster_name: cluster.name,
+        peer_id: view.own().to_string(),
+        leader: cluster.leader.filter(|_| health.quorum),
+        replicas: topology.replicas().get() as u64,
+        health,
+        capacity,
+        repair,
+        peers,
+    };
+    Ok(StatusReport { status, classes })
+}
+
+async fn query(node: &Node<RealEnv>, peer: Peer) -> PeerStatus {
+    let status = match peer.peer_id.parse::<PeerId>() {
+        Ok(id) if id == node.peers().view().own() => query_local(node).await,
+        Ok(id) if peer.is_online() => query_remote(node, id).await,
+        Ok(_) | Err(_) => PeerStatus::default(),
+    };
+    PeerStatus { peer, ..status }
+}
+
+async fn query_local(node: &Node<RealEnv>) -> PeerStatus {
+    let (stats, repair) = tokio::join!(
+        node.env().within(TIMEOUT, node.peers().stats().local()),
+        node.env().in_time(TIMEOUT, node.repair_status()),
+    );
+    PeerStatus {
+        reachable: true,
+        rtt_ms: Some(0),
+        clock_offset_ms: Some(0),
+        repair: repair.ok(),
+        stats: stats.flatten(),
+        ..PeerStatus::default()
+    }
+}
+
+async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
+    let (env, rpc) = (node.env(), &node.objects().rpc);
+    let (sent, sent_ms) = (env.now(), env.wall().as_unix_millis());
+    let ((stats, rtt), repair) = tokio::join!(
+        async { (fetch_stats(rpc, peer, TIMEOUT).await, env.now().since(sent)) },
+        rpc.call(peer, Class::Control, Request::RepairStatus, TIMEOUT),
+    );
+    let repair = match repair {
+        Ok(Reply::RepairStatus { body }) => RepairStatus::decode(&body).ok(),
+        Ok(_) | Err(_) => None,
+    };
+    let Ok(stats) = stats else { return PeerStatus { repair, ..PeerStatus::default() } };
+    let rtt_ms = u64::try_from(rtt.as_millis()).unwrap_or(u64::MAX);
+    let midpoint_ms = sent_ms.saturating_add(rtt_ms / 2);
+    PeerStatus {
+        reachable: true,
+        rtt_ms: Some(rtt_ms),
+        clock_offset_ms: stats
+            .as_ref()
+            .and_then(|stats| stats.time_ms.checked_signed_diff(midpoint_ms)),
+        repair,
+        stats,
+        ..PeerStatus::default()
+    }
+}

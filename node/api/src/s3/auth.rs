@@ -1,0 +1,177 @@
+//! Authenticates S3 requests. A request whose signature verifies carries a [`Caller`] extension.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use protocol::api::s3::{ChunkSigner, Head, Signature};
+use protocol::metadata::policy::{Acl, Rights};
+use protocol::metadata::query::{self, S3Key};
+use protocol::metadata::{Actor, BucketName, FeatureLevel, Principal, S3AccessKey, Source};
+use protocol::{Fault, Kind};
+use s3s::access::{S3Access, S3AccessContext};
+use s3s::auth::{S3Auth, SecretKey};
+use s3s::{S3Result, s3_error};
+
+use super::error::{Error, Result, error};
+use super::handoff::Received;
+use super::{OperationName, call, screen};
+use node_peer::env::Env;
+use node_peer::env::real::RealEnv;
+use node_peer::meta::Freshness;
+use node_peer::node::Node;
+
+/// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
+/// the key is too new for this peer to know it.
+const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
+
+/// The operations that `public-read` opens to anonymous requests. Their handlers check the ACL.
+const ANONYMOUS: [&str; 5] =
+    ["GetObject", "HeadObject", "HeadBucket", "ListObjects", "ListObjectsV2"];
+
+/// The user who signed a request.
+///
+/// For a `GET` or `HEAD`, the peer catches up with all acknowledged writes before it attaches a
+/// `Caller`, so the operation can read with [`Freshness::Local`].
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    pub(super) principal: Principal,
+    token: u64,
+}
+
+impl Caller {
+    /// Returns the actor for a metadata command. The state machine applies the command only if the
+    /// access key is still valid at that point.
+    pub(super) fn actor(&self) -> Actor {
+        Actor::Bearer { user: self.principal.user().name.clone(), token: self.token }
+    }
+}
+
+/// Verifies a signature. For a read, the peer then catches up with the leader, so that it sees every
+/// revocation. For a write, the key is checked again at commit.
+pub(super) async fn authenticate(
+    node: &Node<RealEnv>,
+    head: &Head,
+    signature: &Signature,
+) -> Result<(Caller, Option<ChunkSigner>)> {
+    let applied = node.meta().applied();
+    let found = find(node, signature.access_key(), LOCAL_FIRST).await;
+    if found.is_err() {
+        check_level(node, Freshness::Local).await?;
+    }
+    let (mut key, mut principal) = found?;
+    let signer = signature.verify(head, &key.secret_key.expose())?;
+    if is_read(head) {
+        node.meta().reach(Freshness::Latest).await.map_err(unavailable)?;
+        if node.meta().applied() != applied {
+            (key, principal) = find(node, signature.access_key(), &[Freshness::Local]).await?;
+        }
+    }
+    Ok((Caller { principal, token: key.token }, signer))
+}
+
+pub(super) fn is_read(head: &Head) -> bool {
+    ["GET", "HEAD"].contains(&head.method.as_str())
+}
+
+/// Looks up an access key at each freshness level in `attempts`, stopping at the first that finds
+/// it. Fails if the key is unknown or expired.
+async fn find(
+    node: &Node<RealEnv>,
+    access_key: &str,
+    attempts: &[Freshness],
+) -> Result<(S3Key, Principal)> {
+    let unknown = || {
+        error!(
+            InvalidAccessKeyId,
+            "the access key is mistyped, expired, revoked or belongs to another cluster"
+        )
+    };
+    let access_key = S3AccessKey::parse(access_key).ok_or_else(unknown)?;
+    for freshness in attempts {
+        let read = move |state: &dyn Source| {
+            let Some(key) = query::s3_key(state, access_key)? else { return Ok(None) };
+            let principal = Principal::of(state, key.user.clone())?;
+            Ok(Some((key, principal)))
+        };
+        let found = node.meta().read(*freshness, read).await.map_err(unavailable)?;
+        if let Some((key, principal)) = found {
+            let is_expired = key.expires.is_some_and(|at| node.env().wall() >= at);
+            return if is_expired { Err(unknown()) } else { Ok((key, principal)) };
+        }
+    }
+    Err(unknown())
+}
+
+/// Returns whether a bucket's policy or ACL may allow anonymous clients more than `public-read` does.
+pub(super) async fn is_open(node: &Node<RealEnv>, bucket: Option<BucketName>) -> Result<bool> {
+    let Some(bucket) = bucket else { return Ok(false) };
+    let read = move |state: &dyn Source| {
+        let rights = Rights::of_anonymous(state, &bucket, Arc::default())?;
+        Ok(rights
+            .is_some_and(|it| it.is_visible() || it.settings().acl(true) == Acl::PublicReadWrite))
+    };
+    node.meta().read(Freshness::Latest, read).await.map_err(unavailable)
+}
+
+/// Fails unless the cluster has the feature level of policies, websites and encryption.
+pub(super) async fn require_level_3(node: &Node<RealEnv>) -> Result<()> {
+    node.meta().require_level(FeatureLevel::DATA_SAFETY).await.map_err(|fault| {
+        match fault.kind == Kind::Conflict {
+            true => error!(NotImplemented, "{fault}"),
+            false => fault.into(),
+        }
+    })
+}
+
+/// Fails with an explanatory error if the cluster's feature level is too low for the S3 API.
+async fn check_level(node: &Node<RealEnv>, freshness: Freshness) -> Result<()> {
+    let level =
+        node.meta().read(freshness, |state| query::level(state)).await.map_err(unavailable)?;
+    level.require(FeatureLevel::ACCESS_CONTROL).map_err(|fault| error!(NotImplemented, "{fault}"))
+}
+
+fn unavailable(fault: Fault) -> Error {
+    error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
+}
+
+/// Rejects unsupported features and disallowed anonymous requests, after `s3s` has selected the
+/// operation.
+pub(super) struct Gate {
+    pub(super) node: Node<RealEnv>,
+}
+
+impl Gate {
+    async fn admit(&self, context: &mut S3AccessContext<'_>) -> Result<()> {
+        let operation = context.s3_op().name().to_owned();
+        let extensions = context.extensions_mut();
+        if let Some(name) = extensions.get::<OperationName>() {
+            name.set(&operation);
+        }
+        let received = extensions.get::<Received>().ok_or_else(Received::missing)?;
+        screen::check_request(&operation, &received.headers, &received.params)?;
+        let bucket = received.bucket.clone();
+        if extensions.get::<Caller>().is_some() {
+            return Ok(());
+        }
+        check_level(&self.node, Freshness::Latest).await?;
+        let is_admitted = ANONYMOUS.contains(&operation.as_str())
+            || (operation != "CreateBucket" && is_open(&self.node, bucket).await?);
+        if is_admitted { Ok(()) } else { Err(call::unsigned()) }
+    }
+}
+
+#[async_trait]
+impl S3Access for Gate {
+    async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
+        self.admit(context).await.map_err(|error| error.0)
+    }
+}
+
+/// `s3s` calls [`S3Access`] only if an [`S3Auth`] provider is also configured. This one supplies no
+/// secret keys, because the listener removes the signature before `s3s` sees the request.
+#[async_trait]
+impl S3Auth for Gate {
+    async fn get_secret_key(&self, _: &str) -> S3Result<SecretKey> {
+        Err(s3_error!(AccessDenied, "the request has a second signature"))
+    }
+}

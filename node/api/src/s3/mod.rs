@@ -1,0 +1,44 @@
+//! The S3 API.
+//!
+//! `protocol::api::s3` parses and authenticates a request. The `s3s` crate then gets an unsigned,
+//! canonical copy, from which it selects the operation and deserializes its input.
+
+mod auth;
+mod backend;
+mod call;
+mod content;
+mod cross_origin;
+mod describe;
+mod details;
+mod digest;
+mod encryption;
+mod error;
+mod fields;
+mod form;
+mod handoff;
+mod intake;
+mod listener;
+mod ops;
+mod payload;
+mod render;
+mod scope;
+mod screen;
+mod wanted;
+pub(crate) mod website;
+
+use s3s::service::{S3Service, S3ServiceBuilder};
+
+use auth::Gate;
+use backend::Backend;
+use node_peer::env::real::RealEnv;
+use node_peer::node::Node;
+
+pub(crate) use error::error_document;
+pub(crate) use listener::{OperationName, RequestId, router};
+
+fn service(node: &Node<RealEnv>) -> S3Service {
+    let mut builder = S3ServiceBuilder::new(Backend { node: node.clone() });
+    builder.set_auth(Gate { node: node.clone() });
+    builder.set_access(Gate { node: node.clone() });
+    builder.build()
+}

@@ -1,0 +1,187 @@
+//! Renders images whose left half is red and whose right half is blue.
+
+use std::io::Cursor;
+
+use image_webp::{ColorType, WebPDecoder, WebPEncoder};
+use protocol::Prng;
+use tokio_util::sync::CancellationToken;
+
+use super::decode::{render, working_bytes};
+use super::isolated;
+use super::picture::Picture;
+
+const RED: [u8; 4] = [255, 0, 0, 255];
+const BLUE: [u8; 4] = [0, 0, 255, 255];
+
+/// 128 by 64 pixels, like the generated images.
+const BASELINE: &[u8] = include_bytes!("../../../../tests/fixtures/images/baseline.jpg");
+const PROGRESSIVE: &[u8] = include_bytes!("../../../../tests/fixtures/images/progressive.jpg");
+const INTERLACED: &[u8] = include_bytes!("../../../../tests/fixtures/images/interlaced.png");
+
+/// Orientation 6: the stored image must be turned clockwise.
+const EXIF: &[u8] = b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0\x06\0\0\0\0\0\0";
+
+fn halves<T: Copy>(left: T, right: T) -> Vec<T> {
+    [[left; 64], [right; 64]].concat().repeat(64)
+}
+
+fn png_file(right: [u8; 4], exif: Option<&[u8]>) -> Vec<u8> {
+    let mut file = Vec::new();
+    let mut encoder = png::Encoder::new(&mut file, 128, 64);
+    encoder.set_color(png::ColorType::Rgba);
+    let mut writer = encoder.write_header().unwrap();
+    if let Some(exif) = exif {
+        writer.write_chunk(png::chunk::eXIf, exif).unwrap();
+    }
+    writer.write_image_data(halves(RED, right).as_flattened()).unwrap();
+    writer.finish().unwrap();
+    file
+}
+
+fn gif_file() -> Vec<u8> {
+    let mut encoder = gif::Encoder::new(Vec::new(), 128, 64, &[255, 0, 0, 0, 0, 255]).unwrap();
+    let frame = gif::Frame::from_indexed_pixels(128, 64, halves(0_u8, 1), None);
+    encoder.write_frame(&frame).unwrap();
+    encoder.into_inner().unwrap()
+}
+
+fn lossless_webp(exif: &[u8]) -> Vec<u8> {
+    let mut file = Vec::new();
+    let mut encoder = WebPEncoder::new(&mut file);
+    encoder.set_exif_metadata(exif.to_vec());
+    encoder.encode(halves(RED, BLUE).as_flattened(), 128, 64, ColorType::Rgba8).unwrap();
+    file
+}
+
+fn lossy_webp(profile: &[u8]) -> Vec<u8> {
+    Picture { width: 128, height: 64, pixels: halves(RED, BLUE) }.encode(profile.to_vec()).unwrap()
+}
+
+fn every_format() -> [Vec<u8>; 7] {
+    [
+        BASELINE.to_vec(),
+        PROGRESSIVE.to_vec(),
+        png_file(BLUE, None),
+        INTERLACED.to_vec(),
+        gif_file(),
+        lossless_webp(&[]),
+        lossy_webp(&[]),
+    ]
+}
+
+fn try_thumbnail(file: &[u8], edge: usize) -> Result<Vec<u8>, String> {
+    isolated(|| {
+        working_bytes(file, edge)?;
+        render(file, edge, &CancellationToken::new())
+    })
+}
+
+/// Returns a thumbnail's size, and its first and last pixels rounded to pure colours.
+fn corners(file: &[u8], edge: usize) -> ((u32, u32), [u8; 4], [u8; 4]) {
+    let mut decoder = WebPDecoder::new(Cursor::new(try_thumbnail(file, edge).unwrap())).unwrap();
+    let mut samples = vec![0; decoder.output_buffer_size().unwrap()];
+    decoder.read_image(&mut samples).unwrap();
+    let channels = if decoder.has_alpha() { 4 } else { 3 };
+    let rounded = |pixel: &[u8]| -> [u8; 4] {
+        std::array::from_fn(|channel| match pixel.get(channel).copied().unwrap_or(255) {
+            0..80 => 0,
+            176.. => 255,
+            between => between,
+        })
+    };
+    let last = &samples[samples.len() - channels..];
+    (decoder.dimensions(), rounded(&samples[..channels]), rounded(last))
+}
+
+fn patched(mut file: Vec<u8>, marker: &[u8], offset: usize, bytes: &[u8]) -> Vec<u8> {
+    let at = file.windows(marker.len()).position(|window| window == marker).unwrap() + offset;
+    file[at..at + bytes.len()].copy_from_slice(bytes);
+    file
+}
+
+#[test]
+fn shrinks_every_format_and_enlarges_none() {
+    for (number, file) in every_format().iter().enumerate() {
+        for (edge, size) in [(16, (16, 8)), (42, (42, 22)), (100, (100, 50)), (400, (128, 64))] {
+            assert_eq!(corners(file, edge), (size, RED, BLUE), "format {number} at {edge}");
+        }
+    }
+}
+
+#[test]
+fn applies_the_exif_orientation() {
+    let length = u16::try_from(EXIF.len() + 8).unwrap().to_be_bytes();
+    let jpeg = [&b"\xff\xd8\xff\xe1"[..], &length, b"Exif\0\0", EXIF, &BASELINE[2..]].concat();
+    for file in [jpeg, png_file(BLUE, Some(EXIF)), lossless_webp(EXIF)] {
+        assert_eq!(corners(&file, 32), ((16, 32), RED, BLUE));
+    }
+}
+
+#[test]
+fn keeps_transparency() {
+    let (_, first, last) = corners(&png_file([0; 4], None), 32);
+    assert_eq!((first, last[3]), (RED, 0));
+}
+
+#[test]
+fn refuses_large_images_by_their_headers() {
+    let jpeg = |file: &[u8], marker: &[u8], side: u16| {
+        patched(file.to_vec(), marker, 5, &side.to_be_bytes().repeat(2))
+    };
+    let png = |file: Vec<u8>, side: u32| {
+        let file = patched(file, b"IHDR", 4, &side.to_be_bytes().repeat(2));
+        let checksum = crc32fast::hash(&file[12..29]);
+        patched(file, b"IHDR", 17, &checksum.to_be_bytes())
+    };
+    let (pixels, memory) = ("120 megapixels", "128 MiB");
+    let frame = b"\x2c\0\0\0\0\x80\0\x40\0";
+    let start_code = b"\x9d\x01\x2a";
+    for (file, reason) in [
+        (jpeg(BASELINE, b"\xff\xc0", 11_000), pixels),
+        (jpeg(PROGRESSIVE, b"\xff\xc2", 6_000), memory),
+        (png(png_file(BLUE, None), 100_000), pixels),
+        (png(INTERLACED.to_vec(), 10_000), memory),
+        (patched(gif_file(), frame, 5, &[0xff; 4]), pixels),
+        (patched(gif_file(), frame, 5, &[0x20; 4]), memory),
+        (patched(lossy_webp(&[]), start_code, 3, &[0x3f; 4]), pixels),
+        (patched(lossy_webp(b"a profile"), start_code, 3, &[0x3f; 4]), "larger than its canvas"),
+        (b"<svg/>".to_vec(), "not a JPEG"),
+    ] {
+        let error = working_bytes(&file, 400).unwrap_err();
+        assert!(error.contains(reason), "{error}");
+    }
+    assert!(working_bytes(&jpeg(BASELINE, b"\xff\xc0", 10_000), 1500).is_ok());
+    assert!(working_bytes(&jpeg(PROGRESSIVE, b"\xff\xc2", 3_500), 400).is_ok());
+}
+
+#[test]
+fn a_cancelled_request_gets_no_thumbnail() {
+    let cancelled = CancellationToken::new();
+    cancelled.cancel();
+    for file in every_format() {
+        assert!(render(&file, 16, &cancelled).is_err());
+    }
+}
+
+#[test]
+fn a_damaged_file_gives_an_error_or_a_valid_thumbnail() {
+    let mut prng = Prng::new(42);
+    let mut below = |limit: usize| usize::try_from(prng.next_u64() % limit as u64).unwrap();
+    for file in every_format() {
+        for round in 0..40 {
+            let (mut damaged, at) = (file.clone(), below(file.len()));
+            if round % 2 == 0 {
+                damaged.truncate(at);
+            } else {
+                damaged[at] ^= 1 << below(8);
+            }
+            match try_thumbnail(&damaged, 16) {
+                Ok(webp) => {
+                    let (width, height) = WebPDecoder::new(Cursor::new(webp)).unwrap().dimensions();
+                    assert!(width <= 16 && height <= 16);
+                }
+                Err(reason) => assert!(!reason.contains('\n'), "{reason}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Checks that lower layers do not import higher ones, and that production code injects no bugs.
+#![cfg(test)]
+
+use std::fs;
+use std::path::Path;
+
+const NODE_CRATES: [&str; 3] = ["node", "node/api", "node/peer"];
+
+/// The upper modules, each with the modules that may import it. Services may import none of them.
+const IMPORTERS: &[(&str, &[&str])] = &[
+    ("node", &["compat"]),
+    ("serve", &["node"]),
+    ("search", &["compat", "node"]),
+    ("repair", &["compat", "node", "serve"]),
+    ("federation", &["compat", "node", "search"]),
+    ("cluster", &["compat", "node", "repair"]),
+    ("objects", &["compat", "node", "federation", "repair"]),
+    ("flows", &[]),
+];
+
+/// Returns the relative path and the code of each source file, without comments and tests.
+fn sources(package: &str) -> Vec<(String, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(package).join("src");
+    let (mut pending, mut sources) = (vec![root.clone()], Vec::new());
+    while let Some(path) = pending.pop() {
+        let name = path.strip_prefix(&root).expect("below the root").display().to_string();
+        if path.is_dir() {
+            let entries = fs::read_dir(&path).expect("readable directory");
+            pending.extend(entries.map(|entry| entry.expect("readable entry").path()));
+        } else if name.ends_with(".rs") && !name.contains("_test") {
+            let text = fs::read_to_string(&path).expect("readable file");
+            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            sources.push((name, lines.filter(|line| !line.trim().starts_with("//")).collect()));
+        }
+    }
+    assert!(!sources.is_empty());
+    sources
+}
+
+/// Returns the first segment of each path that starts at the crate root.
+fn root_imports<'a>(file: &str, code: &'a str) -> Vec<&'a str> {
+    let depth = file.trim_end_matches("/mod.rs").split('/').count();
+    let relative = "super::".repeat(depth);
+    let paths = code.split("crate::").skip(1).chain(code.split(&relative).skip(1));
+    let paths = paths.flat_map(|rest| match rest.strip_prefix('{') {
+        Some(group) => group.split(';').next().unwrap_or(group).split(',').collect(),
+        None => vec![rest],
+    });
+    paths
+        .filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next())
+        .collect()
+}
+
+#[test]
+fn absolute_grouped_and_relative_imports_are_recognised() {
+    let code = "use crate::a::X; use crate::{b, c::Y}; use super::sibling; super::super::d::f();";
+    assert_eq!(root_imports("objects/edit/mod.rs", code), ["a", "b", "c", "d"]);
+}
+
+#[test]
+fn imports_point_down() {
+    for (file, code) in sources("node/peer") {
+        let module = file.split(['/', '.']).next().unwrap();
+        let imports = root_imports(&file, &code);
+        for (upper, importers) in IMPORTERS {
+            let allowed = module == *upper || importers.contains(&module);
+            assert!(allowed || !imports.contains(upper), "{file} must not import {upper}");
+        }
+    }
+}
+
+#[test]
+fn api_imports_point_down() {
+    // A module may import only those after it.
+    let order = ["http", "console", "dav", "gateway", "s3", "common", "monitor", "token", "config"];
+    for (file, code) in sources("node/api").into_iter().filter(|(file, _)| file != "lib.rs") {
+        let module = file.split(['/', '.']).next().unwrap();
+        let rank = order.iter().position(|name| *name == module).expect("a listed module");
+        for import in root_imports(&file, &code) {
+            assert!(!order[..rank].contains(&import), "{file} must not import api::{import}");
+        }
+    }
+}
+
+#[test]
+fn only_the_crate_roots_are_outside_a_subsystem() {
+    for (file, _) in ["node", "node/peer"].into_iter().flat_map(sources) {
+        let is_root = ["lib.rs", "main.rs"].contains(&file.as_str());
+        assert!(is_root || file.contains('/'), "{file} must be in the subsystem that owns it");
+    }
+}
+
+#[test]
+fn compat_is_used_only_to_export_released_paths() {
+    for (file, code) in NODE_CRATES.into_iter().flat_map(sources) {
+        let exports = file == "node/mod.rs";
+        let code = code.replace("pub use crate::compat::", "");
+        let uses =
+            root_imports(&file, &code).contains(&"compat") || code.contains("node.context()");
+        let uses = uses || code.contains("node_peer::flows");
+        assert!(exports || !uses, "{file} must not use the compatibility adapters");
+    }
+}
+
+#[test]
+fn production_code_injects_no_bugs() {
+    for (file, code) in ["protocol", "cli"].into_iter().chain(NODE_CRATES).flat_map(sources) {
+        if file != "fault_injection.rs" && !file.starts_with("compat") {
+            for enabler in ["inject(", ".with(Bug::", "Planted {", ".planted"] {
+                assert!(!code.contains(enabler), "{file} must not contain `{enabler}`");
+            }
+        }
+    }
+}
