@@ -23,8 +23,10 @@ impl FeatureLevel {
     /// Adds cluster time, moves that keep history, immutable locked versions, user quotas,
     /// storage classes, bucket policies, websites and server-side encryption.
     pub const DATA_SAFETY: Self = Self(3);
+    /// Adds bounds on the work of a command, and history and links that follow a file.
+    pub const FILES: Self = Self(4);
     /// The highest level that this build supports.
-    pub const LATEST: Self = Self::DATA_SAFETY;
+    pub const LATEST: Self = Self::FILES;
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

@@ -211,7 +211,7 @@ impl Change<'_> {
 }
 
 fn is_latest(world: &World) -> bool {
-    query::level(&world.map).unwrap() == FeatureLevel::LATEST
+    query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY
 }
 
 /// Returns what a lock protects. Below level 3, tagging can still renumber a locked version.

@@ -47,7 +47,7 @@ pub(super) fn check(world: &World) {
     let existing = buckets.filter(|name| query::bucket(&world.map, name).unwrap().is_some());
     let allowed: BTreeSet<Vec<u8>> = existing.map(|name| rows::bucket(&name)).collect();
     assert!(section(1).all(|key| allowed.contains(&key)), "a period without a bucket");
-    let is_latest = query::level(&world.map).unwrap() == FeatureLevel::LATEST;
+    let is_latest = query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY;
     for ObjectName { bucket, key } in names() {
         let is_timed = world.map.contains_key(&rows::deletion(&bucket, &key)[..]);
         let is_due = world.map.contains_key(&keys::due_at(&Due::Object { bucket, key })[..]);
