@@ -66,7 +66,7 @@ fn older_builds_are_locked_out_before_a_database_exists() {
     assert_eq!(daemon.child.wait().unwrap().code(), Some(1));
     let data = dir.path().join("data");
     assert!(!data.join("metadata").exists());
-    assert_eq!(fs::read_to_string(data.join("format")).unwrap(), "4\n");
+    assert_eq!(fs::read_to_string(data.join("format")).unwrap(), "3\n");
     assert_eq!(fs::read(data.join("key")).unwrap().len(), 64);
     Daemon::start(dir.path(), "true", WITH_KEY).wait_for("the admin token is not encrypted");
 }

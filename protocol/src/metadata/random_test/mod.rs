@@ -36,7 +36,7 @@ impl Generator {
 
     /// Returns a cluster at a feature level that the seed selects.
     fn start(seed: u64) -> (World, Self) {
-        let levels = [FeatureLevel::RELEASED, FeatureLevel::ACCESS_CONTROL, FeatureLevel::LATEST];
+        let levels: Vec<_> = (1..=FeatureLevel::LATEST.0).map(FeatureLevel).collect();
         Self::start_at(seed, Self::new(!seed, 0).pick(&levels))
     }
 
