@@ -8,7 +8,7 @@ use crate::peers::Peers;
 
 /// Service handles for membership management. Clones share the same services.
 #[derive(Clone, Debug)]
-pub(crate) struct ClusterContext<E: Env> {
+pub struct ClusterContext<E: Env> {
     pub(crate) env: E,
     pub(crate) meta: Meta<E>,
     pub(crate) peers: Peers,

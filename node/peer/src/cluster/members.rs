@@ -90,7 +90,7 @@ async fn read_members<E: Env>(
 ///
 /// # Errors
 /// Fails if the metadata cannot be read.
-pub(crate) fn all_members(state: &dyn metadata::Source) -> Result<Vec<Member>, SourceError> {
+pub fn all_members(state: &dyn metadata::Source) -> Result<Vec<Member>, SourceError> {
     let mut members: Vec<Member> = Vec::new();
     while members.len() < CLUSTER_PEERS_MAX {
         let after = members.last().map(|member| member.raft_id);

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// # Errors
 /// [`Kind::Conflict`] if the member is online and not drained, or the quorum still needs it after
 /// the timeout. [`Kind::Unavailable`] if there is no quorum now.
-pub(crate) async fn removal<E: Env>(
+pub async fn removal<E: Env>(
     context: &ClusterContext<E>,
     member: &Member,
     force: bool,

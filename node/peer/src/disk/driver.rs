@@ -221,7 +221,7 @@ impl RealDisk {
     }
 
     /// Returns why the block index needs a rebuild, once a read or write has found it corrupt.
-    pub(crate) fn index_corruption(&self) -> Option<String> {
+    pub fn index_corruption(&self) -> Option<String> {
         self.opened.senders().ok()?.blocks.index.corruption().cloned()
     }
 

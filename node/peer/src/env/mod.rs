@@ -33,7 +33,7 @@ pub use net::{
 };
 pub use values::ValueCipher;
 pub use webhook::WebhookClient;
-pub(crate) use webhook::check_webhook;
+pub use webhook::check_webhook;
 
 /// The most bytes that are hashed on an async thread.
 const INLINE_HASH_BYTES_MAX: usize = 32 << 10;

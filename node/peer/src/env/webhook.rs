@@ -95,7 +95,7 @@ impl WebhookClient for HttpWebhooks {
 }
 
 /// Checks what only the HTTP and TLS libraries can: that they accept a URL and a CA certificate.
-pub(crate) fn check_webhook(url: Option<&str>, ca_cert: Option<&str>) -> Result<(), String> {
+pub fn check_webhook(url: Option<&str>, ca_cert: Option<&str>) -> Result<(), String> {
     url.map(Url::parse)
         .transpose()
         .map_err(|error| format!("the URL is invalid ({error}); write it as https://HOST/PATH"))?;

@@ -27,7 +27,7 @@ pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;
 pub use search::{Hit, Page, SearchResults};
-pub(crate) use visible::Visible;
+pub use visible::Visible;
 pub use words::Words;
 
 /// Runs an index operation and turns a panic into an error. The index is derived data, so a panic

@@ -14,7 +14,7 @@ use super::document::{Fields, Id};
 
 /// The objects that a user may find.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Visible {
+pub struct Visible {
     whole: Vec<BucketName>,
     /// The buckets in which a policy decides about each key.
     by_key: Vec<Rights>,
@@ -22,7 +22,7 @@ pub(crate) struct Visible {
 
 impl Visible {
     /// Returns `None` if the user may find every object.
-    pub(crate) fn to(state: &dyn Source, user: &Principal) -> Result<Option<Self>, SourceError> {
+    pub fn to(state: &dyn Source, user: &Principal) -> Result<Option<Self>, SourceError> {
         if user.may_find_all(state)? {
             return Ok(None);
         }

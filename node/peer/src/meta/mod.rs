@@ -66,6 +66,6 @@ pub use level::Build;
 pub use metrics::MetaMetrics;
 pub use read::Freshness;
 pub use settings::{MetaSettings, Observed, Observer};
-pub(crate) use stale::allow_stale_reads;
+pub use stale::allow_stale_reads;
 pub(crate) use state_id::StateId;
 pub use status::{MembershipAt, MetaStatus, RaftId, RaftMember, StatusWatch};

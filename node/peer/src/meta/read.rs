@@ -85,7 +85,7 @@ impl<E: Env> Meta<E> {
     }
 
     /// Waits until the local state has the given freshness.
-    pub(crate) async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
+    pub async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
         if freshness != Freshness::Local {
             // Boxed, because most reads are local and their futures are moved several times.
             Box::pin(self.unless_stale(self.catch_up_in_time(freshness))).await?;

@@ -20,7 +20,7 @@ tokio::task_local! {
 }
 
 /// Runs `request`, which must change nothing. Also returns whether it read stale metadata.
-pub(crate) async fn allow_stale_reads<T>(request: impl Future<Output = T>) -> (T, bool) {
+pub async fn allow_stale_reads<T>(request: impl Future<Output = T>) -> (T, bool) {
     IS_STALE.scope(Cell::new(false), async { (request.await, IS_STALE.with(Cell::get)) }).await
 }
 

@@ -57,5 +57,5 @@ pub use crate::compat::names::net::*;
 pub use gossip::{GossipParams, gossip_params};
 pub use metrics::NetMetrics;
 pub use real::RealNet;
-pub(crate) use settings::check_announced;
+pub use settings::check_announced;
 pub use settings::{NetOptions, NetSettings, StartError, check_address};

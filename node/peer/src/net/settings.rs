@@ -43,7 +43,7 @@ pub struct NetOptions {
 }
 
 /// Checks that other peers could dial `text`, and otherwise returns the reason.
-pub(crate) fn check_announced(text: &str) -> Result<(), String> {
+pub fn check_announced(text: &str) -> Result<(), String> {
     let address: libp2p::Multiaddr =
         text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
     if text.len() > ANNOUNCED_BYTES_MAX {

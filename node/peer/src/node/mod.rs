@@ -73,7 +73,7 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the services needed to change the cluster's membership.
-    pub(crate) fn membership(&self) -> &ClusterContext<E> {
+    pub fn membership(&self) -> &ClusterContext<E> {
         &self.subsystems.cluster
     }
 
@@ -300,7 +300,7 @@ impl<E: Env> Node<E> {
         objects::begin_upload(self.objects(), actor).await
     }
 
-    pub(crate) async fn begin_upload_with_ttl(
+    pub async fn begin_upload_with_ttl(
         &self,
         actor: Actor,
         ttl: Duration,

@@ -14,7 +14,7 @@ use crate::search::{Scope, Searched};
 
 impl<E: Env> Node<E> {
     /// Like [`Self::search`]. With `visible`, other local objects affect neither hits nor scores.
-    pub(crate) async fn search_within(
+    pub async fn search_within(
         &self,
         visible: Option<Visible>,
         query: Query,
@@ -26,11 +26,7 @@ impl<E: Env> Node<E> {
     }
 
     /// Downloads what another cluster published, without looking at this cluster's blocks.
-    pub(crate) async fn download_remote(
-        &self,
-        root: Cid,
-        range: ByteRange,
-    ) -> Result<Download, Fault> {
+    pub async fn download_remote(&self, root: Cid, range: ByteRange) -> Result<Download, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));
         }
@@ -39,7 +35,7 @@ impl<E: Env> Node<E> {
     }
 
     /// Like [`Self::download_remote`], for the last block of a path.
-    pub(crate) async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
+    pub async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));
         }

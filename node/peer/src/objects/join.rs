@@ -28,7 +28,7 @@ const PART_BYTES_MAX: u64 = 1 << 30;
 /// # Errors
 /// [`Kind::Invalid`] if a part has another size or is not made of whole chunks, [`Kind::Conflict`]
 /// if one was not uploaded. See also [`put_block`].
-pub(crate) async fn join_parts<E: Env>(
+pub async fn join_parts<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
     upload: OwnerId,

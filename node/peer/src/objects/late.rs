@@ -22,16 +22,16 @@ use crate::env::Env;
 
 /// What a write commits besides its content.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct WriteTerms {
-    pub(crate) precondition: Precondition,
-    pub(crate) content_type: ContentType,
-    pub(crate) tags: Tags,
-    pub(crate) metadata: UserMetadata,
+pub struct WriteTerms {
+    pub precondition: Precondition,
+    pub content_type: ContentType,
+    pub tags: Tags,
+    pub metadata: UserMetadata,
 }
 
 /// Stores content and commits it as an object in an existing bucket. `terms` is first polled when
 /// `source` has ended. If it fails, the blocks are released.
-pub(crate) async fn put_object_late<E: Env, R: From<Fault>>(
+pub async fn put_object_late<E: Env, R: From<Fault>>(
     context: &ObjectContext<E>,
     actor: Actor,
     ObjectName { bucket, key }: ObjectName,

@@ -133,10 +133,7 @@ pub(crate) async fn record_live<E: Env>(
 ///
 /// # Errors
 /// [`Kind::Corrupt`] if the block is lost, or [`Kind::Unavailable`] if a member did not respond.
-pub(crate) async fn ensure_not_lost<E: Env>(
-    context: &ObjectContext<E>,
-    root: Root,
-) -> Result<(), Fault> {
+pub async fn ensure_not_lost<E: Env>(context: &ObjectContext<E>, root: Root) -> Result<(), Fault> {
     let known = context.state.lost.roots().get(&root.cid()).copied();
     // A missing root fails the read by itself, unless the cache or another cluster has it.
     match known.filter(|block| *block != root.cid()) {

@@ -11,7 +11,7 @@ use crate::env::Env;
 
 /// Returns the last block of `path`, or the root if `path` is empty. Returns `None` unless each
 /// block links to the next. Committed metadata must reference the root.
-pub(crate) async fn block_at_path<E: Env>(
+pub async fn block_at_path<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
     path: &[Cid],

@@ -23,7 +23,7 @@ const DRY_RUN_INDEX: u64 = 1 << 62;
 ///
 /// # Errors
 /// The first rejection that [`propose`] would return now.
-pub(crate) async fn dry_run<E: Env>(
+pub async fn dry_run<E: Env>(
     meta: &Meta<E>,
     request: RequestId,
     ops: &[Op],
@@ -58,7 +58,7 @@ pub(crate) async fn dry_run<E: Env>(
 /// # Errors
 /// The cluster's rejection, or [`Kind::Unavailable`] on timeout. The outcome may then be unknown,
 /// and retrying with the same ID is safe.
-pub(crate) async fn propose<E: Env>(
+pub async fn propose<E: Env>(
     meta: &Meta<E>,
     request: RequestId,
     op: Op,
@@ -99,7 +99,7 @@ pub(super) const fn was_refused(fault: &Fault) -> bool {
 }
 
 /// Returns a random request ID.
-pub(crate) fn new_request<E: Env>(env: &E) -> RequestId {
+pub fn new_request<E: Env>(env: &E) -> RequestId {
     let mut bytes = [0; 16];
     env.fill_secret(&mut bytes);
     RequestId(bytes)

@@ -80,7 +80,7 @@ impl<E: Env> UploadMeter<E> {
 
 /// Fails `source` once it is too large for an object in `bucket`, or else for a pin. Otherwise one
 /// endless request could fill the cluster before its commit is rejected.
-pub(crate) fn within_quota<E: Env>(
+pub fn within_quota<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
     bucket: Option<BucketName>,

@@ -26,10 +26,7 @@ pub async fn stage<E: Env>(
 }
 
 /// Like [`stage`], for a stream that depends on the id of its upload.
-pub(crate) async fn stage_for<
-    E: Env,
-    S: Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
->(
+pub async fn stage_for<E: Env, S: Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static>(
     context: &ObjectContext<E>,
     source: impl FnOnce(OwnerId) -> S,
 ) -> Result<Staged, Fault> {

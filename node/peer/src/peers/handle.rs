@@ -74,7 +74,7 @@ impl Peers {
         Self { stats, ..self }
     }
 
-    pub(crate) fn stats(&self) -> &StatsSource {
+    pub fn stats(&self) -> &StatsSource {
         &self.stats
     }
 

@@ -15,5 +15,6 @@ mod view;
 pub use handle::{Peers, PeersSettings};
 pub use placements::Placements;
 pub use roster::Roster;
-pub(crate) use stats::{StatsSource, fetch_stats};
+pub(crate) use stats::StatsSource;
+pub use stats::fetch_stats;
 pub use view::View;

@@ -27,17 +27,17 @@ pub(crate) type StatsRequest = oneshot::Sender<PeerStats>;
 
 /// Connects the RPC handler to the task that measures this peer. Simulated peers have no such task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StatsSource(Arc<OnceLock<mpsc::Sender<StatsRequest>>>);
+pub struct StatsSource(Arc<OnceLock<mpsc::Sender<StatsRequest>>>);
 
 impl StatsSource {
     /// Returns the stream of requests, to the first caller only.
-    pub(crate) fn take_requests(&self) -> Option<mpsc::Receiver<StatsRequest>> {
+    pub fn take_requests(&self) -> Option<mpsc::Receiver<StatsRequest>> {
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);
         self.0.set(sender).ok().map(|()| receiver)
     }
 
     /// Returns this peer's statistics, unless it is starting or stopping.
-    pub(crate) async fn local(&self) -> Option<PeerStats> {
+    pub async fn local(&self) -> Option<PeerStats> {
         let (request, response) = oneshot::channel();
         self.0.get()?.send(request).await.ok()?;
         response.await.ok()
@@ -71,7 +71,7 @@ impl<H: Handler> Handler for StatsHandler<H> {
 }
 
 /// Fetches another member's statistics. Returns `None` if its version has none.
-pub(crate) async fn fetch_stats<E: Env>(
+pub async fn fetch_stats<E: Env>(
     rpc: &Rpc<E>,
     peer: PeerId,
     timeout: Duration,

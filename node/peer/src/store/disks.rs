@@ -23,17 +23,17 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state and usage of a store's volumes.
 #[derive(Clone, Debug)]
-pub(crate) struct DiskReport {
-    pub(crate) disks: Vec<DiskStatus>,
+pub struct DiskReport {
+    pub disks: Vec<DiskStatus>,
     /// The sum over the volumes that responded, or `None` if none did.
-    pub(crate) space: Option<Space>,
+    pub space: Option<Space>,
     /// How many more bytes the store accepts.
-    pub(crate) free_bytes: Option<u64>,
+    pub free_bytes: Option<u64>,
     /// The total length of the blocks in the index, before and after compression.
-    pub(crate) logical_bytes: u64,
-    pub(crate) stored_bytes: u64,
+    pub logical_bytes: u64,
+    pub stored_bytes: u64,
     /// Bytes of absent records that are still needed.
-    pub(crate) missing_bytes: u64,
+    pub missing_bytes: u64,
 }
 
 impl<E: Env> Shared<E> {
@@ -84,7 +84,7 @@ impl<E: Env> Store<E> {
     }
 
     /// Measures the volumes. Takes at most a second.
-    pub(crate) async fn disk_report(&self) -> DiskReport {
+    pub async fn disk_report(&self) -> DiskReport {
         let Shared { env, volumes, settings, .. } = &*self.shared;
         let measure = |volume| env.within(REPORT_TIMEOUT, self.shared.space_of(volume));
         let (spaces, database) = tokio::join!(

@@ -67,7 +67,7 @@ mod volumes;
 pub use crate::compat::names::store::*;
 pub use crate::compat::planted::StorePlanted as Planted;
 pub use delete::{DeletedPartitions, DeletionGuard};
-pub(crate) use disks::DiskReport;
+pub use disks::DiskReport;
 pub use error::StoreError;
 pub use handle::{Store, start};
 pub use inventory::{InventoryPage, InventoryQuery};

@@ -52,7 +52,7 @@ impl<E: Env> Store<E> {
         self.shared.compresses.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn compresses(&self) -> bool {
+    pub fn compresses(&self) -> bool {
         self.shared.compresses.load(Ordering::Relaxed)
     }
 

@@ -48,11 +48,7 @@ pub struct Download {
 
 impl Download {
     /// Wraps a stream produced by another task.
-    pub(crate) fn of(
-        size: u64,
-        pieces: mpsc::Receiver<Bytes>,
-        end: oneshot::Receiver<Fault>,
-    ) -> Self {
+    pub fn of(size: u64, pieces: mpsc::Receiver<Bytes>, end: oneshot::Receiver<Fault>) -> Self {
         Self { size, pieces, end }
     }
 
@@ -95,7 +91,7 @@ pub async fn block<E: Env>(context: &ObjectContext<E>, block: Root) -> Result<By
 }
 
 /// Reads and verifies a block below a root that committed metadata references.
-pub(crate) async fn block_of<E: Env>(
+pub async fn block_of<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
     block: Cid,

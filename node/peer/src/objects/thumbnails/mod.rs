@@ -36,7 +36,7 @@ const PENDING_MAX: usize = 256;
 
 /// The sizes of thumbnail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum ThumbnailSize {
+pub enum ThumbnailSize {
     Small,
     Large,
 }
@@ -108,7 +108,7 @@ impl Thumbnails {
 /// # Errors
 /// [`Kind::Invalid`] if the file is not a supported image or exceeds a limit, [`Kind::Busy`] if too
 /// many are queued, or the error from reading it.
-pub(crate) async fn thumbnail<E: Env>(
+pub async fn thumbnail<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
     file_bytes: u64,
