@@ -4,6 +4,13 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_call:
+    inputs:
+      full:
+        type: boolean
+        required: true
   workflow_dispatch:
     inputs:
       full:
@@ -21,11 +28,12 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 240
     # The script installs Debian's packages. Ubuntu ships Chromium only as a snap.
     container:
       image: rust:1-bookworm
-      options: --init --shm-size=1g
+      # The scenarios create network namespaces and mount loop devices.
+      options: --privileged --volume /dev:/dev --init --shm-size=1g
     steps:
       - uses: actions/checkout@v4
       - run: rustup component add clippy rustfmt
@@ -37,10 +45,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
-      - run: ./testnet/test ${{ inputs.full && '--full' || '' }}
-        env:
-          # The container cannot create network namespaces. The output names each skipped scenario.
-          SHOAL_ALLOW_SKIPS: "true"
+      - run: ./testnet/test ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
