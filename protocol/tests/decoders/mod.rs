@@ -4,6 +4,7 @@
 //! new decoder needs a check here, valid bytes in `samples`, an entry in `DECODERS` and a fuzz
 //! target.
 
+mod cost;
 mod dav;
 mod erasure;
 mod feed;

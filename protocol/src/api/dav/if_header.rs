@@ -7,6 +7,9 @@ use crate::Fault;
 /// Conditions in one header. A client sends one for each lock that it holds in a folder.
 const CONDITIONS_MAX: usize = 256;
 
+/// Longest resource URL, which every list after it repeats. A fully escaped key has 3,072 bytes.
+const URL_BYTES_MAX: usize = 4096;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Condition {
     is_negated: bool,
@@ -47,7 +50,7 @@ impl IfHeader {
         header.filter(|header| header.conditions().count() <= CONDITIONS_MAX).ok_or_else(|| {
             invalid(format!(
                 "the If header must have 1 to {CONDITIONS_MAX} conditions, in lists such as \
-                 (<TOKEN> [\"ETAG\"])"
+                 (<TOKEN> [\"ETAG\"]), and URLs of at most {URL_BYTES_MAX} bytes"
             ))
         })
     }
@@ -97,6 +100,9 @@ fn lists(text: &str) -> Option<Vec<List>> {
     let (mut rest, mut url, mut lists) = (text.trim_start(), None, Vec::new());
     while !rest.is_empty() {
         if let Some(tag) = enclosed(&mut rest, '<', '>') {
+            if tag.len() > URL_BYTES_MAX {
+                return None;
+            }
             url = Some(tag);
         }
         rest = rest.strip_prefix('(')?.trim_start();

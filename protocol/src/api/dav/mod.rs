@@ -9,6 +9,7 @@ mod path;
 mod properties;
 mod request;
 mod xml;
+mod xml_cost;
 
 pub use if_header::{IfHeader, ResourceState};
 pub use lock::{Holder, is_lock_name, lock_name, lock_seconds};

@@ -107,6 +107,9 @@ impl Properties {
         }
         match &update.element {
             Some(element) => {
+                // The stored form declares more namespaces than the request, so it can exceed a limit.
+                xml::parse(element.as_bytes())
+                    .map_err(|fault| Fault { kind: Kind::Full, ..fault })?;
                 self.0.insert(entry_of(name), utf8_percent_encode(element, ESCAPED).to_string())
             }
             None => self.0.remove(&entry_of(name)),

@@ -2,7 +2,7 @@
 
 use roxmltree::{Document, NS_XML_URI, Node, ParsingOptions};
 
-use super::invalid;
+use super::{invalid, xml_cost};
 use crate::Fault;
 use crate::metadata::s3::is_xml_char;
 
@@ -78,6 +78,7 @@ pub(super) fn parse(body: &[u8]) -> Result<Document<'_>, Fault> {
         return Err(error(format!("it exceeds {BODY_BYTES_MAX} bytes")));
     }
     let text = str::from_utf8(body).map_err(|_| error("it is not UTF-8".to_owned()))?;
+    xml_cost::check(body).map_err(|reason| error(reason.to_owned()))?;
     let options = ParsingOptions { nodes_limit: NODES_MAX, ..ParsingOptions::default() };
     let document =
         Document::parse_with_options(text, options).map_err(|cause| error(cause.to_string()))?;

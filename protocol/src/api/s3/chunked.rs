@@ -3,6 +3,8 @@
 //! A chunk is `SIZE[;chunk-signature=HEX]\r\nDATA\r\n`, with the size in hexadecimal. The last
 //! chunk has size zero and no data, and trailer lines may follow it.
 
+use std::collections::BTreeSet;
+
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 
@@ -141,7 +143,8 @@ impl Chunked {
             signer.verify_trailer(&lines.concat(), &provided)?;
         }
         let announced = self.announced.unwrap_or_default();
-        match trailers.keys().find(|name| !announced.split(',').any(|each| each.trim() == *name)) {
+        let announced: BTreeSet<&str> = announced.split(',').map(str::trim).collect();
+        match trailers.keys().find(|name| !announced.contains(name.as_str())) {
             Some(name) => Err(reject!(InvalidRequest, "x-amz-trailer does not announce {name:?}")),
             None => Ok(trailers),
         }

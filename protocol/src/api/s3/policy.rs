@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::signature::check_expiry;
 use super::{Form, Rejection, Result, number, parse_date};
 use crate::WallTime;
+use crate::limits::CONTENT_TYPE_BYTES_MAX;
 use crate::metadata::BucketName;
 
 /// Fields that need no condition, besides `x-ignore-*`.
@@ -99,6 +100,13 @@ impl Policy {
         check_expiry("form's policy", self.expiration, now)?;
         if form.fields.get("bucket").is_some_and(|field| field != bucket.as_str()) {
             return Err(reject!(AccessDenied, "the form's bucket field differs from its URL"));
+        }
+        // Every condition on the content type scans all of it.
+        if form.fields.get("content-type").is_some_and(|it| it.len() > CONTENT_TYPE_BYTES_MAX) {
+            return Err(reject!(
+                InvalidArgument,
+                "a content type can have at most {CONTENT_TYPE_BYTES_MAX} bytes"
+            ));
         }
         let key = form.key()?;
         for condition in &self.conditions {

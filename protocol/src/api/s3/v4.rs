@@ -17,6 +17,9 @@ pub(super) const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
 /// The longest lifetime of a presigned URL, as in S3: one week.
 const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
 
+/// Longest region in a credential. The signature of every chunk hashes it again.
+const REGION_BYTES_MAX: usize = 255;
+
 /// The time of a signature, and the day, region and service that its key is derived for.
 #[derive(Clone, Debug)]
 pub(super) struct Scope {
@@ -29,9 +32,12 @@ impl Scope {
     /// valid.
     fn parse(credential: &str, date: WallTime) -> core::result::Result<(&str, Self), &'static str> {
         let (access_key, path) = credential.split_once('/').unwrap_or_default();
-        let [day, _, "s3", "aws4_request"] = path.split('/').collect::<Vec<_>>()[..] else {
+        let [day, region, "s3", "aws4_request"] = path.split('/').collect::<Vec<_>>()[..] else {
             return Err("the credential must be KEY/YYYYMMDD/REGION/s3/aws4_request");
         };
+        if region.len() > REGION_BYTES_MAX {
+            return Err("the credential's region is too long");
+        }
         let timestamp = basic_format(date);
         if timestamp.get(..8) != Some(day) {
             return Err("the credential's day differs from the date of the signature");

@@ -2,6 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Headers that a preflight may name, each of which is compared with every pattern. The HTTP server
+/// would refuse a request with more.
+const REQUEST_HEADERS_MAX: usize = 100;
+
 /// One CORS rule. A pattern may contain one `*`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CorsRule {
@@ -23,11 +27,14 @@ impl CorsRule {
     /// Returns the origin pattern under which the rule allows a request, if it does.
     #[must_use]
     pub fn allows(&self, origin: &str, method: &str, headers: &[&str]) -> Option<&str> {
-        let is_allowed = |header: &&str| self.headers.iter().any(|each| matches(each, header));
-        if !self.methods.iter().any(|each| each == method) || !headers.iter().all(is_allowed) {
+        if headers.len() > REQUEST_HEADERS_MAX || !self.methods.iter().any(|each| each == method) {
             return None;
         }
-        self.origins.iter().map(String::as_str).find(|pattern| matches(pattern, origin))
+        let allowed: Vec<_> = self.headers.iter().map(|pattern| matcher(pattern)).collect();
+        if !headers.iter().all(|header| allowed.iter().any(|matches| matches(header))) {
+            return None;
+        }
+        self.origins.iter().map(String::as_str).find(|pattern| matcher(pattern)(origin))
     }
 
     /// Returns what is wrong with the rule, if anything.
@@ -49,11 +56,18 @@ impl CorsRule {
     }
 }
 
-fn matches(pattern: &str, text: &str) -> bool {
-    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
-    match pattern.split_once('*') {
-        Some((head, tail)) => text.strip_prefix(head).is_some_and(|rest| rest.ends_with(tail)),
-        None => pattern == text,
+/// Returns a test for a pattern that ignores case. Its cost is bounded by the pattern's length,
+/// however long the text is.
+fn matcher(pattern: &str) -> impl Fn(&str) -> bool {
+    let ends = pattern.split_once('*');
+    move |text| match ends {
+        None => pattern.eq_ignore_ascii_case(text),
+        Some((head, tail)) => {
+            let text = text.as_bytes();
+            text.len() >= head.len() + tail.len()
+                && text[..head.len()].eq_ignore_ascii_case(head.as_bytes())
+                && text[text.len() - tail.len()..].eq_ignore_ascii_case(tail.as_bytes())
+        }
     }
 }
 

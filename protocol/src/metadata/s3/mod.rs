@@ -38,6 +38,7 @@ pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_p
 pub use refusal::S3Refusal;
 pub use schema::{SchemaError, check_schema};
 pub use website::{RoutingRule, Scheme, Website};
+pub(crate) use xml::{Token as XmlToken, next_token, split_attribute};
 pub use xml::{XmlError, check_xml, is_xml_char};
 
 pub use crate::api::s3::Form;

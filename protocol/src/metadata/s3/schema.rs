@@ -3,7 +3,7 @@
 //! The parser skips unknown elements, attributes and stray text, and reads `10GB` as 10. What is
 //! left is often a valid request with a wider meaning, such as a lifecycle rule without its filter.
 
-use super::xml::{Token, XmlError, is_xml_char, next_token};
+use super::xml::{Token, XmlError, is_xml_char, next_token, split_attribute};
 use Content::{Elements, Integer, Key, Text, Unsupported};
 use Occurs::{Optional, Repeated, Required};
 
@@ -96,6 +96,9 @@ const DOCUMENTS: &[(&str, &[Element])] = &[
     ("Tagging", &[("TagSet", Required, Elements(&[("Tag", Repeated, Elements(TAG))]))]),
     ("VersioningConfiguration", &[("Status", Required, Text), ("MfaDelete", Optional, Text)]),
 ];
+
+/// Tags in one document. A list of 10,000 parts with every checksum has 160,002.
+const TAGS_MAX: usize = 170_000;
 
 const DISPLAY_NAME: Element = ("DisplayName", Optional, Text);
 
@@ -269,6 +272,9 @@ const RETENTION: &[Element] = &[
 /// See [`SchemaError`].
 pub fn check_schema(document: &[u8]) -> Result<(), SchemaError> {
     super::check_xml(document)?;
+    if memchr::memchr_iter(b'<', document).count() > TAGS_MAX {
+        return Err(SchemaError::Malformed(format!("the XML body has more than {TAGS_MAX} tags")));
+    }
     let mut rest = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
     let (mut root, mut has_stray_text) = (None, false);
     while let Some(token) = next_token(&mut rest)? {
@@ -363,13 +369,6 @@ fn check_attributes(element: &str, mut rest: &[u8]) -> Result<(), SchemaError> {
         rest = after;
     }
     Ok(())
-}
-
-/// Returns the name of the first attribute, and what follows its value.
-fn split_attribute(text: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (name, rest) = text.split_at(text.iter().position(|byte| *byte == b'=')?);
-    let [quote @ (b'"' | b'\''), value @ ..] = rest[1..].trim_ascii_start() else { return None };
-    Some((name.trim_ascii(), &value[value.iter().position(|byte| byte == quote)? + 1..]))
 }
 
 fn malformed(element: &str, problem: &str) -> SchemaError {

@@ -46,7 +46,7 @@ pub const fn is_xml_char(character: char) -> bool {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Token<'a> {
+pub(crate) enum Token<'a> {
     Start {
         name: &'a [u8],
         attributes: &'a [u8],
@@ -58,7 +58,7 @@ pub(super) enum Token<'a> {
 }
 
 /// Removes the next token from `rest`, skipping comments and processing instructions.
-pub(super) fn next_token<'a>(rest: &mut &'a [u8]) -> Result<Option<Token<'a>>, XmlError> {
+pub(crate) fn next_token<'a>(rest: &mut &'a [u8]) -> Result<Option<Token<'a>>, XmlError> {
     loop {
         match *rest {
             [] => return Ok(None),
@@ -80,6 +80,13 @@ pub(super) fn next_token<'a>(rest: &mut &'a [u8]) -> Result<Option<Token<'a>>, X
 }
 
 /// Parses what is between `<` and `>`.
+/// Returns the name of the first attribute, and what follows its value.
+pub(crate) fn split_attribute(text: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (name, rest) = text.split_at(text.iter().position(|byte| *byte == b'=')?);
+    let [quote @ (b'"' | b'\''), value @ ..] = rest[1..].trim_ascii_start() else { return None };
+    Some((name.trim_ascii(), &value[value.iter().position(|byte| byte == quote)? + 1..]))
+}
+
 fn tag_token(tag: &[u8]) -> Token<'_> {
     if let Some(name) = tag.strip_prefix(b"/") {
         return Token::End(name.trim_ascii_end());
