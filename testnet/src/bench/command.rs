@@ -22,6 +22,7 @@ use super::mirror::{self, Mirror};
 use super::moves::{self, Moves};
 use super::multipart::{self, Multipart};
 use super::paired;
+use super::parsers::{self, Parsers};
 use super::permissions::{self, Permissions};
 use super::policy::{self, PolicyCost};
 use super::repair::{self, Repair};
@@ -76,6 +77,8 @@ enum Bench {
     Mirror,
     /// A daemon's memory while it streams a ZIP archive.
     Zip,
+    /// CPU time of the most expensive input of each parser.
+    Parsers,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
     /// Small-read throughput of a restricted user, compared with an unrestricted one.
@@ -191,6 +194,8 @@ struct Results {
     mirror: Option<Mirror>,
     #[serde(skip_serializing_if = "Option::is_none")]
     zip: Option<Zip>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parsers: Option<Parsers>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cache: Option<Rates>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -310,6 +315,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = zip::run(&scratch, args.size.unwrap_or(zip::SIZE_DEFAULT)).await?;
         show(args, out, &measured.tables())?;
         results.zip = Some(measured);
+    }
+    if wants(Bench::Parsers) {
+        let measured = Box::pin(parsers::run(&scratch)).await?;
+        show(args, out, &[measured.table()])?;
+        results.parsers = Some(measured);
     }
     if wants(Bench::Mirror) {
         let size = args.size.unwrap_or(mirror::SIZE_DEFAULT);

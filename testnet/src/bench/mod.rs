@@ -23,6 +23,7 @@ mod mirror;
 mod moves;
 mod multipart;
 mod paired;
+mod parsers;
 mod permissions;
 mod policy;
 mod raw;
