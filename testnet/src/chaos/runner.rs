@@ -313,6 +313,16 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::disks::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "disk-controls",
+        shows: "an emulated power cut loses unsynced data, and a full thin pool fails syncs",
+        run: |ctx| super::real_disks::controls::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "power-cuts",
+        shows: "power cuts under load on ext4, xfs and btrfs lose no acknowledged write",
+        run: |ctx| super::real_disks::power_cuts::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "watch-crashes",
         shows: "watches keep two clusters current while leaders and watches are killed, and the first is restored",
         run: |ctx| super::sync_watch::crashes(ctx).boxed_local(),

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use super::outcome::{Outcome, call};
 use super::requests::object;
-use super::wait::pause;
+use super::wait::{TIMEOUT, pause, until};
 use crate::content::Content;
 use crate::http::Http;
 
@@ -154,6 +154,17 @@ impl Workload {
             Outcome::NotSent => lock(&self.unanswered).push(describe("connection refused")),
             Outcome::Unknown(why) => lock(&self.unanswered).push(describe(&why)),
         }
+    }
+
+    /// Waits until `count` further writes have been acknowledged.
+    pub(super) async fn wait_for_writes(&self, count: usize) -> anyhow::Result<()> {
+        let wanted = lock(&self.kept).len() + count;
+        let is_reached = async || {
+            let acknowledged = lock(&self.kept).len();
+            ensure!(acknowledged >= wanted, "writes have stopped: {}", self.summary());
+            Ok(())
+        };
+        until(TIMEOUT, is_reached).await.map(drop)
     }
 
     /// Adds a peer to those that clients use.

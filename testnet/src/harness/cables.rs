@@ -289,7 +289,8 @@ pub fn has_entered() -> bool {
     std::env::var_os(ENTERED).is_some()
 }
 
-/// Re-executes this program in a private network namespace with its own loopback interface.
+/// Re-executes this program in private mount and network namespaces, with its own loopback
+/// interface.
 ///
 /// Returns if the process is already in one, or if the system forbids it. In the latter case
 /// everything except virtual links still works.
@@ -301,7 +302,7 @@ pub fn enter() -> anyhow::Result<()> {
         return ip(&["link", "set", "lo", "up"]);
     }
     // An unprivileged user becomes root in a user namespace, which also permits mounts.
-    let as_root = ["--net"].as_slice();
+    let as_root = ["--mount", "--net"].as_slice();
     let as_user = ["--user", "--map-root-user", "--mount", "--net"].as_slice();
     let kinds = if rustix::process::geteuid().is_root() { as_root } else { as_user };
     let mut trial = Command::new("unshare");

@@ -20,6 +20,12 @@ pub(super) fn remember(cluster: &ClusterState) {
     }
 }
 
+/// Registers the token of a peer that is not part of a `Testnet`.
+#[cfg(feature = "fault-tests")]
+pub(crate) fn register(origin: String, token: &str) {
+    tokens().insert(origin, token.to_owned());
+}
+
 /// Returns the admin token for the peer at `url`.
 #[must_use]
 pub fn of(url: &str) -> Option<String> {

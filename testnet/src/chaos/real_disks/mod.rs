@@ -1,0 +1,11 @@
+//! Power cuts, failed syncs, and full or frozen disks on loop-mounted ext4, XFS and btrfs.
+//!
+//! A `Pool` holds the images and cuts their power, a `Disk` fills or freezes one of them, a `Peer`
+//! is a daemon on such a disk, and a `SyncShim` stops, fails or skips that daemon's syncs.
+
+pub(super) mod controls;
+mod disk;
+mod peer;
+mod pool;
+pub(super) mod power_cuts;
+mod shim;
