@@ -86,6 +86,43 @@ fn a_directory_of_format_2_opens_and_upgrades() {
     assert_has_the_s3_fixture(&Daemon::start(dir.path(), "true", &flags));
 }
 
+/// Returns what the share link of the format 3 fixture serves.
+fn follow_link(daemon: &Daemon) -> String {
+    let shares = daemon.retry("GET /api/v1/shares", "");
+    let path = shares.split('"').find(|text| text.starts_with("/s/")).unwrap();
+    daemon.retry(&format!("GET {path}?download"), "")
+}
+
+fn assert_has_the_level_3_fixture(daemon: &Daemon) {
+    assert_has_the_fixture(daemon);
+    assert!(follow_link(daemon).ends_with("\r\n\r\nsecond"));
+    for (path, expected) in [
+        ("trash/docs", "\"old.txt\""),
+        ("objects/docs/old.txt?version=18", "\r\n\r\ndeleted"),
+        ("groups/family", "[\"ann\"]"),
+        ("users/ann/quota", ":5000000,"),
+        ("buckets/docs/policy", "docs/home/ann/*"),
+        ("buckets/events/notification", "indexer:webhook"),
+        ("webhooks", "https://indexer.example/events"),
+    ] {
+        let response = daemon.retry(&format!("GET /api/v1/{path}"), "");
+        assert!(response.contains(expected), "{response}");
+    }
+}
+
+#[test]
+fn a_directory_of_format_3_opens_and_upgrades() {
+    let dir = tempfile::tempdir().unwrap();
+    let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
+    let daemon = Daemon::start(dir.path(), &released_directory(3), &[]);
+    assert_has_the_level_3_fixture(&daemon);
+    assert_eq!(format(), "3\n");
+    daemon.retry("POST /api/v1/cluster/upgrade", "");
+    daemon.wait_until("the new format", || format() == "4\n");
+    drop(daemon);
+    assert_has_the_level_3_fixture(&Daemon::start(dir.path(), "true", &[]));
+}
+
 #[test]
 fn an_index_rebuild_keeps_the_part_list_of_a_format_2_object() {
     let dir = tempfile::tempdir().unwrap();
