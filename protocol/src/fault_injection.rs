@@ -55,6 +55,8 @@ pub enum Bug {
     ReleaseEarly,
     /// The leader removes events from an outbox although their request failed.
     AckBeforeDelivery,
+    /// Recovery indexes records that a failed sync left only in the page cache.
+    TrustPageCache,
 }
 
 /// A set of bugs, empty by default.

@@ -57,7 +57,12 @@ impl DataDir {
             .open(path.join("lock"))
             .with_context(|| format!("cannot open the lock file in {}", path.display()))?;
         match lock_with_retries(&lock) {
-            Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
+            Ok(()) => {
+                // The previous process may have renamed a file into place without syncing that.
+                let synced = File::open(path).and_then(|directory| directory.sync_all());
+                synced.with_context(|| format!("cannot sync {}", path.display()))?;
+                Ok(Self { path: path.to_owned(), _lock: lock })
+            }
             Err(TryLockError::WouldBlock) => bail!(
                 "another daemon uses the data directory {}; stop it, or choose another directory with --data-dir",
                 path.display()

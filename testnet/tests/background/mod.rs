@@ -1,5 +1,6 @@
 //! Tests that background tasks on a simulated machine react to every change.
 
+mod failed_sync;
 mod gc;
 mod partition_deletion;
 mod summary;

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use protocol::fault_injection::{Bug, inject};
 use shoal_testnet::sim::properties::Violation;
 use shoal_testnet::sim::regressions;
 use shoal_testnet::sim::scenario::{InjectedBug, Options, Outcome, run};
@@ -86,4 +87,14 @@ fn detects_skipped_partitions() {
 #[test]
 fn detects_double_counted_replica() {
     assert_detected(InjectedBug::CountTwice, 23);
+}
+
+#[test]
+fn detects_recovery_from_the_page_cache() {
+    let _bugs = inject([Bug::TrustPageCache]);
+    let options = Options { peers: Some(1), ..Options::default() };
+    let detects_bug = |violation: &Violation| violation.detail.contains("from the page cache");
+    let found = seeds_from(2, SEARCH_SEEDS)
+        .find(|seed| outcome(*seed, &options).violations.iter().any(detects_bug));
+    assert!(found.is_some(), "the bug was not detected within {SEARCH_SEEDS} seeds");
 }

@@ -64,6 +64,16 @@ impl DiskFile for RealFile {
         self.opened.read(read).await
     }
 
+    async fn evict(&self) -> Result<(), DiskError> {
+        let file = Arc::clone(&self.file);
+        // The kernel keeps pages that a range covers only in part, so name the whole file.
+        let evict = move |VolumeDir { health, .. }: &VolumeDir| {
+            rustix::fs::fadvise(&*file, 0, None, Advice::DontNeed)
+                .map_err(|error| read_error(health, &error.into()))
+        };
+        self.opened.read(evict).await
+    }
+
     async fn sync(&self) -> Result<(), DiskError> {
         let file = Arc::clone(&self.file);
         // Any sync failure is fatal, even on a full disk, because dirty pages may have been

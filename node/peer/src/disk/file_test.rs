@@ -1,5 +1,6 @@
 //! Direct and buffered I/O must leave and return the same bytes.
 
+use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 
 use bytes::Bytes;
@@ -13,12 +14,21 @@ fn random(prng: &mut Prng, length: u64) -> Bytes {
     words.take(usize::try_from(length).unwrap()).collect()
 }
 
+/// Returns a file in the build directory, because `/tmp` is often a tmpfs without direct I/O.
+fn file_on_disk() -> File {
+    tempfile::tempfile_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap()
+}
+
+fn open_direct(file: &File) -> DirectFile {
+    DirectFile::reopen(file).expect("the build directory's file system must support direct I/O")
+}
+
 #[test]
 fn unaligned_appends_read_back_with_and_without_direct_io() {
-    let openers: [fn(&std::fs::File) -> Option<DirectFile>; 2] = [DirectFile::reopen, |_| None];
+    let openers: [fn(&File) -> Option<DirectFile>; 2] = [|file| Some(open_direct(file)), |_| None];
     for open in openers {
         let mut prng = Prng::new(1);
-        let file = tempfile::tempfile().unwrap();
+        let file = file_on_disk();
         let mut expected = Vec::new();
         let groups: [&[u64]; 6] = [
             &[1 << 20],
@@ -48,14 +58,13 @@ fn unaligned_appends_read_back_with_and_without_direct_io() {
 }
 
 #[test]
-fn a_file_system_that_accepts_direct_writes_accepts_direct_reads() {
-    let file = tempfile::tempfile().unwrap();
+fn direct_writes_and_unaligned_direct_reads_need_no_fallback() {
+    let file = file_on_disk();
     let bytes = random(&mut Prng::new(2), 2 << 20);
-    let Some(direct) = DirectFile::reopen(&file) else { return };
-    if direct.write(0, std::slice::from_ref(&bytes)).unwrap() {
-        for (offset, len) in [(0, 80), (4_095, 70_000), (81, 1 << 20)] {
-            let read = direct.read(offset as u64, len).unwrap();
-            assert!(read == Some(bytes.slice(offset..offset + len)), "{len} bytes at {offset}");
-        }
+    let direct = open_direct(&file);
+    assert!(direct.write(0, std::slice::from_ref(&bytes)).unwrap(), "the write was refused");
+    for (offset, len) in [(0, 80), (4_095, 70_000), (81, 1 << 20)] {
+        let read = direct.read(offset as u64, len).unwrap();
+        assert!(read == Some(bytes.slice(offset..offset + len)), "{len} bytes at {offset}");
     }
 }

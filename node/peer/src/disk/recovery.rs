@@ -63,8 +63,9 @@ pub(super) struct InvalidTail {
 
 /// Opens or creates the database of `database` in `dir`.
 ///
-/// RocksDB writes the replayed WAL to synced tables before it returns, so records that a killed
-/// process left in the page cache are durable before they can be read.
+/// RocksDB writes the replayed WAL to synced tables and starts a new manifest before it returns.
+/// Records that a killed process or a failed sync left only in the page cache are therefore durable
+/// before they can be read. Options that reuse either file would break this.
 pub(super) fn open(
     database: Database,
     dir: &Path,

@@ -265,3 +265,21 @@ async fn unsynced_records_replayed_after_a_kill_no_longer_depend_on_the_wal() {
         assert_eq!(case.reopen().await.0, [1, 2, 3]);
     }
 }
+
+#[tokio::test]
+async fn an_opened_database_no_longer_needs_the_logs_that_it_recovered_from() {
+    for case in [Case::blocks(), Case::metadata()] {
+        case.write(0..5, 0..2).await;
+        let dir = case.dir.path().join(case.folder);
+        let mut recovered = logs(&dir);
+        recovered.push(dir.join(fs::read_to_string(dir.join("CURRENT")).unwrap().trim()));
+        case.open().unwrap().close().await;
+        // After a failed sync, a reboot can lose what that start read from the page cache.
+        for path in recovered.iter().filter(|path| path.exists()) {
+            fs::write(path, []).unwrap();
+        }
+        let disk = case.open().unwrap();
+        assert_eq!(disk.scan(case.map, Bytes::new(), None, 10).await.unwrap().len(), 5);
+        disk.close().await;
+    }
+}

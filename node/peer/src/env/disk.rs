@@ -5,7 +5,8 @@
 //!
 //! After a crash, all synced data is present. Of a database's unsynced batches, some prefix in
 //! queue order survives, and each batch survives whole or not at all. The unsynced tail of a file
-//! may end anywhere. A failed sync is never retried.
+//! may end anywhere. A failed sync is never retried. Until the machine reboots, cached reads can
+//! return the bytes that it did not write, and a later sync succeeds without writing them.
 //!
 //! Files are on one or more [`Volume`]s. If there are several, a failed file operation concerns only
 //! its volume. Otherwise the peer must stop, as it must after a failure of a database.
@@ -463,6 +464,14 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
         len: usize,
     ) -> impl Future<Output = Result<Bytes, DiskError>> + Send {
         self.read_at(offset, len)
+    }
+
+    /// Drops the file's clean pages from the operating system's cache.
+    ///
+    /// # Errors
+    /// [`DiskError`]
+    fn evict(&self) -> impl Future<Output = Result<(), DiskError>> + Send {
+        std::future::ready(Ok(()))
     }
 
     /// Makes everything written so far durable.

@@ -70,6 +70,8 @@ impl Storage {
             fs::create_dir_all(path)?;
         }
         let directory = CheckedDirectory::open(path)?;
+        // The previous process may have renamed its last commit into place without syncing that.
+        directory.sync_directory()?;
         let index = tantivy::Index::open_or_create(directory.clone(), fields.schema.clone())?;
         verify(&index, &directory)?;
         Self::new(index, Some(directory))

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use protocol::fault_injection::Bug;
 use protocol::limits::{STORE_FALSE_RECORDS_MAX, STORE_STEP_RECORDS};
 use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, SEALED_HEADER_BYTES, StoredHeader};
 use protocol::{Cid, Instant, OwnerId};
@@ -265,6 +266,8 @@ impl<E: Env> Writer<E> {
             // After a process kill the tail may exist only in the page cache. Once it is indexed, a
             // retried put is acknowledged without another write, so it must be durable first.
             file.sync().await.map_err(|error| self.file_error(volume, error))?;
+            // Some file systems serve even direct reads from the page cache.
+            file.evict().await.map_err(|error| self.read_error(volume, error))?;
             let index_lost = known.is_none() || is_rebuilding;
             let tail = Tail { number, volume, file, from, until: length, index_lost };
             self.recover_tail(&tail).await?;
@@ -375,12 +378,12 @@ impl<E: Env> Writer<E> {
         offset: u64,
         bytes: usize,
     ) -> Result<Bytes, StoreError> {
-        // A peer outlives the failed sync of one of several volumes, so nobody may have rebooted
-        // since. The page cache can then hold records that never reached the device.
-        let read = if self.shared.volumes.are_several() {
-            tail.file.read_uncached_at(offset, bytes).await
-        } else {
+        // After a failed sync, the page cache can hold records that never reached the device. The
+        // kernel considers them clean, so no later sync writes them.
+        let read = if self.bugs.has(Bug::TrustPageCache) {
             tail.file.read_at(offset, bytes).await
+        } else {
+            tail.file.read_uncached_at(offset, bytes).await
         };
         match read {
             Ok(bytes) => Ok(bytes),

@@ -107,6 +107,7 @@ pub(super) struct State {
     pub(super) unlinked: BTreeMap<String, File>,
     /// Set by a failed sync. Every operation then fails until the process restarts.
     pub(super) has_failed: bool,
+    pub(super) fails_next_file_sync: bool,
 }
 
 impl State {
@@ -120,6 +121,7 @@ impl State {
             files: BTreeMap::new(),
             unlinked: BTreeMap::new(),
             has_failed: false,
+            fails_next_file_sync: false,
         }
     }
 
@@ -174,7 +176,15 @@ impl Device {
 
     /// Changes how the device behaves from now on.
     pub fn set_profile(&self, profile: DiskProfile) {
-        lock(&self.state).profile = profile;
+        let mut state = lock(&self.state);
+        state.profile = profile;
+        state.fails_next_file_sync = false;
+    }
+
+    /// Makes the next sync of a file fail, unless [`Self::set_profile`] is called first. The
+    /// databases sync far more often, so a random failure rarely hits a file.
+    pub fn fail_next_file_sync(&self) {
+        lock(&self.state).fails_next_file_sync = true;
     }
 
     /// Sets the capacity. Stored data is kept even if it exceeds the new capacity.
@@ -307,9 +317,9 @@ impl Device {
 
     /// Draws whether a sync fails. A failure makes `volume`, or else the whole device, unusable
     /// until the process restarts.
-    pub(super) fn sync_fails(&self, volume: Option<usize>) -> bool {
+    pub(super) fn sync_fails(&self, volume: Option<usize>, is_doomed: bool) -> bool {
         let mut state = lock(&self.state);
-        let fails = self.rng.chance_ppm(state.profile.sync_failures);
+        let fails = is_doomed || self.rng.chance_ppm(state.profile.sync_failures);
         match volume {
             Some(volume) => state.volumes[volume].has_failed |= fails,
             None => state.has_failed |= fails,

@@ -2,10 +2,16 @@
 //!
 //! A power cut keeps the durable bytes and a random subset of the unsynced writes. A surviving
 //! write may be torn, or may leave allocated space filled with zeros.
+//!
+//! A failed sync writes only some of the pages and marks the others clean. Cached reads return them
+//! until the next power cut, and no later sync writes them.
 
 use bytes::Bytes;
 
 use crate::sim::rng::SharedRng;
+
+/// The unit in which the page cache is written back.
+const PAGE_BYTES: usize = 4096;
 
 /// An unsynced write.
 #[derive(Debug)]
@@ -23,6 +29,8 @@ pub(super) struct FileContent {
     pending: Vec<PendingWrite>,
     /// Sequence number of the next write.
     next: u64,
+    /// Whether a sync has failed since the last power cut.
+    pub(super) has_failed_sync: bool,
 }
 
 impl FileContent {
@@ -60,13 +68,15 @@ impl FileContent {
 
     /// Like [`Self::read`], but omits what a failed sync left only in the page cache.
     pub(super) fn read_uncached(&self, offset: u64, len: usize) -> Bytes {
-        if !self.pending.is_empty() {
+        if !self.has_failed_sync {
             return self.read(offset, len);
         }
-        let from = usize::try_from(offset).unwrap_or(usize::MAX).min(self.durable.len());
-        Bytes::copy_from_slice(
-            &self.durable[from..from.saturating_add(len).min(self.durable.len())],
-        )
+        let mut device = self.durable.clone();
+        for write in &self.pending {
+            put(&mut device, write.offset, &write.bytes);
+        }
+        device.resize(self.visible.len(), 0);
+        Self { visible: device, ..Self::default() }.read(offset, len)
     }
 
     /// Returns a position that covers all writes so far, for [`Self::sync`].
@@ -82,10 +92,14 @@ impl FileContent {
         }
     }
 
-    /// Marks unsynced writes as clean without persisting them, as the kernel does after a failed
-    /// sync.
-    pub(super) fn drop_unsynced(&mut self) {
-        self.pending.clear();
+    /// Persists a random number of each unsynced write's pages, and marks the others clean.
+    pub(super) fn fail_sync(&mut self, rng: &SharedRng) {
+        self.has_failed_sync = true;
+        for write in std::mem::take(&mut self.pending) {
+            let pages = rng.below(write.bytes.len().div_ceil(PAGE_BYTES) as u64);
+            let written = usize::try_from(pages).unwrap_or(0) * PAGE_BYTES;
+            put(&mut self.durable, write.offset, &write.bytes[..written]);
+        }
     }
 
     /// Truncates the file durably. Unsynced writes below `len` stay unsynced.
@@ -116,6 +130,7 @@ impl FileContent {
             }
         }
         self.visible.clone_from(&self.durable);
+        self.has_failed_sync = false;
     }
 
     /// Makes a write durable. If `torn` is set, only a prefix may survive.
@@ -222,6 +237,19 @@ mod tests {
             lost += u32::from(left == "one");
         }
         assert!(lost > 5, "the unsynced write was rarely lost");
+    }
+
+    #[test]
+    fn bytes_of_a_failed_sync_are_cached_until_a_power_cut() {
+        let rng = SharedRng::new(Prng::new(1));
+        let mut file = file(b"synced", &[b"AAA"]);
+        file.fail_sync(&rng);
+        file.write(9, Bytes::from_static(b"BBB"));
+        assert_eq!(file.read_uncached(0, 100), "synced\0\0\0BBB");
+        file.sync(file.position());
+        assert_eq!(file.read(0, 100), "syncedAAABBB");
+        file.cut_power(&rng);
+        assert_eq!(file.read(0, 100), "synced\0\0\0BBB");
     }
 
     #[test]

@@ -90,7 +90,8 @@ impl SimDisk {
     /// Like [`Self::delay_sync`] for a file. A failure spares the other volumes and the databases,
     /// if there are other volumes.
     async fn delay_file_sync(&self) -> Result<(), DiskError> {
-        self.delay_sync(Some(self.volume).filter(|_| self.configured.len() > 1)).await?;
+        let is_doomed = std::mem::take(&mut lock(&self.device.state).fails_next_file_sync);
+        self.delay_sync(Some(self.volume).filter(|_| self.configured.len() > 1), is_doomed).await?;
         self.check_volume()
     }
 
@@ -105,11 +106,11 @@ impl SimDisk {
         self.check()
     }
 
-    /// Waits for the latency of a sync, and draws whether it fails.
-    async fn delay_sync(&self, volume: Option<usize>) -> Result<(), DiskError> {
+    /// Waits for the latency of a sync, and draws whether it fails unless it `is_doomed` to.
+    async fn delay_sync(&self, volume: Option<usize>, is_doomed: bool) -> Result<(), DiskError> {
         self.process.clock().sleep(self.device.latency(|profile| profile.sync)).await;
         self.check()?;
-        if self.device.sync_fails(volume) {
+        if self.device.sync_fails(volume, is_doomed) {
             self.record("sync failed", "", &[]);
             return Err(failed("the sync failed"));
         }
@@ -137,7 +138,7 @@ impl SimDisk {
             let synced = group.iter().any(|queued| queued.durability == Durability::Synced);
             let mut outcome = self.delay_write().await;
             if synced && outcome.is_ok() {
-                outcome = self.delay_sync(None).await;
+                outcome = self.delay_sync(None, false).await;
             }
             if outcome.is_ok() {
                 lock(&self.device.state).database_mut(which).maps.finish(synced);
@@ -352,7 +353,7 @@ impl DiskFile for SimFile {
         self.disk.check_volume()?;
         let position = lock(&self.content).position();
         if let Err(error) = self.disk.delay_file_sync().await {
-            lock(&self.content).drop_unsynced();
+            lock(&self.content).fail_sync(&self.disk.device.rng);
             return Err(error);
         }
         lock(&self.content).sync(position);

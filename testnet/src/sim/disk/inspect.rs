@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use node_peer::env::Map;
-use protocol::index::{self, BlockLocation};
+use protocol::index::{self, BlockEntry, BlockLocation};
 use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
 use protocol::sealing::{Cipher, SEAL_BYTES};
 use protocol::{Cid, OwnerId};
@@ -60,6 +60,24 @@ impl Device {
         let row = lock(&self.state).blocks.maps.get(Map::Blocks, &index::block_key(key));
         let location = row.ok().flatten().and_then(|row| BlockLocation::decode(&row));
         location.is_some_and(BlockLocation::is_held)
+    }
+
+    /// Returns an indexed block whose record a failed sync left only in the page cache.
+    pub(crate) fn unwritten_block(&self) -> Option<Cid> {
+        let state = lock(&self.state);
+        let rows = state.blocks.maps.entries(Map::Blocks, &[], None, usize::MAX);
+        rows.iter().find_map(|(key, row)| {
+            let entry = BlockEntry::decode(row)?;
+            let BlockLocation::Segment { number, offset, .. } = entry.location() else {
+                return None;
+            };
+            let name = format!("{number:010}.segment");
+            let file = lock(state.files.iter().find(|(path, _)| path.ends_with(&name))?.1);
+            let len = RECORD_HEADER_BYTES + usize::try_from(entry.stored_bytes()).ok()?;
+            let is_unwritten =
+                file.has_failed_sync && file.read(offset, len) != file.read_uncached(offset, len);
+            index::block_in(key).filter(|_| is_unwritten)
+        })
     }
 
     /// Returns the keys that an owner references in the index, synced or not.

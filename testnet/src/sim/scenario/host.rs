@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use super::cluster::DEVICE_BYTES;
 use crate::sim::lock::lock;
 use crate::sim::oracle::Oracle;
+use crate::sim::properties::Property;
 use crate::sim::{CrashKind, DiskProfile, Machine, SimEnv};
 
 /// A machine and the node on it.
@@ -139,13 +140,17 @@ impl Host {
                     env.world().record(format_args!("start of {number} failed: {fault}"), &[]);
                 }
             }
-            // After a failed sync, the page cache holds data that will never reach the disk. The
-            // operator therefore reboots the machine, not just the process.
-            host.crash(CrashKind::Power);
+            // A service manager restarts only the process, which keeps the page cache.
+            let reboots = env.prng().chance(1, 4);
+            host.crash(if reboots { CrashKind::Power } else { CrashKind::Process });
         });
     }
 
     fn on_started(&self, node: Node<SimEnv>) {
+        if let Some(cid) = self.machine.device().unwritten_block() {
+            let detail = format!("node {} indexed {cid} from the page cache", self.number);
+            self.oracle.record_violation(Property::Synced, detail);
+        }
         let mut state = lock(&self.state);
         if state.compresses {
             node.env().spawn("compression", enable_compression(node.clone()));

@@ -144,6 +144,11 @@ impl Nemesis {
                 host.machine.device().set_capacity(used + self.prng.below(400 << 10));
                 self.schedule(secs(6), Undo::ResetDisk(host.number));
             }
+            12 if self.prng.chance(1, 2) => {
+                oracle.fault("segment sync fails");
+                host.machine.device().fail_next_file_sync();
+                self.schedule(secs(6), Undo::ResetDisk(host.number));
+            }
             12 => {
                 oracle.fault("sync fails");
                 let failing = DiskProfile { sync_failures: 300_000, ..DiskProfile::default() };
