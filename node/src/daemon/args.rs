@@ -32,8 +32,7 @@ The other survivors then start with --rejoin TICKET and keep their blocks.
 If the voters are only offline, start them instead. To read data meanwhile, use --stale-reads true.";
 
 const MOVE_BLOCKS_HELP: &str = "The segments are copied and synced before the originals are deleted. If the command is \
-interrupted, start the peer with its previous settings. If it starts, empty the destination before \
-trying again. Otherwise the move took effect, and the error says what to set.";
+interrupted, run it again.";
 
 const REMOVE_DISK_HELP: &str = "First run the peer with --drain-dir DIR until `shoal doctor` shows the disk as \
 drained. A disk that has failed for good needs --lost instead.";
@@ -133,7 +132,7 @@ fn remove_disk_command() -> Command {
         .value_name("DIR")
         .required(true)
         .value_parser(value_parser!(PathBuf))
-        .help("The blocks directory to remove");
+        .help("The blocks directory to remove, or its id");
     let lost = Arg::new("lost").long("lost").action(ArgAction::SetTrue).help(
         "Give up the blocks on a disk that is gone. The peer copies them from other replicas",
     );

@@ -17,6 +17,7 @@ use protocol::sealing::Cipher;
 use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};
 use super::disk_list::{self, ID_DIGITS, Record};
 use super::disks::{self, Found};
+use super::leftovers::{self, ADDING};
 
 /// In a data directory or a blocks directory: the directory of the segment files.
 pub(super) const SEGMENTS: &str = "segments";
@@ -29,8 +30,12 @@ const GUARD_TEXT: &str = "The segments are in the directory that the file blocks
 
 /// Returns no records if the peer keeps its segments in the data directory.
 pub(super) fn read_records(data_dir: &Path) -> anyhow::Result<Vec<Record>> {
-    let file = data_dir.join(RECORD);
-    let bytes = match fs::read(&file) {
+    read_list(&data_dir.join(RECORD))
+}
+
+/// Reads a file in the format of [`disk_list`]. A missing file has no records.
+pub(super) fn read_list(file: &Path) -> anyhow::Result<Vec<Record>> {
+    let bytes = match fs::read(file) {
         Ok(bytes) => bytes,
         Err(error) if is_missing(&error) => return Ok(Vec::new()),
         Err(error) => return Err(error).context(format!("cannot read {}", file.display())),
@@ -62,13 +67,14 @@ impl BlocksDir {
     /// Locks the configured blocks directories, and claims the new ones.
     pub(crate) fn take(data_dir: &DataDir, config: &Config) -> anyhow::Result<Self> {
         let data_dir = data_dir.path();
+        leftovers::clean_up(data_dir, &config.blocks_dirs)?;
         let (records, found) = verify(config)?;
         let taken = match (config.blocks_dirs.as_slice(), records.first()) {
             ([], _) => return Ok(Self::default()),
             ([path], record) => {
                 let absolute = std::path::absolute(path)?;
                 match record {
-                    None => write_records(data_dir, &[claim(path)?])?,
+                    None => write_records(data_dir, &[claim(data_dir, path)?])?,
                     Some(record) if record.path != absolute => {
                         write_records(data_dir, &[Record { path: absolute, ..record.clone() }])?;
                     }
@@ -83,6 +89,7 @@ impl BlocksDir {
             }
         };
         place_guard(data_dir)?;
+        leftovers::clean_up(data_dir, &config.blocks_dirs)?;
         Ok(taken)
     }
 
@@ -146,6 +153,11 @@ pub(super) fn problem(record: &Record, path: &Path) -> Option<String> {
     Some(problem.to_owned())
 }
 
+/// Returns where a blocks directory is now: at one of `paths`, or at its recorded path.
+pub(super) fn locate<'a>(record: &'a Record, paths: &'a [PathBuf]) -> Option<&'a PathBuf> {
+    paths.iter().chain([&record.path]).find(|path| problem(record, path).is_none())
+}
+
 /// Checks that `path` is the blocks directory that `record` describes.
 pub(super) fn check_paired(record: &Record, path: &Path) -> anyhow::Result<()> {
     let Some(problem) = problem(record, path) else { return Ok(()) };
@@ -173,6 +185,9 @@ pub(super) fn check_unused(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
         !path.canonicalize()?.starts_with(resolved.join(SEGMENTS)),
         "the blocks directory {shown} must not be in the data directory's {SEGMENTS} directory"
     );
+    if leftovers::contains(data_dir, path)? {
+        return Ok(());
+    }
     ensure!(
         read_id(path)?.is_none(),
         "the blocks directory {shown} belongs to another peer or is already in use; choose an empty directory"
@@ -194,20 +209,23 @@ pub(super) fn check_empty(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Durably turns an empty directory into a blocks directory with a new id.
-pub(super) fn claim(path: &Path) -> anyhow::Result<Record> {
+/// Durably turns an empty directory into a blocks directory with a new id. It is a leftover until
+/// the caller records it.
+pub(super) fn claim(data_dir: &Path, path: &Path) -> anyhow::Result<Record> {
     let id = format!("{:032x}", u128::from_le_bytes(super::random()));
+    let record = Record { id, path: std::path::absolute(path)?, size_bytes: 0 };
+    leftovers::note(data_dir, ADDING, Some(&record))?;
     let write = || -> io::Result<()> {
         // Fails if another new peer has claimed the directory since it was checked.
         let mut marker = File::create_new(path.join(MARKER))?;
-        writeln!(marker, "{id}")?;
+        writeln!(marker, "{}", record.id)?;
         marker.sync_all()?;
         fs::create_dir(path.join(SEGMENTS))?;
         File::open(path)?.sync_all()?;
         sync_parents(path)
     };
     write().with_context(|| unwritable(path))?;
-    Ok(Record { id, path: std::path::absolute(path)?, size_bytes: 0 })
+    Ok(record)
 }
 
 /// Locks a blocks directory against a daemon that runs from a copy of the data directory.
@@ -241,7 +259,7 @@ pub(super) fn place_guard(data_dir: &Path) -> anyhow::Result<()> {
     write_atomically(data_dir, SEGMENTS, GUARD_TEXT.as_bytes())
 }
 
-fn read_id(path: &Path) -> anyhow::Result<Option<String>> {
+pub(super) fn read_id(path: &Path) -> anyhow::Result<Option<String>> {
     let (marker, mut bytes) = (path.join(MARKER), Vec::new());
     let read = File::open(&marker)
         .and_then(|file| file.take(2 * ID_DIGITS as u64).read_to_end(&mut bytes));

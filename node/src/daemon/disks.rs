@@ -50,10 +50,22 @@ pub(super) fn identify(
             *found = Found::Missing(record, format!("the directory {problem}"));
         }
     }
+    // A disk that has taken a missing disk's mount point leaves its own path to that disk.
+    for (path, found) in paths.iter().zip(&mut found) {
+        let absolute = std::path::absolute(path)?;
+        if matches!(found, Found::New)
+            && records.iter().any(|record| record.path == absolute)
+            && let Some(record) = unseen.pop()
+        {
+            let reason = format!("the disk that was at {} is not mounted", record.path.display());
+            *found = Found::Missing(record, reason);
+        }
+    }
     if let Some(record) = unseen.first() {
         bail!(
-            "this peer has segments in {0}, but no entry of blocks-dir is that disk. List it and check that it is mounted, or remove it with `shoald remove-disk {0}`",
-            record.path.display()
+            "this peer has segments in {}, but no entry of blocks-dir is that disk. List it and check that it is mounted, or remove it with `shoald remove-disk {}`",
+            record.path.display(),
+            record.id
         );
     }
     ensure!(
@@ -86,7 +98,7 @@ pub(super) fn take(
             Found::Present(record) => (record, None),
             Found::Missing(record, reason) => (record, Some(reason)),
             Found::New => {
-                let record = blocks_dir::claim(path)?;
+                let record = blocks_dir::claim(data_dir, path)?;
                 records.push(record.clone());
                 blocks_dir::write_records(data_dir, &records)?;
                 info!(path = %path.display(), "blocks directory added");

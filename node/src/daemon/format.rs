@@ -69,6 +69,15 @@ pub(crate) fn check_cluster(dir: &Path, source: &str, cluster: ClusterId) -> any
     }
 }
 
+/// Refuses to found a cluster in a directory that has belonged to one, or is being restored to one.
+pub(super) fn check_no_cluster(dir: &Path) -> anyhow::Result<()> {
+    let Some(cluster) = read(dir, CLUSTER_ID)? else { return Ok(()) };
+    bail!(
+        "this data directory belongs to cluster {}, but its metadata/ is lost or was not fully restored; start with --rejoin TICKET if the cluster still runs, or restore a backup with `shoald recover --from FILE`",
+        cluster.escape_debug()
+    )
+}
+
 /// Raises the format to at least `level`.
 pub(super) fn raise(dir: &Path, level: FeatureLevel) -> anyhow::Result<()> {
     if check(dir)?.is_none_or(|recorded| recorded < level) {

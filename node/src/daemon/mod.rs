@@ -11,6 +11,7 @@ mod disks;
 mod encryption;
 mod file_budget;
 pub(crate) mod format;
+mod leftovers;
 pub(crate) mod log_targets;
 pub(crate) mod move_blocks;
 mod ports;

@@ -2,6 +2,7 @@
 //!
 //! The segments are copied and synced first. Replacing the record in the data directory then commits
 //! the move, and the originals are deleted last. A crash at any point leaves one complete set in use.
+//! The next start or move deletes the other.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -11,11 +12,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use node::config::Config;
-use tracing::warn;
 
-use super::blocks_dir::{self, MARKER, RECORD, SEGMENTS};
+use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
 use super::disk_list::Record;
+use super::leftovers::{self, ADDING, REMOVING};
 use super::{format, print_line};
 
 /// The arguments of the command.
@@ -39,10 +40,24 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
         "this peer has several blocks directories; add the new one to blocks-dir, and empty the old one with drain-dir"
     );
     let record = records.pop();
-    ensure!(
-        record.is_some() || request.to.is_some(),
-        "the segments are already in the data directory"
-    );
+    let paths: Vec<PathBuf> = config.blocks_dirs.iter().chain(&request.to).cloned().collect();
+    let was_interrupted = leftovers::clean_up(dir, &paths)?;
+    let (is_there, destination, next) = match &request.to {
+        Some(path) => (
+            record.as_ref().is_some_and(|record| blocks_dir::problem(record, path).is_none()),
+            path.display().to_string(),
+            format!("Set blocks-dir to {}", path.display()),
+        ),
+        None => {
+            (record.is_none(), "the data directory".into(), "Remove the blocks-dir setting".into())
+        }
+    };
+    if is_there {
+        ensure!(was_interrupted, "the segments are already in {destination}");
+        return print_line(&format!(
+            "Finished the move to {destination}.\n{next}, then start the peer."
+        ));
+    }
     let source = find_source(config, record.as_ref(), request.is_source_lost)?;
     let old_blocks_dir = source.as_deref().filter(|_| record.is_some());
     let _lock = old_blocks_dir.map(blocks_dir::lock).transpose()?;
@@ -52,7 +67,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     let (target, new_record) = match &request.to {
         Some(path) => {
             blocks_dir::check_unused(dir, path)?;
-            (path, Some(blocks_dir::claim(path)?))
+            (path, Some(blocks_dir::claim(dir, path)?))
         }
         None => (dir, prepare_data_dir(dir).map(|()| None)?),
     };
@@ -60,8 +75,12 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     if let Some(from) = &from
         && let Err(error) = copy_files(from, &to, &names)
     {
-        remove_files(&to, &names, request.to.as_deref());
+        leftovers::clean_up(dir, &paths)?;
         return Err(error.context("the move failed, and the segments remain where they were"));
+    }
+    if let Some(path) = source {
+        let path = std::path::absolute(path)?;
+        leftovers::note(dir, REMOVING, record.map(|record| Record { path, ..record }).as_ref())?;
     }
     match new_record {
         Some(record) => blocks_dir::write_records(dir, &[record])?,
@@ -69,17 +88,8 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
             .and_then(|()| File::open(dir)?.sync_all())
             .with_context(|| format!("cannot remove {}", dir.join(RECORD).display()))?,
     }
-    if let Some(from) = &from {
-        remove_files(from, &names, old_blocks_dir);
-    }
+    leftovers::clean_up(dir, &paths)?;
 
-    let next = match &request.to {
-        Some(path) => {
-            blocks_dir::place_guard(dir)?;
-            format!("Set blocks-dir to {}", path.display())
-        }
-        None => "Remove the blocks-dir setting".to_owned(),
-    };
     let done = match from {
         Some(_) => format!("Moved {} segment files to {}.", names.len(), to.display()),
         None => {
@@ -111,8 +121,7 @@ fn find_source(
         return Ok(Some(config.settings.data_dir.clone()));
     };
     // The setting may name the destination already, or a new mount point of the source.
-    let mut candidates = config.blocks_dirs.iter().chain([&record.path]);
-    match candidates.find(|path| blocks_dir::check_paired(record, path).is_ok()) {
+    match blocks_dir::locate(record, &config.blocks_dirs) {
         Some(path) => {
             let shown = path.display();
             ensure!(!is_lost, "the segments are still in {shown}; omit --source-lost");
@@ -127,11 +136,14 @@ fn find_source(
 fn prepare_data_dir(dir: &Path) -> anyhow::Result<()> {
     let segments = dir.join(SEGMENTS);
     if segments.is_dir() {
-        return blocks_dir::check_empty(&segments);
+        blocks_dir::check_empty(&segments)?;
     }
+    leftovers::note(dir, ADDING, None)?;
     let create = || -> io::Result<()> {
-        remove_if_present(&segments)?;
-        fs::create_dir(&segments)?;
+        if !segments.is_dir() {
+            leftovers::remove_if_present(&segments)?;
+            fs::create_dir(&segments)?;
+        }
         File::open(dir)?.sync_all()
     };
     create().with_context(|| format!("cannot create {}", segments.display()))
@@ -162,22 +174,4 @@ fn copy_files(from: &Path, to: &Path, names: &[OsString]) -> anyhow::Result<()> 
     }
     let synced = File::open(to).and_then(|directory| directory.sync_all());
     synced.with_context(|| format!("cannot sync {}", to.display()))
-}
-
-/// Deletes an unused set of segments, and the marker of its blocks directory. A failure only wastes
-/// space.
-pub(super) fn remove_files(segments: &Path, names: &[OsString], blocks_dir: Option<&Path>) {
-    let marker = blocks_dir.map(|path| path.join(MARKER));
-    let mut files = marker.into_iter().chain(names.iter().map(|name| segments.join(name)));
-    let removed = files.try_for_each(|file| remove_if_present(&file));
-    if let Err(err) = removed.and_then(|()| fs::remove_dir(segments)) {
-        warn!(path = %segments.display(), %err, "cannot delete a directory that is no longer used");
-    }
-}
-
-fn remove_if_present(file: &Path) -> io::Result<()> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
 }

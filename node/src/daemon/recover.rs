@@ -9,9 +9,9 @@ use node::config::{Config, Settings};
 use node::disk::RealDisk;
 use node::meta::recovery::{self, Inspection, Survivor};
 use node::net::identity::peer_id_of;
+use protocol::PeerId;
 use protocol::backup::{BackupHeader, Rows};
 use protocol::metadata::{DisplayName, FeatureLevel, Member, MemberState};
-use protocol::{ClusterId, PeerId};
 
 use super::backup_file::{self, BackupKeys};
 use super::blocks_dir::{self, BlocksDir};
@@ -48,14 +48,13 @@ pub(crate) async fn run(config: &Config, request: &Request) -> anyhow::Result<()
     format::check(dir)?;
     let encryption = Encryption::check(config)?;
     blocks_dir::check(config)?;
-    let cluster = match &request.from {
+    match &request.from {
         Some(file) => from_backup(config, &encryption, file, request).await?,
         None => from_survivor(config, &encryption, request.is_confirmed).await?,
-    };
+    }
     if !request.is_confirmed {
         return print_line("Nothing was changed. To proceed, run the command again with --yes.");
     }
-    format::record(dir, cluster, FeatureLevel::LATEST)?;
     print_line(NEXT_STEPS)
 }
 
@@ -63,7 +62,7 @@ async fn from_survivor(
     config: &Config,
     encryption: &Encryption,
     is_confirmed: bool,
-) -> anyhow::Result<ClusterId> {
+) -> anyhow::Result<()> {
     let (settings, dir) = (&config.settings, &config.settings.data_dir);
     let unusable = |reason: &dyn std::fmt::Display| {
         let snapshot = snapshots::list(dir).pop();
@@ -87,11 +86,12 @@ async fn from_survivor(
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
         print_line(&describe_survivor(&found, peer))?;
         if is_confirmed {
+            format::record(dir, found.settings.cluster, FeatureLevel::LATEST)?;
             recovery::recover(&disk, survivor(settings, &disk, peer).await?).await?;
             // The old identity is retired, so it no longer matters whether the directory is a copy.
             data_dir.check_not_copied(true)?;
         }
-        Ok(found.settings.cluster)
+        Ok(())
     };
     let outcome = outcome.await;
     disk.close().await;
@@ -103,7 +103,7 @@ async fn from_backup(
     encryption: &Encryption,
     path: &Path,
     request: &Request,
-) -> anyhow::Result<ClusterId> {
+) -> anyhow::Result<()> {
     let (settings, dir) = (&config.settings, &config.settings.data_dir);
     let unusable = || format!("cannot restore {}", path.display());
     let mut file = File::open(path).with_context(unusable)?;
@@ -118,11 +118,13 @@ async fn from_backup(
     format::check_cluster(dir, "backup", header.cluster)?;
     print_line(&describe_backup(&header, dir))?;
     if !request.is_confirmed {
-        return Ok(header.cluster);
+        return Ok(());
     }
     file.rewind().with_context(|| format!("{} must be a regular file", path.display()))?;
     let data_dir = DataDir::take(dir)?;
     let (cipher, key) = encryption.unlock(&data_dir)?;
+    // If the restore is interrupted, this keeps the next start from founding a new cluster.
+    format::record(dir, header.cluster, FeatureLevel::LATEST)?;
     let blocks_dir = BlocksDir::take(&data_dir, config)?;
     let peer = peer_id_of(&key);
     if let Some(old) = rejoin::move_metadata_aside(dir)? {
@@ -138,7 +140,7 @@ async fn from_backup(
     };
     let outcome = outcome.await;
     disk.close().await;
-    outcome.map(|()| header.cluster)
+    outcome
 }
 
 async fn survivor(settings: &Settings, disk: &RealDisk, peer: PeerId) -> anyhow::Result<Survivor> {

@@ -127,12 +127,17 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let entry = match &settings.join {
         Some(ticket) => StartMode::Join(ticket.clone()),
         None if has_cluster(&env).await? => StartMode::Stay,
-        None => StartMode::Found(Founding {
-            cluster_name: display_name(&settings.cluster.clone().unwrap_or_else(new_cluster_name))?,
-            admin_token_hash: token::hash_of(&data_dir.admin_token()?),
-            replicas: settings.replicas,
-            grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
-        }),
+        None => {
+            format::check_no_cluster(data_dir.path())?;
+            StartMode::Found(Founding {
+                cluster_name: display_name(
+                    &settings.cluster.clone().unwrap_or_else(new_cluster_name),
+                )?,
+                admin_token_hash: token::hash_of(&data_dir.admin_token()?),
+                replicas: settings.replicas,
+                grace_ms: u64::try_from(settings.grace.as_millis()).unwrap_or(u64::MAX),
+            })
+        }
     };
     let is_member = matches!(entry, StartMode::Stay);
     let founds = matches!(entry, StartMode::Found(_));

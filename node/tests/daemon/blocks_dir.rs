@@ -198,3 +198,29 @@ fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
     stop(daemon);
     assert_eq!(state(), before);
 }
+
+/// Returns a peer whose segments were copied from `hdd` to `empty` by a move that did not commit.
+fn peer_with_interrupted_move() -> TempDir {
+    let dir = peer_with_objects(ON_HDD);
+    let obstacle = dir.path().join("data/blocks-dir.new");
+    fs::create_dir(&obstacle).unwrap();
+    offline(dir.path(), &["move-blocks", "--to=empty"]).unwrap_err();
+    fs::remove_dir(obstacle).unwrap();
+    assert!(dir.path().join("empty/segments/0000000001.segment").is_file());
+    dir
+}
+
+#[test]
+fn a_start_undoes_an_interrupted_move() {
+    let dir = peer_with_interrupted_move();
+    assert_serves_objects(dir.path(), ON_HDD);
+    assert!(tree(&dir.path().join("empty")).is_empty());
+}
+
+#[test]
+fn the_copies_of_an_interrupted_move_are_kept_if_the_source_is_lost() {
+    let dir = peer_with_interrupted_move();
+    fs::remove_dir_all(dir.path().join("hdd")).unwrap();
+    offline(dir.path(), &["move-blocks", "--to=empty", "--source-lost"]).unwrap_err();
+    assert!(dir.path().join("empty/segments/0000000001.segment").is_file());
+}

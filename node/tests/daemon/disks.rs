@@ -98,3 +98,38 @@ fn compressed_blocks_stay_readable_when_compression_is_turned_off() {
     check_objects(&daemon, "box");
     assert_eq!(sizes(&daemon), [logical, stored]);
 }
+
+#[test]
+fn a_disk_that_mounts_in_place_of_a_dead_one_is_served_and_never_given_up() {
+    let dir = peer_with_objects(&["--blocks-dir", "hdd"]);
+    let dir = dir.path();
+    assert_serves_objects(dir, BOTH);
+    let id_at = |name: &str| fs::read_to_string(dir.join(name).join("blocks-id")).unwrap();
+    let dead = id_at("empty");
+    fs::remove_dir_all(dir.join("empty")).unwrap();
+    fs::rename(dir.join("hdd"), dir.join("empty")).unwrap();
+    fs::create_dir(dir.join("hdd")).unwrap();
+
+    for path in ["hdd", "empty"] {
+        assert_command_refused(dir, &["remove-disk", path, "--lost"], dead.trim());
+    }
+    assert_command_refused(dir, &["remove-disk", id_at("empty").trim(), "--lost"], "still has");
+    assert_serves_objects(dir, BOTH);
+    assert!(tree(&dir.join("hdd")).is_empty());
+    offline(dir, &["remove-disk", dead.trim(), "--lost"]).unwrap();
+    assert_serves_objects(dir, &["--blocks-dir", "empty"]);
+}
+
+#[test]
+fn a_start_that_fails_while_adding_a_disk_can_be_repeated() {
+    let dir = peer_with_objects(&["--blocks-dir", "hdd"]);
+    let dir = dir.path();
+    // The second attempt finds the marker as a power cut leaves it.
+    for setup in ["mkdir data/blocks-dir.new", "rmdir empty/segments && : >empty/blocks-id"] {
+        let mut daemon = Daemon::spawn(dir, setup, BOTH);
+        daemon.wait_for("cannot write data/blocks-dir");
+        daemon.child.wait().unwrap();
+    }
+    fs::remove_dir(dir.join("data/blocks-dir.new")).unwrap();
+    assert_serves_objects(dir, BOTH);
+}

@@ -7,6 +7,7 @@ mod compat;
 mod encryption;
 mod erasure;
 mod faults;
+mod founding;
 mod full_disk;
 mod growth;
 mod helpers;

@@ -181,7 +181,12 @@ pub(crate) async fn ensure_member<E: Env>(
                 let mut request = [0; 16];
                 env.fill_secret(&mut request);
                 let (request, at, actor) = (RequestId(request), env.wall(), Actor::System);
-                meta.found(Command { request, at, actor, op }).await?;
+                let founded = meta.found(Command { request, at, actor, op }).await;
+                // An interrupted start may have logged its command without applying it. That one
+                // then takes effect first, and this one is refused.
+                if meta.read(Freshness::Local, query::settings).await?.is_none() {
+                    founded?;
+                }
                 info!(cluster = %founding.cluster_name, "cluster founded");
             }
             // Commit the key before founding completes, because that deletes the only local copy.

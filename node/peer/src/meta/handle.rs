@@ -229,6 +229,12 @@ impl<E: Env> Meta<E> {
     /// rejected.
     pub async fn found(&self, first: Command) -> Result<Outcome, Fault> {
         if self.is_initialised() {
+            // openraft reports no voters until it has read its log.
+            let mut changes = self.watch_status();
+            while !self.inner.log.is_empty()
+                && self.status().voters().is_empty()
+                && changes.changed().await
+            {}
             let voters = self.status().voters();
             if voters.len() != 1 || !voters.contains(&self.raft_id()) {
                 let detail = "this data directory already belongs to a cluster";
