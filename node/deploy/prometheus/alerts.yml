@@ -34,8 +34,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The disk at {{ $labels.path }} on peer {{ $labels.instance }} has failed or is missing
-          description: The peer refills its blocks on its other disks. Mount, repair or remove the disk.
+          summary: The disk at {{ $labels.path }} on peer {{ $labels.instance }} is failed, missing or read-only
+          description: The peer refills unreadable blocks on its other disks. Mount, repair or remove the disk.
 
       - alert: ShoalDiskFull
         expr: >-

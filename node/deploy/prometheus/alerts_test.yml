@@ -229,8 +229,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0, path: /two }
             exp_annotations:
-              summary: The disk at /two on peer a0 has failed or is missing
-              description: The peer refills its blocks on its other disks. Mount, repair or remove the disk.
+              summary: The disk at /two on peer a0 is failed, missing or read-only
+              description: The peer refills unreadable blocks on its other disks. Mount, repair or remove the disk.
       - { eval_time: 6m, alertname: ShoalDiskFailed, exp_alerts: [] }
 
   - name: one of the two disks of a0 has 4% free, as has the only disk of a1

@@ -13,6 +13,7 @@ use anyhow::{Context, bail, ensure};
 use node::config::Config;
 use node::disk::{DiskOptions, VolumeOptions};
 use protocol::sealing::Cipher;
+use rustix::fs::Access;
 
 use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};
 use super::disk_list::{self, ID_DIGITS, Record};
@@ -57,7 +58,7 @@ pub(super) fn write_records(data_dir: &Path, records: &[Record]) -> anyhow::Resu
 pub(crate) struct BlocksDir {
     /// The peer's only blocks directory, if it has one.
     segments: Option<PathBuf>,
-    /// Its blocks directories, if it has several.
+    /// Its blocks directories, if it has several or one that is read-only.
     volumes: Vec<VolumeOptions>,
     /// The locked markers. They also keep the disks from being unmounted.
     _locks: Vec<File>,
@@ -71,6 +72,11 @@ impl BlocksDir {
         let (records, found) = verify(config)?;
         let taken = match (config.blocks_dirs.as_slice(), records.first()) {
             ([], _) => return Ok(Self::default()),
+            ([path], Some(record)) if write_problem(path).is_some() => {
+                let found = vec![Found::Present(record.clone())];
+                let (volumes, locks) = disks::take(config, records, found)?;
+                Self { segments: None, volumes, _locks: locks }
+            }
             ([path], record) => {
                 let absolute = std::path::absolute(path)?;
                 match record {
@@ -240,7 +246,9 @@ pub(super) fn in_use(path: &Path) -> anyhow::Error {
 /// Like [`lock`]. Returns `None` if another daemon has the lock.
 pub(super) fn try_lock(path: &Path) -> anyhow::Result<Option<File>> {
     let marker = OpenOptions::new().write(true).open(path.join(MARKER));
-    let marker = marker.with_context(|| unwritable(path))?;
+    // Only a network file system needs write access for the lock.
+    let marker = marker.or_else(|_| File::open(path.join(MARKER)));
+    let marker = marker.with_context(|| format!("cannot lock {}", path.display()))?;
     match lock_with_retries(&marker) {
         Ok(()) => Ok(Some(marker)),
         Err(TryLockError::WouldBlock) => Ok(None),
@@ -248,6 +256,14 @@ pub(super) fn try_lock(path: &Path) -> anyhow::Result<Option<File>> {
             Err(error).with_context(|| format!("cannot lock {}", path.display()))
         }
     }
+}
+
+/// Says why a blocks directory cannot be written, or returns `None` if it can.
+pub(super) fn write_problem(path: &Path) -> Option<String> {
+    let opened = OpenOptions::new().write(true).open(path.join(MARKER));
+    let checked =
+        opened.and_then(|_| Ok(rustix::fs::access(path.join(SEGMENTS), Access::WRITE_OK)?));
+    checked.err().map(|error| format!("{}: {error}", unwritable(path)))
 }
 
 /// Puts a file where `segments/` would be. Versions without `blocks-dir` then fail to start, instead
@@ -276,7 +292,7 @@ fn is_missing(error: &io::Error) -> bool {
 
 fn unwritable(path: &Path) -> String {
     format!(
-        "cannot write to the blocks directory {} (check its owner and, under systemd, ReadWritePaths)",
+        "cannot write to the blocks directory {} (check its mount options, its owner and, under systemd, ReadWritePaths)",
         path.display()
     )
 }

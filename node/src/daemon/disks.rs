@@ -126,6 +126,10 @@ pub(super) fn take(
         if let Some((id, total_bytes)) = device {
             options.sharers = ids.iter().filter(|other| **other == id).count() as u64;
             record.size_bytes = total_bytes / options.sharers;
+            options.volume.read_only = blocks_dir::write_problem(path);
+        }
+        if let Some(reason) = &options.volume.read_only {
+            error!(path = %path.display(), reason, "a disk is read-only; it takes no new blocks");
         }
         if options.sharers > 1 {
             warn!(path = %path.display(), "another blocks directory is on the same file system");
@@ -152,7 +156,10 @@ pub(super) fn take(
 fn device_of(path: &Path) -> anyhow::Result<(u64, u64)> {
     let measure = || -> std::io::Result<(u64, u64)> {
         // A killed process may have left an unsynced entry.
-        File::open(path.join(SEGMENTS))?.sync_all()?;
+        match File::open(path.join(SEGMENTS))?.sync_all() {
+            Err(error) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => {}
+            synced => synced?,
+        }
         let space = rustix::fs::statvfs(path)?;
         Ok((fs::metadata(path)?.dev(), space.f_blocks.saturating_mul(space.f_frsize)))
     };

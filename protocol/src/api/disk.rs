@@ -20,10 +20,12 @@ pub enum DiskState {
     Failed,
     /// It was not available when the peer started.
     Missing,
+    /// It serves reads, but could not be written when the peer started.
+    ReadOnly = 7,
     /// It did not respond in time, or a newer version reported a state that this one lacks.
     #[default]
     #[serde(other)]
-    Unknown,
+    Unknown = 6,
 }
 
 impl DiskState {
@@ -43,6 +45,7 @@ impl DiskState {
             Self::Drained => "drained",
             Self::Failed => "failed",
             Self::Missing => "missing",
+            Self::ReadOnly => "read_only",
             Self::Unknown => "unknown",
         }
     }
@@ -57,7 +60,7 @@ pub struct DiskStatus {
     pub path: String,
     /// Whether the peer can read and write it.
     pub state: DiskState,
-    /// Why it is failed or missing.
+    /// Why it is failed, missing or read-only.
     pub error: Option<String>,
     /// Bytes of segment files on it.
     pub used_bytes: u64,

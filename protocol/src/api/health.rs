@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::class_status::ClassStatus;
+use super::disk::DiskState;
 use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus};
 use crate::WallTime;
 use crate::topology::ReplicaCount;
@@ -123,19 +124,29 @@ impl Health {
         Self { state: HealthState::Degraded, summary, ..self }
     }
 
-    /// Adds failed and missing disks to the assessment.
+    /// Adds failed, missing and read-only disks to the assessment.
     #[must_use]
     pub fn with_disks(self, members: &[PeerStatus]) -> Self {
-        let lacks_disk = |member: &&PeerStatus| {
-            member.stats.iter().flat_map(|stats| &stats.disks).any(|disk| disk.state.is_absent())
+        self.with_disk_problem(members, DiskState::is_absent, "has failed or is missing")
+            .with_disk_problem(members, |state| state == DiskState::ReadOnly, "is read-only")
+    }
+
+    fn with_disk_problem(
+        self,
+        members: &[PeerStatus],
+        applies: fn(DiskState) -> bool,
+        problem: &str,
+    ) -> Self {
+        let is_affected = |member: &&PeerStatus| {
+            member.stats.iter().flat_map(|stats| &stats.disks).any(|disk| applies(disk.state))
         };
         let peers: Vec<Peer> =
-            members.iter().filter(lacks_disk).map(|it| it.peer.clone()).collect();
+            members.iter().filter(is_affected).map(|it| it.peer.clone()).collect();
         if peers.is_empty() || self.state == HealthState::Unavailable {
             return self;
         }
         let peers = names(&peers, |_| true, "and");
-        let problem = format!("A disk of {peers} has failed or is missing.");
+        let problem = format!("A disk of {peers} {problem}.");
         let summary = match self.state {
             HealthState::Healthy => problem,
             HealthState::Degraded | HealthState::Unavailable => {

@@ -21,6 +21,10 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
             };
             let remedy = "Mount or repair the disk and restart the peer. If it is lost for good, stop the peer and run `shoald remove-disk DIR --lost`.";
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy);
+        } else if disk.state == DiskState::ReadOnly {
+            let reason = disk.error.as_deref().unwrap_or("no reason is known");
+            let remedy = "Its blocks are still served. Make it writable and restart the peer, or empty it with --drain-dir.";
+            check.report(Failure, format!("{state}: {reason}"), remedy);
         } else if disk.state == DiskState::Full {
             let remedy = "New blocks go to the peer's other disks. Free space on it, or add a disk.";
             check.report(Warning, &usage, remedy);

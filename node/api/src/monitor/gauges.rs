@@ -5,7 +5,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use protocol::api::{DiskStatus, Peer, RepairStatus};
+use protocol::api::{DiskState, DiskStatus, Peer, RepairStatus};
 
 use super::process::ProcessUsage;
 use super::{LOCAL_TIMEOUT, Monitor, classes, cluster, webhooks};
@@ -96,8 +96,8 @@ fn register_disks(registry: &mut Registry, report: &DiskReport) {
         }
         registry.register(name, help, family);
     };
-    by_path("blocks_dir_up", "0 if the disk has failed or is missing, else 1", |disk| {
-        Some((!disk.state.is_absent()).into())
+    by_path("blocks_dir_up", "0 if the disk is failed, missing or read-only, else 1", |disk| {
+        Some((!disk.state.is_absent() && disk.state != DiskState::ReadOnly).into())
     });
     by_path("blocks_dir_used_bytes", "Size of the disk's segment files", |disk| {
         Some(disk.used_bytes)

@@ -13,6 +13,7 @@ function stateBadge({ state }) {
   if (state === "missing") return badge("Missing", "bad");
   if (state === "full") return badge("Full", "warn");
   if (state === "unknown") return badge("Not responding", "warn");
+  if (state === "read_only") return badge("Read-only", "warn");
   return badge(state === "drained" ? "Drained" : "Draining", "info");
 }
 

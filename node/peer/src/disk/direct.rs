@@ -47,8 +47,8 @@ impl DirectFile {
     /// Opens `file` a second time. Returns `None` if direct I/O is not available.
     pub(super) fn reopen(file: &File) -> Option<Self> {
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let no_atime = rustix::fs::fcntl_getfl(file).ok()? & OFlags::NOATIME;
-        let flags = OFlags::RDWR | OFlags::DIRECT | OFlags::CLOEXEC | no_atime;
+        let inherited = rustix::fs::fcntl_getfl(file).ok()? & (OFlags::RDWR | OFlags::NOATIME);
+        let flags = OFlags::DIRECT | OFlags::CLOEXEC | inherited;
         rustix::fs::open(path, flags, Mode::empty()).ok().map(|fd| Self(fd.into()))
     }
 

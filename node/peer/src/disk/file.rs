@@ -79,8 +79,13 @@ impl DiskFile for RealFile {
         // Any sync failure is fatal, even on a full disk, because dirty pages may have been
         // dropped.
         self.opened
-            .write_files(move |VolumeDir { health, .. }| {
+            .write_files(move |VolumeDir { volume, health, .. }| {
                 file.sync_data()
+                    .or_else(|error| {
+                        // A file system that an error has made read-only refuses every sync.
+                        let is_refused = error.kind() == io::ErrorKind::ReadOnlyFilesystem;
+                        if is_refused && volume.read_only.is_some() { Ok(()) } else { Err(error) }
+                    })
                     .map_err(|error| health.fail(format!("cannot sync a segment file: {error}")))
             })
             .await

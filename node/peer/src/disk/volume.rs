@@ -119,7 +119,7 @@ impl VolumeDir {
         if create {
             self.check_mounted()?;
         }
-        open_file(&self.health, &self.dir, name, create).inspect(skip_access_times)
+        open_file(self, name, create).inspect(skip_access_times)
     }
 
     pub(super) fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
@@ -146,9 +146,10 @@ impl VolumeDir {
     }
 }
 
-fn open_file(health: &Health, dir: &Path, name: String, create: bool) -> Result<File, DiskError> {
+fn open_file(volume: &VolumeDir, name: String, create: bool) -> Result<File, DiskError> {
+    let VolumeDir { volume, health, dir, .. } = volume;
     let path = dir.join(&name);
-    match OpenOptions::new().read(true).write(true).open(&path) {
+    match OpenOptions::new().read(true).write(volume.read_only.is_none()).open(&path) {
         Ok(file) => return Ok(file),
         Err(error) if error.kind() == io::ErrorKind::NotFound && create => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

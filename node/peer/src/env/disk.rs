@@ -214,6 +214,8 @@ pub struct Volume {
     pub is_draining: bool,
     /// Why it was unavailable at startup.
     pub missing: Option<String>,
+    /// Why it cannot be written, although its files can be read.
+    pub read_only: Option<String>,
 }
 
 /// A consistent snapshot of one database for the duration of a [`Disk::query`]. Its calls block.

@@ -173,13 +173,15 @@ impl<E: Env> Writer<E> {
             let live_share = |(_, segment): &(&u32, &Segment)| {
                 (u128::from(segment.live) << 32) / u128::from(segment.indexed)
             };
-            let dirty = self.present_segments().filter(|(_, it)| it.indexed > it.live);
+            let dirty = self.reclaimable_segments().filter(|(_, it)| it.indexed > it.live);
             dirty.min_by_key(live_share).map(|(number, _)| *number)
         })
     }
 
-    fn present_segments(&self) -> impl Iterator<Item = (&u32, &Segment)> {
-        self.table.segments().iter().filter(|(number, _)| !self.table.absent().contains(**number))
+    fn reclaimable_segments(&self) -> impl Iterator<Item = (&u32, &Segment)> {
+        self.table.segments().iter().filter(|(number, _)| {
+            !self.table.absent().contains(**number) && !self.shared.volumes.is_read_only(**number)
+        })
     }
 
     /// Returns the segment with the fewest live bytes among those above the garbage threshold.
@@ -198,7 +200,7 @@ impl<E: Env> Writer<E> {
             };
             garbage > 0 && grown && enough
         };
-        let candidates = self.present_segments().filter(worth_it);
+        let candidates = self.reclaimable_segments().filter(worth_it);
         candidates.min_by_key(|(_, segment)| segment.live).map(|(number, _)| *number)
     }
 
@@ -305,6 +307,10 @@ impl<E: Env> Writer<E> {
 
     /// Deletes a segment's file, then its index row.
     pub(super) async fn delete_segment_file(&self, number: u32) -> Result<(), StoreError> {
+        if self.shared.volumes.is_read_only(number) {
+            // The row remains, so a start that can write to the volume repeats the deletion.
+            return Ok(());
+        }
         if let Some(volume) = self.shared.volumes.home(number) {
             match self.shared.env.disk().volume(volume).remove(&segment::name_of(number)).await {
                 Ok(()) | Err(DiskError::Missing { .. }) => self.shared.volumes.forget(number),

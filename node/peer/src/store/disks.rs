@@ -105,10 +105,12 @@ impl<E: Env> Store<E> {
                 None => DiskState::Unknown,
                 Some(_) if volume.is_draining && own.segments == 0 => DiskState::Drained,
                 Some(_) if volume.is_draining => DiskState::Draining,
+                Some(_) if volume.read_only.is_some() => DiskState::ReadOnly,
                 Some(space) if room_on(space) < BLOCK_BYTES_MAX.into() => DiskState::Full,
                 Some(_) => DiskState::Online,
             };
             disk.used_bytes = if disk.error.is_some() { 0 } else { own.indexed };
+            disk.error = disk.error.or_else(|| volume.read_only.clone());
             disk.free_bytes = space.map(|space| space.free_bytes);
             disk.total_bytes = space.map(|space| space.total_bytes);
             disks.push(disk);
@@ -116,7 +118,7 @@ impl<E: Env> Store<E> {
             let sum = sum.get_or_insert(Space { free_bytes: 0, total_bytes: 0 });
             sum.free_bytes += space.free_bytes;
             sum.total_bytes += space.total_bytes;
-            room += if volume.is_draining { 0 } else { room_on(space) };
+            room += if volumes.is_writable(index) { room_on(space) } else { 0 };
         }
         if database.and_then(Result::ok).flatten().is_some_and(|space| room_on(space) == 0) {
             room = 0;

@@ -267,3 +267,32 @@ async fn absent_blocks_do_not_keep_a_surplus_partition_from_being_deleted() {
     assert_eq!(deleted.blocks, 4);
     assert_eq!(store.owned_after(A, None, 99).await.unwrap(), cids[..4]);
 }
+
+#[tokio::test]
+async fn a_read_only_volume_is_served_and_drained_without_being_changed() {
+    let fixture = Fixture::new(&[MIB]);
+    let store = fixture.restart().await;
+    let mut blocks = put_all(&store, 0..2, A).await;
+    put_all(&store, 2..10, B).await;
+    fixture.disk.corrupt("0000000003.segment", |bytes| bytes.extend(b"a torn tail"));
+    let size = fixture.disk.volume_bytes(0);
+    fixture.disk.add_volume(8 * MIB);
+    fixture.disk.change_volume(0, |it| it.volume.read_only = Some("read-only".into()));
+
+    let store = fixture.restart().await;
+    assert_eq!(states(&store).await, [DiskState::ReadOnly, Online]);
+    store.release(B).await.unwrap();
+    blocks.extend(put_all(&store, 10..30, A).await);
+    assert!(missing(&store, &blocks).await.is_empty());
+    assert_eq!(fixture.disk.volume_bytes(1), 20 * RECORD_BYTES);
+
+    fixture.disk.change_volume(0, |it| it.volume.is_draining = true);
+    let store = fixture.restart().await;
+    wait_until(|| store.metrics().reclaimed_bytes.get() == 10 * RECORD_BYTES).await;
+    assert_eq!(states(&fixture.restart().await).await, [Drained, Online]);
+    assert_eq!(fixture.disk.volume_bytes(0), size);
+
+    fixture.disk.change_volume(0, |it| it.volume.read_only = None);
+    assert!(missing(&fixture.restart().await, &blocks).await.is_empty());
+    assert_eq!(fixture.disk.volume_bytes(0), 0);
+}

@@ -195,7 +195,9 @@ impl<E: Env> Writer<E> {
                     );
                     return Err(DiskError::Failed { detail }.into());
                 }
-                if let Err(error) = disk.volume(spare.volume).remove(&name).await {
+                if volumes.list[spare.volume].read_only.is_none()
+                    && let Err(error) = disk.volume(spare.volume).remove(&name).await
+                {
                     tracing::warn!(name, err = %error, "cannot delete an empty segment file");
                 }
             }
@@ -312,7 +314,7 @@ impl<E: Env> Writer<E> {
             }
         }
         let torn = tail.until - end;
-        if torn > 0 {
+        if torn > 0 && !self.shared.volumes.is_read_only(tail.number) {
             tail.file.truncate(end).await.map_err(|error| self.file_error(tail.volume, error))?;
             self.shared.metrics.torn_bytes.inc_by(torn);
         }

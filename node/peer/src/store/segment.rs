@@ -143,10 +143,12 @@ impl SegmentTable {
         self.sums[volume].indexed
     }
 
-    /// Returns the bytes of live records and of garbage on the working volumes.
+    /// Returns the bytes of live records and of garbage on the volumes that can free space.
     pub(super) fn live_and_garbage(&self) -> (u64, u64) {
-        let live = self.present().iter().map(|sum| sum.live).sum();
-        (live, self.present().iter().map(|sum| sum.indexed).sum::<u64>().saturating_sub(live))
+        let sums = self.sums.iter().zip(&self.volumes.list);
+        let sums = sums.filter(|(_, volume)| volume.read_only.is_none()).map(|(sum, _)| sum);
+        let live = sums.clone().map(|sum| sum.live).sum();
+        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live))
     }
 
     pub(super) fn figures(&self) -> Figures {

@@ -122,7 +122,16 @@ impl Volumes {
 
     /// Returns whether a volume takes new records, space permitting.
     pub(super) fn is_writable(&self, volume: usize) -> bool {
-        !self.list[volume].is_draining && self.read().failures[volume].is_none()
+        let Volume { is_draining, read_only, .. } = &self.list[volume];
+        !is_draining && read_only.is_none() && self.read().failures[volume].is_none()
+    }
+
+    /// Returns whether a segment is on a read-only volume.
+    pub(super) fn is_read_only(&self, number: u32) -> bool {
+        self.list
+            .iter()
+            .enumerate()
+            .any(|(index, volume)| volume.read_only.is_some() && self.home(number) == Some(index))
     }
 
     /// Returns the first volume that is out of use.

@@ -87,6 +87,12 @@ impl SimDisk {
         if is_working { Ok(()) } else { Err(failed("the volume failed")) }
     }
 
+    /// Fails the run if the daemon changes a volume that it knows to be read-only.
+    fn assert_writable(&self) {
+        let is_read_only = lock(&self.device.state).volumes[self.volume].is_read_only;
+        assert!(!is_read_only, "the read-only volume {} was changed", self.volume);
+    }
+
     /// Like [`Self::delay_sync`] for a file. A failure spares the other volumes and the databases,
     /// if there are other volumes.
     async fn delay_file_sync(&self) -> Result<(), DiskError> {
@@ -276,6 +282,7 @@ impl Disk for SimDisk {
 
     async fn remove(&self, name: &str) -> Result<(), DiskError> {
         self.check_volume()?;
+        self.assert_writable();
         let name: &str = &file_key(self.volume, name);
         {
             let mut state = lock(&self.device.state);
@@ -319,6 +326,7 @@ impl DiskSnapshot for SimView {
 impl DiskFile for SimFile {
     async fn write_at(&self, offset: u64, parts: Vec<Bytes>) -> Result<(), DiskError> {
         self.disk.check_volume()?;
+        self.disk.assert_writable();
         let mut bytes = BytesMut::with_capacity(parts.iter().map(Bytes::len).sum());
         parts.iter().for_each(|part| bytes.extend_from_slice(part));
         let mut bytes = bytes.freeze();
@@ -368,6 +376,7 @@ impl DiskFile for SimFile {
 
     async fn truncate(&self, len: u64) -> Result<(), DiskError> {
         self.disk.check_volume()?;
+        self.disk.assert_writable();
         let len = usize::try_from(len).map_err(|_| failed("length beyond memory"))?;
         self.disk.delay_file_sync().await?;
         lock(&self.content).truncate(len);

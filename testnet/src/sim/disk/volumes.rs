@@ -19,6 +19,7 @@ pub(super) struct SimVolume {
     is_draining: bool,
     is_unplugged: bool,
     is_lost: bool,
+    pub(super) is_read_only: bool,
     is_removed: bool,
     /// Set by an error. Every operation then fails until the process restarts.
     pub(super) has_failed: bool,
@@ -67,6 +68,7 @@ impl State {
         volume.path = format!("/disk{index}");
         volume.size_bytes = VOLUME_BYTES;
         volume.is_draining = self.volumes[index].is_draining;
+        volume.read_only = self.volumes[index].is_read_only.then(|| "read-only".to_owned());
         // The other volumes look fine at startup, and fail during recovery.
         let is_noticed = index.is_multiple_of(2) && self.configured().len() > 1;
         volume.missing = (is_noticed && !self.is_working(index)).then(|| "not mounted".to_owned());
@@ -92,6 +94,11 @@ impl Device {
     /// Makes a volume fail until [`Self::repair_volumes`]. It keeps its files.
     pub fn unplug_volume(&self, volume: usize) {
         lock(&self.state).volumes[volume].is_unplugged = true;
+    }
+
+    /// Makes a volume read-only until [`Self::repair_volumes`]. No process may be running.
+    pub(crate) fn make_volume_read_only(&self, volume: usize) {
+        lock(&self.state).volumes[volume].is_read_only = true;
     }
 
     /// Leaves a volume `free_bytes` of space until [`Self::repair_volumes`].
@@ -129,6 +136,7 @@ impl Device {
         let mut needs_restart = false;
         for volume in &mut lock(&self.state).volumes {
             needs_restart |= (volume.is_unplugged || volume.has_failed) && !volume.is_lost;
+            needs_restart |= std::mem::take(&mut volume.is_read_only);
             (volume.limit_bytes, volume.is_unplugged) = (None, false);
         }
         needs_restart

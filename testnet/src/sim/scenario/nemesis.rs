@@ -182,7 +182,13 @@ impl Nemesis {
                 device.unplug_volume(volume);
                 self.schedule(Duration::from_secs(15), Undo::ResetDisk(host.number));
             }
-            3 | 4 => {
+            3 => {
+                oracle.fault("volume read-only");
+                host.crash(CrashKind::Power);
+                device.make_volume_read_only(volume);
+                self.schedule(Duration::from_secs(15), Undo::ResetDisk(host.number));
+            }
+            4 => {
                 oracle.fault("volume full");
                 device.fill_volume(volume, self.prng.below(400 << 10));
                 self.schedule(Duration::from_secs(10), Undo::ResetDisk(host.number));
