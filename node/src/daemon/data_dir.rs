@@ -1,6 +1,6 @@
 //! Locks the data directory and manages its peer key, admin token and copy detection.
 //!
-//! This module owns the files `lock`, `key`, `place` and `admin-token`.
+//! This module owns the files `lock`, `key`, `place`, `place-time` and `admin-token`.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -14,12 +14,16 @@ use node::net::identity::{self, SecretKey};
 use protocol::sealing::Cipher;
 use rustix::fs::Mode;
 
+use super::file_system;
+
 /// Attempts to take a held lock. Together they last one second.
 const LOCK_TRIES: u32 = 20;
 /// The admin token's file name. The client on this machine reads it too.
 pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 /// The file of the peer's private key.
 pub(super) const PEER_KEY: &str = "key";
+/// Holds the key file's change time, on file systems whose inode numbers do not last.
+const PLACE_TIME: &str = "place-time";
 /// Takes the place of a column family's name when a file is encrypted.
 const FILE_TABLE: &str = "file";
 
@@ -130,7 +134,8 @@ impl DataDir {
     }
 
     /// Checks that this directory is not a copy, by comparing the key file's inode and creation
-    /// time with those recorded on first use.
+    /// time with those recorded on first use. Where a remount can change the inode number, an equal
+    /// change time suffices, because a copy cannot preserve that.
     ///
     /// Two peers with one identity would both vote under it, and an old copy would have forgotten
     /// its later votes. Either can lose acknowledged writes. `is_moved` means that the operator has
@@ -144,10 +149,14 @@ impl DataDir {
         let born = seen.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let born_nanos = born.map_or(0, |age| age.as_nanos());
         let here = format!("{} {born_nanos}\n", seen.ino());
+        let changed = format!("{} {}\n", seen.ctime(), seen.ctime_nsec());
+        let renumbers = file_system::renumbers_inodes(&self.path);
+        let is_unchanged = renumbers
+            && fs::read_to_string(self.path.join(PLACE_TIME)).is_ok_and(|known| known == changed);
         let path = self.path.join("place");
         match fs::read_to_string(&path) {
             Ok(known) if known == here => Ok(()),
-            Ok(_) if !is_moved => bail!(
+            Ok(_) if !is_moved && !is_unchanged => bail!(
                 "the data directory {} is a copy of another one or was restored from a backup. A duplicate or \
                  outdated peer can lose acknowledged writes. If this is the only copy and it is up to date, start once \
                  with --moved. Otherwise, join with an empty directory and a new ticket",
@@ -158,7 +167,11 @@ impl DataDir {
                 self.write_new("place", here.as_bytes())
             }
             Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+        }?;
+        if renumbers && !is_unchanged {
+            self.write_new(PLACE_TIME, changed.as_bytes())?;
         }
+        Ok(())
     }
 
     fn write_new(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {

@@ -10,6 +10,7 @@ mod disk_list;
 mod disks;
 mod encryption;
 mod file_budget;
+mod file_system;
 pub(crate) mod format;
 mod leftovers;
 pub(crate) mod log_targets;

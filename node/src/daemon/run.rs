@@ -37,7 +37,7 @@ use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use super::encryption::Encryption;
 use super::file_budget::FileBudget;
-use super::{admin_token, format, ports, rejoin, snapshots};
+use super::{admin_token, file_system, format, ports, rejoin, snapshots};
 
 /// Number of other clusters tracked, at about 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
@@ -75,6 +75,9 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         warn_if_accessible(&files.key, Mode::RWXO);
     }
     let data_dir = DataDir::take(&settings.data_dir)?;
+    for path in config.blocks_dirs.iter().chain([&settings.data_dir]) {
+        file_system::warn_if_unsuitable(path);
+    }
     let (cipher, key) = encryption.unlock(&data_dir)?;
     data_dir.check_not_copied(settings.moved)?;
     let blocks_dir = BlocksDir::take(&data_dir, &config)?;

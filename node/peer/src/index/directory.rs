@@ -20,6 +20,8 @@ use tantivy::directory::{
 };
 use tantivy::index::SegmentComponent;
 
+use super::unmapped::UnmappedFile;
+
 /// Lists the segments of the last commit.
 pub(super) const META_FILE: &str = "meta.json";
 /// tantivy's list of the files that it may garbage-collect.
@@ -128,7 +130,16 @@ impl Directory for CheckedDirectory {
             self.verify_file(path)
                 .map_err(|error| OpenReadError::wrap_io_error(error, path.to_owned()))?;
         }
-        self.files.get_file_handle(path)
+        match self.files.get_file_handle(path) {
+            Err(OpenReadError::IoError { io_error, .. })
+                if Errno::from_io_error(&io_error) == Some(Errno::NODEV) =>
+            {
+                let file = UnmappedFile::open(&self.path.join(path))
+                    .map_err(|error| OpenReadError::wrap_io_error(error, path.to_owned()))?;
+                Ok(Arc::new(file))
+            }
+            mapped => mapped,
+        }
     }
 
     fn atomic_read(&self, path: &Path) -> Result<Vec<u8>, OpenReadError> {

@@ -15,6 +15,7 @@ mod query;
 mod removal;
 mod search;
 mod storage;
+mod unmapped;
 mod visible;
 mod words;
 
