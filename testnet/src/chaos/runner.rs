@@ -318,6 +318,26 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::real_disks::controls::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "failed-syncs",
+        shows: "a restart without a reboot after a failed sync loses nothing",
+        run: |ctx| super::real_disks::failed_syncs::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "setup-cuts",
+        shows: "starts and offline commands can be repeated after a power cut",
+        run: |ctx| super::real_disks::setup_cuts::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "read-only-disk",
+        shows: "a disk that is mounted read-only is served and reported",
+        run: |ctx| super::real_disks::mounts::read_only(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "mergerfs",
+        shows: "a peer on mergerfs warns, searches and survives a remount",
+        run: |ctx| super::real_disks::mounts::mergerfs(ctx).boxed_local(),
+    },
+    Scenario {
         name: "power-cuts",
         shows: "power cuts under load on ext4, xfs and btrfs lose no acknowledged write",
         run: |ctx| super::real_disks::power_cuts::run(ctx).boxed_local(),

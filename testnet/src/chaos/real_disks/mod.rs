@@ -5,7 +5,10 @@
 
 pub(super) mod controls;
 mod disk;
+pub(super) mod failed_syncs;
+pub(super) mod mounts;
 mod peer;
 mod pool;
 pub(super) mod power_cuts;
+pub(super) mod setup_cuts;
 mod shim;

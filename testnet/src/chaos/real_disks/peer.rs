@@ -137,6 +137,11 @@ impl Peer {
         self.signal(Signal::STOP)
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        let Some(id) = self.process.as_ref().and_then(Child::id) else { return false };
+        fs::read_to_string(format!("/proc/{id}/status")).is_ok_and(|it| it.contains("T (stopped)"))
+    }
+
     pub(super) async fn kill(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::KILL)?;
         self.wait_for_exit().await.map(drop)

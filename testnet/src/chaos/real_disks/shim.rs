@@ -76,8 +76,14 @@ impl SyncShim {
         Ok(fs::remove_file(self.file("rule"))?)
     }
 
+    /// Returns the paths of the syncs that the last rule affected.
+    pub(super) fn hits(&self) -> Vec<String> {
+        let hits = fs::read_to_string(self.file("hits")).unwrap_or_default();
+        hits.lines().map(str::to_owned).collect()
+    }
+
     /// Returns the path of the first sync that the last rule affected, if there was one.
     pub(super) fn first_hit(&self) -> Option<String> {
-        fs::read_to_string(self.file("hits")).ok()?.lines().next().map(str::to_owned)
+        self.hits().into_iter().next()
     }
 }
