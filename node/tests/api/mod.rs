@@ -6,6 +6,7 @@ mod block_reuse;
 mod bucket_settings;
 mod changes;
 mod classes;
+mod conditions;
 mod customer_keys;
 mod daemon;
 mod dav;

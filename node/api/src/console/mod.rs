@@ -14,8 +14,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use protocol::api::Problem;
+use protocol::metadata::s3::ReadVerdict;
 use protocol::{Fault, Kind};
 
+use crate::common::conditions;
 use assets::{ASSETS, Asset};
 
 /// Allows no inline code and no other origin. Trusted Types leave lit-html's static templates as the
@@ -56,19 +58,11 @@ fn respond(asset: &Asset, etag: &str, request: &HeaderMap) -> Response {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "same-origin"),
     ];
-    if is_cached(request, etag) {
-        return (StatusCode::NOT_MODIFIED, headers).into_response();
+    match conditions::evaluate_etag(request, etag) {
+        ReadVerdict::Proceed => {
+            (headers, [(header::CONTENT_TYPE, asset.content_type())], asset.bytes).into_response()
+        }
+        ReadVerdict::NotModified => (StatusCode::NOT_MODIFIED, headers).into_response(),
+        ReadVerdict::Failed => StatusCode::PRECONDITION_FAILED.into_response(),
     }
-    (headers, [(header::CONTENT_TYPE, asset.content_type())], asset.bytes).into_response()
-}
-
-/// Evaluates `If-None-Match` with weak comparison (RFC 9110, section 13.1.2).
-fn is_cached(request: &HeaderMap, etag: &str) -> bool {
-    request
-        .get_all(header::IF_NONE_MATCH)
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|list| list.split(','))
-        .map(str::trim)
-        .any(|tag| tag == "*" || tag.trim_start_matches("W/") == etag)
 }

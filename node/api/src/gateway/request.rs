@@ -8,9 +8,11 @@ use protocol::api::gateway::Format;
 use protocol::cid::VersionedCid;
 use protocol::dag::DagError;
 use protocol::dag::directory::{Lookup, LookupStep};
+use protocol::metadata::s3::ReadVerdict;
 use protocol::{Cid, Fault, Kind};
 
 use super::access::BlockReader;
+use crate::common::conditions;
 use crate::common::headers::{insert, list};
 
 pub(super) struct GatewayRequest {
@@ -92,14 +94,12 @@ impl GatewayRequest {
 
     /// Evaluates the preconditions for a response that is not a file. Returns 304 if it applies.
     pub(super) fn not_modified(&self, etag: &str) -> Result<Option<Response>, Fault> {
-        let headers = &self.parts.headers;
-        let matches = |tag: &str| tag == "*" || tag == etag;
-        if headers.contains_key("if-match") && !list(headers, "if-match").any(matches) {
+        let verdict = conditions::evaluate_etag(&self.parts.headers, etag);
+        if verdict == ReadVerdict::Failed {
             let detail = format!("the entity tag is {etag}, which If-Match does not list");
             return Err(Fault::new(Kind::Precondition, detail));
         }
-        let is_current =
-            list(headers, "if-none-match").any(|tag| matches(tag.trim_start_matches("W/")));
+        let is_current = verdict == ReadVerdict::NotModified;
         Ok(is_current.then(|| (StatusCode::NOT_MODIFIED, [("etag", etag)]).into_response()))
     }
 }

@@ -14,9 +14,9 @@ use protocol::{Cid, Fault, Kind, car};
 use super::PROBE_CID;
 use super::access::BlockReader;
 use super::request::{GatewayRequest, Target, dag_fault, set_header};
-use crate::common::Api;
 use crate::common::entity::{Entity, Payload, attachment};
 use crate::common::problem::Failure;
+use crate::common::{Api, conditions};
 
 /// Responds for the empty identity CID, which is not stored.
 pub(super) fn probe(request: &GatewayRequest) -> Result<Response, Failure> {
@@ -44,7 +44,7 @@ pub(super) async fn block(
     }
     // `Entity` would compare the validators with the tag of the file, so it gets only the range.
     let (sent, mut headers) = (&request.parts.headers, HeaderMap::new());
-    if sent.get(header::IF_RANGE).is_none_or(|tag| tag == etag.as_str()) {
+    if conditions::allows_range(sent, |tag| tag == etag) {
         for range in sent.get_all(header::RANGE) {
             headers.append(header::RANGE, range.clone());
         }

@@ -100,13 +100,30 @@ impl ReadCondition {
     /// Evaluates the condition.
     #[must_use]
     pub fn evaluate(&self, found: &Version) -> ReadVerdict {
+        let etag = found.etag();
+        self.evaluate_with(|tag| etag.as_deref() == Some(tag), Some(found.modified_s()))
+    }
+
+    /// Evaluates the condition for any existing resource. `is_current` gets unquoted ETags. Date
+    /// conditions do not apply to a resource without a modification time.
+    #[must_use]
+    pub fn evaluate_with(
+        &self,
+        is_current: impl Fn(&str) -> bool,
+        modified_s: Option<u64>,
+    ) -> ReadVerdict {
+        let matches = |tags: &EtagMatch| match tags {
+            EtagMatch::Any => true,
+            EtagMatch::OneOf(tags) => tags.iter().any(|tag| is_current(tag)),
+        };
+        let is_unmodified = |since_s: Option<u64>| Some(modified_s? <= since_s?);
         let is_expected = match &self.if_match {
-            Some(tags) => tags.matches(found),
-            None => self.unmodified_since_s.is_none_or(|time| found.modified_s() <= time),
+            Some(tags) => matches(tags),
+            None => is_unmodified(self.unmodified_since_s).unwrap_or(true),
         };
         let is_known = match &self.if_none_match {
-            Some(tags) => tags.matches(found),
-            None => self.modified_since_s.is_some_and(|time| found.modified_s() <= time),
+            Some(tags) => matches(tags),
+            None => is_unmodified(self.modified_since_s).unwrap_or(false),
         };
         match (is_expected, is_known) {
             (false, _) => ReadVerdict::Failed,

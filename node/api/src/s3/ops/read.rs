@@ -1,17 +1,16 @@
 //! Reads an object, a range or a part of it, or its attributes.
 
 use axum::http::{HeaderName, HeaderValue, header};
-use protocol::WallTime;
 use protocol::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
 use protocol::metadata::policy::{Action, Operation};
 use protocol::metadata::s3::{
-    Attributes, LifecycleRule, PartSummary, ReadCondition, ReadVerdict, S3Refusal, Version,
-    VersionId,
+    Attributes, LifecycleRule, PartSummary, ReadVerdict, S3Refusal, Version, VersionId,
 };
 use protocol::metadata::{ObjectKey, Tags};
 use s3s::dto::*;
 
 use super::expiry;
+use crate::common::conditions;
 use crate::s3::call::Call;
 use crate::s3::content::Readable;
 use crate::s3::digest::{self, set_checksum};
@@ -22,14 +21,11 @@ use crate::s3::{describe, encryption, fields};
 const ATTRIBUTES: [&str; 5] = ["ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"];
 
 /// The request parameters that `GetObject` and `HeadObject` share.
-#[derive(Default)]
 struct Wanted {
     key: String,
     version_id: Option<String>,
     range: Option<Range>,
     part_number: Option<i32>,
-    modified_since: Option<Timestamp>,
-    unmodified_since: Option<Timestamp>,
 }
 
 macro_rules! wanted {
@@ -39,8 +35,6 @@ macro_rules! wanted {
             version_id: $input.version_id,
             range: $input.range,
             part_number: $input.part_number,
-            modified_since: $input.if_modified_since,
-            unmodified_since: $input.if_unmodified_since,
         }
     };
 }
@@ -150,7 +144,7 @@ async fn select(
             headers.push((name, value.to_owned()));
         }
     }
-    let is_range_valid = check_conditions(call, &wanted, &version, &headers)?;
+    let is_range_valid = check_conditions(call, &version, &headers)?;
 
     let mut checksum = digest::object_checksum(attributes);
     let mut range = None;
@@ -211,7 +205,6 @@ async fn parts_of(call: &Call, content: &Readable) -> Result<Vec<PartSummary>> {
 /// `If-Range` allows a range.
 fn check_conditions(
     call: &mut Call,
-    wanted: &Wanted,
     version: &Version,
     headers: &[(&'static str, String)],
 ) -> Result<bool> {
@@ -219,17 +212,8 @@ fn check_conditions(
     let modified = fields::http_date(version.object.modified);
     call.set_header("etag", &etag)?;
     call.set_header("last-modified", &modified)?;
-    let condition = ReadCondition {
-        if_match: fields::etags(&call.headers, "if-match")?,
-        if_none_match: fields::etags(&call.headers, "if-none-match")?,
-        modified_since_s: wanted.modified_since.clone().map(fields::seconds),
-        unmodified_since_s: wanted.unmodified_since.clone().map(fields::seconds),
-    };
-    match condition.evaluate(version) {
-        ReadVerdict::Proceed => {
-            let validator = fields::header(&call.headers, "if-range")?;
-            Ok(validator.is_none_or(|validator| validator == etag || validator == modified))
-        }
+    match conditions::of_read(&call.headers).evaluate(version) {
+        ReadVerdict::Proceed => Ok(conditions::allows_range(&call.headers, |tag| tag == etag)),
         ReadVerdict::NotModified => {
             for (name, value) in headers {
                 if ["cache-control", "expires"].contains(name) {
@@ -265,17 +249,7 @@ pub(in crate::s3) async fn attributes(
             "{name:?} is not one of the attributes {ATTRIBUTES:?}"
         ));
     }
-    // RFC 9110 says to ignore a condition with an invalid date.
-    let since = |name| {
-        let seconds = fields::date_s(&call.headers, name).ok().flatten()?;
-        Some(fields::timestamp(WallTime::from_unix_millis(seconds.saturating_mul(1000))))
-    };
-    let wanted = Wanted {
-        modified_since: since("if-modified-since"),
-        unmodified_since: since("if-unmodified-since"),
-        ..Wanted::default()
-    };
-    check_conditions(call, &wanted, &version, &[])?;
+    check_conditions(call, &version, &[])?;
     let attributes = &version.attributes;
     let mut output = GetObjectAttributesOutput {
         last_modified: Some(fields::timestamp(version.object.modified)),

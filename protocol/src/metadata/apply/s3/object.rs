@@ -140,7 +140,11 @@ impl Step<'_> {
             return self.info(bucket, &found);
         }
         let is_versioned = query::config(&self.draft, bucket)?.versioning.is_configured();
-        let exists = found.is_some_and(|found| !found.object.is_delete_marker());
+        let is_marked = found.as_ref().is_some_and(|found| found.object.is_delete_marker());
+        let exists = found.is_some() && !is_marked;
+        if is_marked && condition.if_match.is_some() && self.level()? >= FeatureLevel::FILES {
+            return Err(S3Refusal::PreconditionFailed.into());
+        }
         // As in S3, an unconditional delete in a versioned bucket adds a marker even if the key
         // does not exist.
         if exists || (is_versioned && *condition == Condition::default()) {
