@@ -47,6 +47,7 @@ mod timeouts;
 mod trash;
 mod user_metadata;
 mod visibility;
+mod visitors;
 mod websites;
 mod withdrawal;
 mod zip;

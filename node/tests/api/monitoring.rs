@@ -75,6 +75,13 @@ async fn event_streams_are_bounded_and_end_on_shutdown() {
         );
     }
     daemon.admin("GET /api/v1/events").expect(429).await;
+    let other = daemon.restricted("ann").await;
+    daemon
+        .admin("PATCH /api/v1/users/ann")
+        .json(&serde_json::json!({ "restricted": false }))
+        .expect(200)
+        .await;
+    streams.push(other.request("GET events").send().await.unwrap().error_for_status().unwrap());
     daemon.signal(Signal::TERM);
     for stream in streams {
         stream.text().await.expect("the stream ends cleanly");

@@ -1,25 +1,35 @@
-//! Limits on public links and share links: request rate, concurrent transfers and bandwidth, for all
-//! guests together. Also hides the details of server errors from guests.
+//! Limits on guests, the clients without an account: request rate, concurrent transfers and bandwidth.
+//! Each link and each address gets a share. Also hides the details of server errors from guests.
 
 use std::future::ready;
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
+use axum::http::Extensions;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use lru::LruCache;
 use protocol::{Fault, Instant, Kind};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
+use super::allowance::{Allowance, Claim, Holder};
+use super::client::{context_of, network_of};
 use super::problem::Failure;
+use crate::token;
 use node_peer::env::Env;
 use node_peer::env::real::RealEnv;
 
-const REQUESTS_PER_SECOND: u64 = 500;
+const REQUESTS_PER_SECOND: u64 = 1000;
 
-/// A small share of the peer's transfers, so that guests cannot lock users out.
-const DOWNLOADS_MAX: usize = 32;
+/// Links and addresses whose request rates are remembered. The least recent one is forgotten first.
+const REQUEST_SHARES_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
+
+/// A quarter of the peer's transfers, so that guests cannot lock users out.
+const DOWNLOADS_MAX: usize = 64;
 
 /// How long a request waits for a download slot.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -56,32 +66,63 @@ impl RateLimiter {
     }
 }
 
+/// The address and the link that a guest's request counts against.
+pub(crate) struct Guest(pub(crate) [Holder; 3]);
+
+impl Guest {
+    /// `link` is the secret of a share link, the name of a bucket or a CID. It need not exist.
+    pub(crate) fn of(request: &Extensions, link: &str) -> Self {
+        Self::new(context_of(request).source, link)
+    }
+
+    fn new(address: Option<IpAddr>, link: &str) -> Self {
+        let address = address.map(network_of);
+        let link = token::hash_of(link);
+        Self([Holder::Visit(address, link), Holder::Address(address), Holder::Link(link)])
+    }
+}
+
 pub(crate) struct GuestLimits {
     requests: RateLimiter,
+    request_shares: Mutex<LruCache<Holder, RateLimiter>>,
     bytes: Arc<RateLimiter>,
-    slots: Arc<Semaphore>,
+    slots: Arc<Allowance>,
 }
 
 impl GuestLimits {
     pub(crate) fn new(bytes_per_second: u64) -> Self {
         Self {
             requests: RateLimiter::new(REQUESTS_PER_SECOND),
+            request_shares: Mutex::new(LruCache::sparse(REQUEST_SHARES_MAX)),
             bytes: Arc::new(RateLimiter::new(bytes_per_second)),
-            slots: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            slots: Allowance::new(DOWNLOADS_MAX),
         }
     }
 
-    /// Returns a download slot, or `busy`.
-    pub(crate) async fn admit(&self, env: &RealEnv) -> Result<OwnedSemaphorePermit, Fault> {
+    /// Returns a transfer slot, or `busy`.
+    pub(crate) async fn admit(&self, env: &RealEnv, guest: &Guest) -> Result<Claim, Fault> {
         let busy = || Fault::busy("too many requests for public links; try again later", BURST);
-        self.requests.reserve(1, Duration::ZERO, env.now()).ok_or_else(busy)?;
-        let slot = env.within(QUEUE_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await;
-        slot.and_then(Result::ok).ok_or_else(busy)
+        if !self.count_request(guest, env.now()) {
+            return Err(busy());
+        }
+        env.within(QUEUE_TIMEOUT, self.slots.claim(&guest.0)).await.ok_or_else(busy)
+    }
+
+    /// Returns whether a request is within the rates. The narrowest comes first, so that the requests
+    /// that it rejects cost other guests nothing.
+    fn count_request(&self, guest: &Guest, now: Instant) -> bool {
+        let allows = |limiter: &RateLimiter| limiter.reserve(1, Duration::ZERO, now).is_some();
+        let mut shares = self.request_shares.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_within_shares = guest.0.iter().all(|holder| {
+            let unused = || RateLimiter::new(holder.share_of(REQUESTS_PER_SECOND));
+            allows(shares.get_or_insert(holder.clone(), unused))
+        });
+        is_within_shares && allows(&self.requests)
     }
 
     /// Slows a body down to the guest rate. A separate task holds the slot, because the server stops
     /// polling the body of a stalled client.
-    pub(crate) fn pace(&self, env: &RealEnv, body: Body, slot: OwnedSemaphorePermit) -> Body {
+    pub(crate) fn pace(&self, env: &RealEnv, body: Body, slot: Claim) -> Body {
         if body.is_end_stream() {
             return body;
         }
@@ -140,7 +181,21 @@ pub(crate) fn redact(Failure(mut fault): Failure) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Instant, RateLimiter};
+    use super::{Duration, Guest, GuestLimits, Instant, RateLimiter};
+
+    #[test]
+    fn a_flood_of_requests_leaves_some_for_other_links_and_addresses() {
+        let limits = GuestLimits::new(1);
+        let admitted = |address: &str, link| {
+            let guest = Guest::new(address.parse().ok(), link);
+            (0..2000).filter(|_| limits.count_request(&guest, Instant::from_millis(60_000))).count()
+        };
+        assert_eq!(admitted("2001:db8::1", "a"), 500);
+        assert_eq!(admitted("2001:db8::2", "a"), 0);
+        assert_eq!(admitted("2001:db8::1", "b"), 250);
+        assert_eq!(admitted("192.0.2.1", "a"), 250);
+        assert_eq!(admitted("192.0.2.2", "c"), 0);
+    }
 
     #[test]
     fn a_limiter_allows_one_burst_and_then_its_rate() {

@@ -1,6 +1,7 @@
 //! What the native API, the IPFS gateway and the S3 API share: router state, authentication, errors
 //! and serving stored bytes. It imports none of them.
 
+pub(crate) mod allowance;
 pub(crate) mod auth;
 pub(crate) mod basic;
 pub(crate) mod body;
@@ -24,6 +25,7 @@ use protocol::Instant;
 use tokio::sync::Semaphore;
 
 use super::monitor::Monitor;
+use allowance::Allowance;
 use cookie::CookieNames;
 use guests::GuestLimits;
 use node_peer::env::Env;
@@ -36,7 +38,7 @@ use session_store::SessionStore;
 const BACKUPS_MAX: usize = 1;
 
 /// Event streams open at once. Each occupies a connection.
-pub(crate) const STREAMS_MAX: usize = 64;
+const STREAMS_MAX: usize = 128;
 
 /// The state that all handlers share.
 #[derive(Debug)]
@@ -68,7 +70,7 @@ pub(crate) struct Services {
     sessions: Mutex<SessionStore>,
     pub(crate) cookie_names: CookieNames,
     pub(crate) passwords: Passwords,
-    pub(crate) event_streams: Arc<Semaphore>,
+    pub(crate) event_streams: Arc<Allowance>,
     pub(crate) backups: Arc<Semaphore>,
     /// The uptime from which a failed request may be logged as a warning again.
     pub(crate) next_warning_s: AtomicU64,
@@ -84,7 +86,7 @@ impl Services {
             sessions: Mutex::default(),
             cookie_names: CookieNames::new(api.node.cluster(), api.node.peers().view().own()),
             passwords: Passwords::default(),
-            event_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            event_streams: Allowance::new(STREAMS_MAX),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             next_warning_s: AtomicU64::new(0),
         }

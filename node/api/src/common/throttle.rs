@@ -4,13 +4,14 @@
 //! allowance long before the subject's, so it cannot lock others out. Many addresses together can,
 //! but not an address from which the right password has come before.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
 use protocol::{Fault, Instant};
 
+use super::client::network_of;
 use super::session_store::SecretHash;
 use crate::token;
 
@@ -30,12 +31,7 @@ pub(super) struct Guesser {
 
 impl Guesser {
     pub(super) fn new(subject: &str, address: Option<IpAddr>) -> Self {
-        // An IPv6 host can use any address of its /64.
-        let network = address.map(|address| match address.to_canonical() {
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-            address @ IpAddr::V4(_) => address,
-        });
-        Self { subject: token::hash_of(subject), network }
+        Self { subject: token::hash_of(subject), network: address.map(network_of) }
     }
 }
 

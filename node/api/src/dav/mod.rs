@@ -34,9 +34,10 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream};
 use protocol::api::dav::BODY_BYTES_MAX;
 use protocol::{Fault, Kind};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
+use super::common::allowance::{Allowance, Holder};
 use super::common::client::context_of;
 use super::common::headers::insert;
 use super::common::{Api, Services, auth, basic, body, problem};
@@ -69,13 +70,13 @@ const CHALLENGE: &str = "Basic realm=\"Shoal\", charset=\"UTF-8\"";
 
 /// The slots of [`detached`].
 #[derive(Clone)]
-struct Slots(Arc<Semaphore>);
+struct Slots(Arc<Allowance>);
 
 pub(crate) fn router() -> Router<Arc<Api>> {
     // Windows asks the server's root whether it speaks WebDAV.
     let root = Router::new().route("/", options(|| std::future::ready(capabilities())));
     let routes = ROUTES.into_iter().fold(Router::new(), |router, it| router.route(it, any(serve)));
-    routes.route_layer(Extension(Slots(Arc::new(Semaphore::new(DETACHED_MAX))))).merge(root)
+    routes.route_layer(Extension(Slots(Allowance::new(DETACHED_MAX)))).merge(root)
 }
 
 fn capabilities() -> Response {
@@ -146,7 +147,7 @@ async fn dispatch(
         let detail = format!("{method} takes no request body");
         return Err(DavError::Status(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail));
     }
-    let detach = |work| detached(&call.api, &slots, work).boxed();
+    let detach = |work| detached(&call, &slots, work).boxed();
     let work: BoxFuture<'_, Result<Response>> = match method {
         "GET" | "HEAD" => get::serve(&call).boxed(),
         "PROPFIND" => propfind::serve(&call, body).boxed(),
@@ -164,12 +165,13 @@ async fn dispatch(
 /// Runs a change of several commands to its end, even if the client gives up. A timeout would
 /// otherwise leave a folder half moved, or a lock without a holder.
 async fn detached(
-    api: &Api,
+    Call { api, request, .. }: &Call,
     Slots(slots): &Slots,
     work: BoxFuture<'static, Result<Response>>,
 ) -> Result<Response> {
-    let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| {
-        let detail = format!("this peer is at its limit of {DETACHED_MAX} WebDAV changes");
+    let user = Holder::User(request.caller.user().name.clone());
+    let slot = slots.try_claim(&[user], 1).ok_or_else(|| {
+        let detail = "too many WebDAV changes are in progress";
         Fault::busy(detail, Duration::from_secs(1))
     })?;
     let (sender, receiver) = oneshot::channel();

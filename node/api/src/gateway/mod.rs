@@ -98,7 +98,8 @@ async fn read_root(
         Fault::new(if is_valid { Kind::NotFound } else { Kind::Invalid }, error.to_string())
     })?;
     let Some(token) = auth::Credential::bearer(&request.parts.headers) else {
-        let slot = services.guests.admit(api.node.env()).await?;
+        let guest = guests::Guest::of(&request.parts.extensions, &root.cid().to_string());
+        let slot = services.guests.admit(api.node.env(), &guest).await?;
         let response = Box::pin(respond(&api, &authorizer, None, root, &request)).await;
         let response = response.map_err(guests::redact)?;
         return Ok(response.map(|body| services.guests.pace(api.node.env(), body, slot)));

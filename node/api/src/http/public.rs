@@ -13,7 +13,7 @@ use protocol::{Fault, Kind, api};
 use super::objects;
 use crate::common::client::context_of;
 use crate::common::entity::Entity;
-use crate::common::guests::redact;
+use crate::common::guests::{Guest, redact};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
@@ -34,7 +34,7 @@ pub(super) async fn read(
     Query(query): Query<Vec<(String, String)>>,
     Parts { method, headers, extensions, .. }: Parts,
 ) -> Result<Response, Failure> {
-    let slot = services.guests.admit(api.node.env()).await?;
+    let slot = services.guests.admit(api.node.env(), &Guest::of(&extensions, &bucket)).await?;
     let entity = find(&api, &bucket, &key, context_of(&extensions)).await.map_err(redact)?;
     let entity = entity.with_download_name(&mut Params::new(query))?;
     let response = entity.serve(&api, &method, &headers).await.map_err(redact)?;

@@ -5,6 +5,7 @@ mod certificate;
 mod reject;
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,6 @@ use protocol::metadata::policy::Network;
 use protocol::{Fault, Kind};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -28,7 +28,8 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::common::client::Connection;
+use crate::common::allowance::{Allowance, Holder};
+use crate::common::client::{Connection, network_of};
 pub use certificate::ServerCertificate;
 use reject::Overflow;
 
@@ -110,7 +111,7 @@ pub async fn serve_with(
         trusted_proxies,
     } = options;
     let trusted_proxies: Arc<[Network]> = trusted_proxies.into();
-    let slots = Arc::new(Semaphore::new(connections_max));
+    let slots = Allowance::new(connections_max);
     let mut overflow = Overflow::new(rejections_max, error_format);
     let graceful = GracefulShutdown::new();
     let mut last_warning = None;
@@ -127,7 +128,8 @@ pub async fn serve_with(
             }
         };
         let tls = certificate.as_ref().map(ServerCertificate::acceptor);
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+        let holder = holder_of(&stream, address.ip(), &trusted_proxies);
+        let Some(slot) = slots.try_claim(holder.as_slice(), 1) else {
             if may_warn(&mut last_warning) {
                 warn!(limit = connections_max, "too many HTTP connections; responding with 503");
             }
@@ -154,6 +156,14 @@ pub async fn serve_with(
     if timeout(DRAIN_TIMEOUT, graceful.shutdown()).await.is_err() {
         warn!("shutdown interrupted requests that were still active");
     }
+}
+
+/// Returns whose share a connection counts against. A trusted proxy or a program on this machine may
+/// carry all clients, so it can use every slot.
+fn holder_of(stream: &TcpStream, client: IpAddr, proxies: &[Network]) -> Option<Holder> {
+    let is_exempt = proxies.iter().any(|network| network.contains(client))
+        || stream.local_addr().is_ok_and(|own| own.ip() == client);
+    (!is_exempt).then(|| Holder::Address(Some(network_of(client))))
 }
 
 fn may_warn(last: &mut Option<Instant>) -> bool {

@@ -9,9 +9,10 @@ use axum::{Extension, Json};
 use futures::stream;
 use protocol::{Fault, api};
 
-use crate::common::auth::Credential;
+use crate::common::allowance::Holder;
+use crate::common::auth::{Caller, Credential};
 use crate::common::problem::Failure;
-use crate::common::{Api, STREAMS_MAX, Services};
+use crate::common::{Api, Services};
 use crate::monitor::INTERVAL;
 use node_peer::env::Env;
 
@@ -35,11 +36,11 @@ pub(super) async fn events(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     Extension(credential): Extension<Credential>,
+    caller: Caller,
 ) -> Result<Response, Failure> {
-    let slot = Arc::clone(&services.event_streams).try_acquire_owned().map_err(|_| {
-        let detail = format!(
-            "this peer already serves {STREAMS_MAX} event streams; close one or use another peer"
-        );
+    let user = Holder::User(caller.user().name.clone());
+    let slot = services.event_streams.try_claim(&[user], 1).ok_or_else(|| {
+        let detail = "too many event streams are open; close one or use another peer";
         Fault::busy(detail, 5 * INTERVAL)
     })?;
     // An event is built only when the connection can take it, so a slow client queues nothing here.

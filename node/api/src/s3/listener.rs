@@ -15,7 +15,6 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use protocol::api::s3::{BodyDecoder, Domains, FormReader, Head, Signature};
 use protocol::{Fault, Kind};
 use s3s::service::S3Service;
-use tokio::sync::OwnedSemaphorePermit;
 use tower_http::catch_panic::CatchPanicLayer;
 use tracing::warn;
 
@@ -23,6 +22,8 @@ use super::error::{Error, ErrorDocument, Result, error, error_document};
 use super::handoff::{self, Received};
 use super::intake::{self, Reservation};
 use super::{auth, cross_origin, form, render};
+use crate::common::allowance::Claim;
+use crate::common::guests::Guest;
 use crate::common::{Services, body};
 use node_peer::env::Env;
 use node_peer::env::real::RealEnv;
@@ -73,12 +74,12 @@ struct Listener {
 struct Exchange {
     cors: HeaderMap,
     /// The slot of an anonymous request.
-    guest_slot: Option<OwnedSemaphorePermit>,
+    guest_slot: Option<Claim>,
 }
 
 /// A response extension with the download slot of an anonymous read.
 #[derive(Clone)]
-struct GuestSlot(Arc<OwnedSemaphorePermit>);
+struct GuestSlot(Arc<Claim>);
 
 /// Returns a router that serves every request as an S3 request. Subdomains of `domains` and of
 /// `localhost` name buckets.
@@ -150,7 +151,8 @@ impl Listener {
             && ["PUT", "POST", "DELETE"].contains(&head.method.as_str())
             && auth::is_open(&self.node, head.bucket.clone()).await?;
         if is_open_write || (is_anonymous && auth::is_read(&head)) {
-            let slot = self.services.guests.admit(env).await;
+            let bucket = head.bucket.as_ref().map_or("", |bucket| bucket.as_str());
+            let slot = self.services.guests.admit(env, &Guest::of(&parts.extensions, bucket)).await;
             exchange.guest_slot = Some(slot.map_err(|_| Error::too_many_guests())?);
         }
         exchange.cors =

@@ -22,7 +22,7 @@ use super::cross_origin;
 use super::describe::CONTENT_HEADERS;
 use crate::common::client::context_of;
 use crate::common::entity::Entity;
-use crate::common::guests::redact;
+use crate::common::guests::{Guest, redact};
 use crate::common::headers::insert;
 use crate::common::problem::{self, Failure};
 use crate::common::{Api, Services};
@@ -57,10 +57,11 @@ pub(crate) fn router(api: &Arc<Api>, services: &Arc<Services>, domains: &[String
 
 async fn serve(State(sites): State<Arc<Sites>>, request: Parts) -> Result<Response, Failure> {
     let Sites { api, services, domains } = sites.as_ref();
-    let slot = services.guests.admit(api.node.env()).await?;
     let host =
         request.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let bucket = domains.website(host).and_then(|name| BucketName::new(&name).ok());
+    let guest = Guest::of(&request.extensions, bucket.as_ref().map_or("", BucketName::as_str));
+    let slot = services.guests.admit(api.node.env(), &guest).await?;
     let cors = cross_origin::response_headers(&api.node, bucket.clone(), &request).await;
     let mut response = match request.method {
         Method::GET | Method::HEAD => {

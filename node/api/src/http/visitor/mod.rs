@@ -29,7 +29,7 @@ use protocol::{Fault, Kind};
 
 use super::zip::Budget;
 use crate::common::client::context_of;
-use crate::common::guests::redact;
+use crate::common::guests::{Guest, redact};
 use crate::common::headers::{insert, list};
 use crate::common::params::Params;
 use crate::common::problem::{self, Failure};
@@ -51,6 +51,15 @@ pub(super) fn path_of(share: &Share) -> String {
     format!("{PATH_PREFIX}{}", share.secret.expose())
 }
 
+fn secret_and_path(request: &Parts) -> (&str, &str) {
+    let rest = request.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
+    rest.split_once('/').unwrap_or((rest, ""))
+}
+
+fn guest_of(request: &Parts) -> Guest {
+    Guest::of(&request.extensions, secret_and_path(request).0)
+}
+
 /// A request for an active link.
 struct Visit {
     api: Arc<Api>,
@@ -65,8 +74,7 @@ struct Visit {
 
 impl Visit {
     async fn open(api: Arc<Api>, services: Arc<Services>, request: Parts) -> Result<Self, Failure> {
-        let rest = request.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
-        let (secret, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let (secret, path) = secret_and_path(&request);
         let path = percent_decode_str(path).decode_utf8().map_err(|_| unavailable())?.into_owned();
         let (secret, context) = (secret.to_owned(), context_of(&request.extensions));
         let now = api.node.env().wall();
@@ -135,7 +143,7 @@ async fn serve(
     // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(env.clone(), content).boxed();
     let result = async {
-        let slot = services.guests.admit(env).await?;
+        let slot = services.guests.admit(env, &guest_of(&request)).await?;
         let visit = Visit::open(Arc::clone(&api), Arc::clone(&services), request).await?;
         let response = Box::pin(visit.respond(&budget, pieces)).await?;
         Ok::<_, Failure>(response.map(|content| services.guests.pace(env, content, slot)))

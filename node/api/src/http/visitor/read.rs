@@ -9,7 +9,7 @@ use protocol::metadata::{
 };
 
 use super::pages::{self, FolderPage, Media, Row};
-use super::{Visit, unavailable};
+use super::{Visit, guest_of, unavailable};
 use crate::common::entity::Entity;
 use crate::common::problem::Failure;
 use crate::http::zip::{self, Budget, Plan, Selection};
@@ -66,7 +66,8 @@ async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Respon
     if params.take("download")?.is_some() {
         let disposition = zip::default_disposition(&visit.share.bucket, &prefix);
         let selection = Selection::new(prefix, Vec::new())?;
-        let plan = Plan::build(&visit.api, budget, rights, selection).await?;
+        let reserved = budget.reserve(&guest_of(&visit.request).0)?;
+        let plan = Plan::build(&visit.api, reserved, rights, selection).await?;
         return Ok(zip::respond(&visit.api, plan, &disposition, &visit.request.method));
     }
     let after = params.take("after")?.map(|name| format!("{prefix}{name}"));

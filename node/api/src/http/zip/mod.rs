@@ -23,6 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::{access, described, named};
+use crate::common::allowance::Holder;
 use crate::common::auth::{self, Caller, GUARDED};
 use crate::common::entity::{attachment, disposition};
 use crate::common::headers::insert;
@@ -125,7 +126,8 @@ async fn serve(
     let is_check = params.flag("check")?.unwrap_or(false);
     let load = |_: &dyn Source, rights: &Rights| Ok(rights.clone());
     let rights = access::in_bucket(api, caller, (&bucket, GUARDED), load).await?;
-    let plan = Plan::build(api, budget, rights, selection).await?;
+    let reserved = budget.reserve(&[Holder::User(caller.user().name.clone())])?;
+    let plan = Plan::build(api, reserved, rights, selection).await?;
     if is_check {
         let (entries, bytes) = (plan.entries.len() as u64, format::length(&plan.entries));
         return Ok(Json(api::ZipSummary { entries, bytes }).into_response());

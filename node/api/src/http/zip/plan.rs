@@ -10,11 +10,11 @@ use protocol::metadata::{
     DIRECTORY_TYPE, ListQuery, NamedObject, ObjectKey, ObjectName, Source, SourceError, query,
 };
 use protocol::{Fault, Kind};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::format::Entry;
 use super::names::Paths;
 use crate::common::Api;
+use crate::common::allowance::{Allowance, Claim, Holder};
 use node_peer::meta::Freshness;
 use node_peer::objects::Root;
 use node_peer::objects::loss::ensure_not_lost;
@@ -45,22 +45,23 @@ const DEFAULT_MODE: u32 = 0o644;
 
 /// The memory that concurrent archives share. Users and visitors have one each.
 #[derive(Clone)]
-pub(in crate::http) struct Budget(Arc<Semaphore>);
+pub(in crate::http) struct Budget(Arc<Allowance>);
 
 impl Default for Budget {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(BUDGET_BYTES)))
+        Self(Allowance::new(BUDGET_BYTES))
     }
 }
 
 impl Budget {
-    fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Fault> {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Arc::clone(&self.0).try_acquire_many_owned(bytes).map_err(|_| {
-            let detail = "this peer is sending too many archives; try again later";
-            Fault::busy(detail, Duration::from_secs(10))
-        })
+    /// Reserves the memory for an archive without entries.
+    pub(in crate::http) fn reserve(&self, holders: &[Holder]) -> Result<Claim, Fault> {
+        self.0.try_claim(holders, ARCHIVE_COST).ok_or_else(too_many_archives)
     }
+}
+
+fn too_many_archives() -> Fault {
+    Fault::busy("this peer is sending too many archives; try again later", Duration::from_secs(10))
 }
 
 /// What to archive.
@@ -100,18 +101,17 @@ fn is_folder(name: &str) -> bool {
 pub(in crate::http) struct Plan {
     pub(super) entries: Vec<Entry>,
     path_bytes: usize,
-    reserved: OwnedSemaphorePermit,
+    reserved: Claim,
 }
 
 impl Plan {
     /// Reads the local metadata, so the caller must have caught up.
     pub(in crate::http) async fn build(
         api: &Api,
-        budget: &Budget,
+        reserved: Claim,
         rights: Rights,
         Selection { prefix, names }: Selection,
     ) -> Result<Self, Fault> {
-        let reserved = budget.reserve(ARCHIVE_COST)?;
         let mut plan = Self { entries: Vec::new(), path_bytes: 0, reserved };
         let (rights, mut paths) = (Arc::new(rights), Paths::default());
         for name in names {
@@ -126,7 +126,7 @@ impl Plan {
                         ensure_not_lost(api.node.objects(), Root::Named(entry.root)).await?;
                     }
                     entry.path = paths.assign(&entry.path, entry.size == 0 && entry.is_folder());
-                    plan.add(budget, entry)?;
+                    plan.add(entry)?;
                 }
                 after = next;
                 if after.is_none() {
@@ -137,7 +137,7 @@ impl Plan {
         Ok(plan)
     }
 
-    fn add(&mut self, budget: &Budget, entry: Entry) -> Result<(), Fault> {
+    fn add(&mut self, entry: Entry) -> Result<(), Fault> {
         self.path_bytes += entry.path.len();
         if self.entries.len() == ENTRIES_MAX || self.path_bytes > PATH_BYTES_MAX {
             let detail = format!(
@@ -146,7 +146,9 @@ impl Plan {
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        self.reserved.merge(budget.reserve(ENTRY_COST + PATH_COPIES * entry.path.len())?);
+        if !self.reserved.try_grow(ENTRY_COST + PATH_COPIES * entry.path.len()) {
+            return Err(too_many_archives());
+        }
         self.entries.push(entry);
         Ok(())
     }
@@ -261,7 +263,7 @@ fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<Entr
 mod tests {
     use protocol::{Cid, Codec, Kind};
 
-    use super::{ARCHIVE_COST, Budget, ENTRIES_MAX, Entry, PATH_BYTES_MAX, Plan, Selection};
+    use super::{Budget, ENTRIES_MAX, Entry, PATH_BYTES_MAX, Plan, Selection};
 
     #[test]
     fn a_selection_names_each_key_once_and_in_order() {
@@ -272,12 +274,12 @@ mod tests {
 
     /// Returns a plan that has been filled until it failed, and the kind of that error.
     fn fill(budget: &Budget, path_bytes: usize) -> (Plan, Kind) {
-        let reserved = budget.reserve(ARCHIVE_COST).unwrap();
+        let reserved = budget.reserve(&[]).unwrap();
         let mut plan = Plan { entries: Vec::new(), path_bytes: 0, reserved };
         let root = Cid::of(Codec::Raw, b"");
         loop {
             let entry = Entry { path: "a".repeat(path_bytes), root, size: 0, modified: 0, mode: 0 };
-            if let Err(fault) = plan.add(budget, entry) {
+            if let Err(fault) = plan.add(entry) {
                 return (plan, fault.kind);
             }
         }
