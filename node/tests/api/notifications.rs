@@ -9,6 +9,7 @@ use axum::serve::Listener;
 use protocol::metadata::notification::WebhookSecret;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -233,4 +234,18 @@ async fn a_private_certificate_is_trusted_only_once_it_is_configured() {
     }
     change(&daemon, json!({ "ca_cert": identity.cert.pem() })).await;
     assert_eq!(receiver.events(1).await, ["ObjectCreated:Put a"]);
+}
+
+#[tokio::test]
+async fn a_status_accepts_an_event_although_the_connection_stays_open() {
+    let (daemon, _) = start(&[]).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    create(&daemon, "hook", &format!("http://{}", listener.local_addr().unwrap())).await;
+    follow(&daemon, &["hook"]).await;
+    daemon.put("box/a", "a").await;
+    let (mut connection, _) = TcpListener::accept(&listener).await.unwrap();
+    connection.read_u8().await.unwrap();
+    connection.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await.unwrap();
+    let outcome = status(&daemon, |it| it["backlog"] == 0 || it["error"].is_string()).await;
+    assert_eq!(outcome["delivered"], 1, "{outcome}");
 }

@@ -1,5 +1,7 @@
 //! Slow and greedy visitors keep their transfers, and leave room for others.
 
+use std::time::Duration;
+
 use node::api::http::{ServerOptions, serve_with};
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
@@ -66,4 +68,24 @@ async fn one_address_cannot_take_every_connection() {
     }
     client_at("127.0.0.2").get(format!("http://{address}")).expect(503).await;
     client_at("127.0.0.3").get(format!("http://{address}")).expect(200).await;
+}
+
+#[tokio::test]
+#[ignore = "takes a minute"]
+async fn an_archive_that_is_read_slowly_arrives_whole() {
+    const FILE_BYTES: usize = 24 << 20;
+    let daemon = Daemon::start(&[]).await;
+    daemon.put("box/a", &"a".repeat(FILE_BYTES)).await;
+    let link = share(&daemon, json!({ "bucket": "box", "key": "" })).await;
+    let address = daemon.address("daemon started", "http").await;
+    let mut download = TcpStream::connect(address).await.unwrap();
+    let head = format!("GET {link}?download HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
+    download.write_all(head.as_bytes()).await.unwrap();
+    let mut received = vec![0; 45 * 20_000];
+    for part in received.chunks_mut(20_000) {
+        download.read_exact(part).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    download.read_to_end(&mut received).await.unwrap();
+    assert!(received.len() > FILE_BYTES, "it ended after {} bytes", received.len());
 }

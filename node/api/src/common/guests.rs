@@ -12,6 +12,7 @@ use axum::http::Extensions;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use lru::LruCache;
+use protocol::limits::UNREAD_MAX;
 use protocol::{Fault, Instant, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
@@ -33,9 +34,6 @@ const DOWNLOADS_MAX: usize = 64;
 
 /// How long a request waits for a download slot.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a guest that reads nothing keeps its slot.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How far ahead of its rate a limiter may run.
 const BURST: Duration = Duration::from_secs(1);
@@ -159,7 +157,8 @@ async fn forward(
         let mut bytes = bytes.ok()?;
         while !bytes.is_empty() {
             let slice = bytes.split_to(slice_bytes.min(bytes.len()));
-            let room = env.within(STALL_TIMEOUT, out.reserve()).await?.ok()?;
+            // Socket buffers hold megabytes, so a slow reader makes room only every minute or so.
+            let room = env.within(UNREAD_MAX, out.reserve()).await?.ok()?;
             let wait = limiter.reserve(slice.len() as u64, Duration::MAX, env.now())?;
             if !wait.is_zero() {
                 env.sleep_until(env.now().after(wait)).await;

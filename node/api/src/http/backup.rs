@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures::stream;
+use protocol::limits::UNREAD_MAX;
 use protocol::{Fault, api};
 use tokio::sync::mpsc;
 
@@ -16,9 +17,6 @@ use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 use node_peer::env::Env;
-
-/// How long a client may stall before its backup is abandoned.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
 ///
@@ -42,7 +40,7 @@ pub(super) async fn download(
         let _slot = slot;
         while let Some(chunk) = backup.next().await.transpose() {
             let has_failed = chunk.is_err();
-            let sent = env.within(STALL_TIMEOUT, sender.send(chunk)).await;
+            let sent = env.within(UNREAD_MAX, sender.send(chunk)).await;
             if has_failed || !matches!(sent, Some(Ok(()))) {
                 return;
             }

@@ -4,16 +4,24 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use protocol::metadata::notification::{SignedRequest, WEBHOOKS_MAX, Webhook};
-use reqwest::{Client, Url};
+use reqwest::{Client, Response, Url};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
+use tokio::task::JoinSet;
 
 /// How much of a response is read, so that its connection can be reused.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// How long the body of a response may take.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Response bodies that are read at once. Each holds a connection.
+const DRAINING_MAX: usize = WEBHOOKS_MAX;
 
 /// Sends requests to webhooks.
 pub trait WebhookClient: Debug + Send + Sync {
@@ -39,6 +47,7 @@ enum Trust {
 #[derive(Debug, Default)]
 pub(super) struct HttpWebhooks {
     clients: Mutex<BTreeMap<Trust, Client>>,
+    draining: Mutex<JoinSet<()>>,
 }
 
 impl HttpWebhooks {
@@ -74,13 +83,29 @@ impl HttpWebhooks {
         for (name, value) in request.headers {
             builder = builder.header(name, value);
         }
-        let mut response = builder.body(request.body).send().await.map_err(root_cause)?;
-        let mut bytes = 0;
-        while bytes < RESPONSE_BYTES_MAX {
-            let Ok(Some(chunk)) = response.chunk().await else { break };
-            bytes += chunk.len();
+        let response = builder.body(request.body).send().await.map_err(root_cause)?;
+        let status = response.status().as_u16();
+        self.drain(response);
+        Ok(status)
+    }
+
+    /// Reads a body in the background, because only the status decides about a delivery. Closing the
+    /// connection instead could interrupt a receiver that responds before it does its work.
+    #[expect(clippy::disallowed_methods, reason = "a driver, which is not simulated")]
+    fn drain(&self, mut response: Response) {
+        let mut draining = self.draining.lock().unwrap_or_else(PoisonError::into_inner);
+        while draining.try_join_next().is_some() {}
+        if draining.len() >= DRAINING_MAX {
+            return;
         }
-        Ok(response.status().as_u16())
+        let read = async move {
+            let mut bytes = 0;
+            while bytes < RESPONSE_BYTES_MAX {
+                let Ok(Some(chunk)) = response.chunk().await else { break };
+                bytes += chunk.len();
+            }
+        };
+        draining.spawn(async { tokio::time::timeout(DRAIN_TIMEOUT, read).await.unwrap_or(()) });
     }
 }
 

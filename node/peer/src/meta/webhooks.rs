@@ -34,7 +34,8 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const PAGE_EVENTS: usize = 500;
 const ACKNOWLEDGE_INTERVAL: Duration = Duration::from_secs(1);
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// A receiver with one thread may still be working on the previous event.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn deliver<E: Env>(meta: Meta<E>) {
