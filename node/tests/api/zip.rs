@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Read as _;
 
+use flate2::bufread::DeflateDecoder;
 use rawzip::ZipArchive;
 use reqwest::RequestBuilder;
 use serde_json::json;
@@ -21,7 +22,10 @@ pub(super) async fn unzip(request: RequestBuilder) -> BTreeMap<String, String> {
     let (mut records, mut entries) = (archive.entries(), BTreeMap::new());
     while let Some(record) = records.next_entry().unwrap() {
         let (entry, mut content) = (archive.get_entry(record.wayfinder()).unwrap(), String::new());
-        entry.verifying_reader(entry.data()).read_to_string(&mut content).unwrap();
+        if !record.is_dir() {
+            let mut reader = entry.verifying_reader(DeflateDecoder::new(entry.data()));
+            reader.read_to_string(&mut content).unwrap();
+        }
         let path = String::from_utf8(record.file_path().as_bytes().to_vec()).unwrap();
         assert_eq!(entries.insert(path, content), None);
     }
@@ -138,4 +142,22 @@ async fn content_that_is_lost_never_gives_a_complete_response() {
         daemon.admin("GET /api/v1/zip/box").send().await?.error_for_status()?.bytes().await
     };
     assert!(download.await.is_err());
+}
+
+#[tokio::test]
+#[ignore = "needs a JDK"]
+async fn java_reads_an_archive_without_seeking() {
+    let daemon = Daemon::start(&[]).await;
+    let mut expected = String::new();
+    for (key, size) in [("a", 0), ("b/", 0), ("c", 65_535), ("d", 65_536), ("e", 3_000_000)] {
+        daemon.put(&format!("box/{key}"), &"x".repeat(size)).await;
+        expected += &format!("{key} {size}\n");
+    }
+    let bytes = daemon.admin("GET /api/v1/zip/box").send().await.unwrap().bytes().await.unwrap();
+    let archive = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&archive, bytes).unwrap();
+    let mut java = tokio::process::Command::new("java");
+    java.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/api/StreamZip.java"));
+    let output = java.stdin(archive.reopen().unwrap()).output().await.unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
 }

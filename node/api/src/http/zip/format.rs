@@ -5,7 +5,9 @@ use std::io::Write;
 use protocol::Cid;
 use rawzip::extra_fields::ExtraFieldId;
 use rawzip::time::UtcDateTime;
-use rawzip::{Error, Header, ZipArchiveWriter, ZipEntryWriter};
+use rawzip::{CompressionMethod, Error, Header, ZipArchiveWriter, ZipEntryWriter};
+
+use super::deflate::{self, Framer};
 
 const REGULAR_FILE: u32 = 0o100_000;
 const DIRECTORY: u32 = 0o040_755;
@@ -52,17 +54,18 @@ pub(super) fn add_folder<W: Write>(
         .map(drop)
 }
 
-/// Writes the header of a file. Its content is stored without compression.
+/// Writes the header of a file, and returns the writer for its content.
 pub(super) fn start_file<'a, W: Write>(
     archive: &'a mut ZipArchiveWriter<W>,
     entry: &Entry,
-) -> Result<ZipEntryWriter<'a, W>, Error> {
+) -> Result<Framer<ZipEntryWriter<'a, W>>, Error> {
     let builder = archive.new_file(entry.path.as_str()).last_modified(entry.time());
     let (writer, _) = builder
+        .compression_method(CompressionMethod::DEFLATE)
         .unix_permissions(REGULAR_FILE | entry.mode)
         .extra_field(ExtraFieldId::EXTENDED_TIMESTAMP, &entry.timestamp_field(), Header::LOCAL)?
         .start()?;
-    Ok(writer)
+    Ok(Framer::new(writer, entry.size))
 }
 
 /// Returns the size of the archive. The records are those of APPNOTE.TXT, section 4.3.
@@ -77,15 +80,17 @@ pub(super) fn length(entries: &[Entry]) -> u64 {
     let (mut offset, mut directory) = (0_u64, 0);
     for entry in entries {
         let variable = entry.path.len() as u64 + TIMESTAMP_FIELD;
-        let wide_values = 2 * u64::from(needs_zip64(entry.size)) + u64::from(needs_zip64(offset));
+        let framed = if entry.is_folder() { 0 } else { deflate::length(entry.size) };
+        let wide_values =
+            [entry.size, framed, offset].into_iter().filter(|it| needs_zip64(*it)).count() as u64;
         let zip64_field = if wide_values > 0 { 4 + 8 * wide_values } else { 0 };
         directory += CENTRAL_HEADER + variable + zip64_field;
-        let descriptor = match (entry.is_folder(), needs_zip64(entry.size)) {
+        let descriptor = match (entry.is_folder(), needs_zip64(framed)) {
             (true, _) => 0,
             (false, false) => 16,
             (false, true) => 24,
         };
-        offset = offset.saturating_add(entry.size);
+        offset = offset.saturating_add(framed);
         offset = offset.saturating_add(LOCAL_HEADER + variable + descriptor);
     }
     let is_zip64 = entries.len() >= usize::from(u16::MAX) || needs_zip64(offset);
@@ -99,7 +104,7 @@ mod tests {
     use protocol::{Cid, Codec};
     use rawzip::{DataDescriptorOutput, ZipArchiveWriter};
 
-    use super::{Entry, add_folder, length, start_file};
+    use super::{Entry, add_folder, deflate, length, start_file};
 
     struct Counter(u64);
 
@@ -131,11 +136,11 @@ mod tests {
                 continue;
             }
             let mut file = start_file(&mut archive, entry).unwrap();
-            while file.compressed_bytes() < entry.size {
-                let left = usize::try_from(entry.size - file.compressed_bytes()).unwrap();
-                file.write_all(&zeros[..left.min(zeros.len())]).unwrap();
+            for start in (0..entry.size).step_by(zeros.len()) {
+                let left = usize::try_from(entry.size - start).unwrap();
+                file.append(&zeros[..left.min(zeros.len())]).unwrap();
             }
-            file.finish(DataDescriptorOutput::new(0, entry.size)).unwrap();
+            file.finish().unwrap().finish(DataDescriptorOutput::new(0, entry.size)).unwrap();
         }
         assert_eq!(length(&entries), archive.finish().unwrap().0, "{:?}", sizes.first());
     }
@@ -145,8 +150,11 @@ mod tests {
         assert_length(&[]);
         assert_length(&[("a", 0), ("empty/", 0), ("ä/日本.txt", 12_345)]);
         let limit = u64::from(u32::MAX);
-        // The first entry adds 56 bytes, so these also move the second one's offset past the limit.
-        for size in (limit - 58..limit - 53).chain(limit - 1..limit + 2) {
+        let edge = (limit - (1 << 20)..).find(|size| deflate::length(*size) >= limit).unwrap();
+        assert!(deflate::length(edge) > limit);
+        // The first entry adds 56 bytes and its last block 5, so these also move the second one's offset
+        // past the limit.
+        for size in [edge - 51, edge, limit].into_iter().flat_map(|size| size - 1..size + 2) {
             assert_length(&[("a", size)]);
             assert_length(&[("a", size), ("b/", 0), ("c", 5 << 30), ("d", 1)]);
         }

@@ -3,6 +3,7 @@
 //! The whole archive is planned before the response starts, so its length is known and a file that
 //! cannot be read is an error status. If a read fails later, the response ends short of that length.
 
+mod deflate;
 mod format;
 mod names;
 mod plan;

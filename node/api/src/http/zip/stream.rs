@@ -135,13 +135,11 @@ impl Sender {
             while let Some(piece) = download.next().await {
                 let piece = piece?;
                 checksum.update(&piece);
-                file.write_all(&piece).map_err(unwritable)?;
+                file.append(&piece).map_err(unwritable)?;
                 self.flush(PIECE_BYTES_MIN).await?;
             }
         }
-        if file.compressed_bytes() != entry.size {
-            return Err(unwritable(format!("{} does not have {} bytes", entry.root, entry.size)));
-        }
+        let file = file.finish().map_err(unwritable)?;
         let descriptor = DataDescriptorOutput::new(checksum.finalize(), entry.size);
         file.finish(descriptor).map(drop).map_err(unwritable)
     }
