@@ -44,6 +44,9 @@ pub(crate) struct WebhookOptions {
     /// PEM file with the CA certificate to trust for the URL, instead of the system's roots
     #[arg(long, value_name = "FILE")]
     pub(crate) receiver_ca: Option<PathBuf>,
+    /// File with the value of the Authorization header to send, such as `Bearer TOKEN`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) authorization_file: Option<PathBuf>,
     /// Most events in one request, up to 100 [default for a new webhook: 1]
     #[arg(long, value_name = "N")]
     pub(crate) batch_size: Option<u32>,
@@ -65,6 +68,9 @@ pub(crate) struct WebhookChanges {
     /// Trust the system's roots again
     #[arg(long, conflicts_with = "receiver_ca")]
     pub(crate) no_receiver_ca: bool,
+    /// Stop sending an Authorization header
+    #[arg(long, conflicts_with = "authorization_file")]
+    pub(crate) no_authorization: bool,
     /// Replace the signing secret, and print the new one
     #[arg(long)]
     pub(crate) rotate_secret: bool,

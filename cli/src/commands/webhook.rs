@@ -16,7 +16,7 @@ use crate::failure::{Failure, io_fault};
 use crate::output;
 
 /// More than a peer accepts, so that it reports the limit.
-const CA_FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) async fn run(
     endpoints: &Endpoints,
@@ -32,6 +32,10 @@ pub(super) async fn run(
                 batch_size: options.batch_size,
                 max_backlog: options.max_backlog,
             };
+            let mut new = json!(new);
+            if let Some(file) = &options.authorization_file {
+                new["authorization"] = read_authorization(file)?.into();
+            }
             let operation = format!("create webhook {name}");
             let request = ApiRequest::write(Method::POST, "webhooks", operation).json(&new);
             report(&request.send(endpoints).await?, "created", json)
@@ -62,6 +66,12 @@ async fn set(endpoints: &Endpoints, changes: &WebhookChanges, json: bool) -> Res
         rotate_secret: changes.rotate_secret,
         reset_dropped: changes.reset_dropped,
     };
+    let mut body = json!(body);
+    if let Some(file) = &options.authorization_file {
+        body["authorization"] = read_authorization(file)?.into();
+    } else if changes.no_authorization {
+        body["authorization"] = "".into();
+    }
     let request = ApiRequest::write(Method::PATCH, path(name), format!("change webhook {name}"));
     report(&request.json(&body).send(endpoints).await?, "changed", json)
 }
@@ -101,11 +111,26 @@ fn path(name: &str) -> String {
     format!("webhooks/{}", segment(name))
 }
 
-fn read_ca(file: &Path) -> Result<String, Fault> {
-    let mut pem = String::new();
+fn read_text(file: &Path) -> Result<String, Fault> {
+    let mut text = String::new();
     std::fs::File::open(file)
-        .and_then(|opened| opened.take(CA_FILE_BYTES_MAX).read_to_string(&mut pem))
+        .and_then(|opened| opened.take(FILE_BYTES_MAX).read_to_string(&mut text))
         .map_err(|error| io_fault("cannot read", file, &error))?;
+    Ok(text)
+}
+
+fn read_authorization(file: &Path) -> Result<String, Fault> {
+    let text = read_text(file)?;
+    let value = text.trim_start_matches('\u{feff}').trim();
+    if value.is_empty() || value.contains('\n') {
+        let detail = format!("{} must hold one line, such as `Bearer TOKEN`", file.display());
+        return Err(Fault::new(Kind::Invalid, detail));
+    }
+    Ok(value.to_owned())
+}
+
+fn read_ca(file: &Path) -> Result<String, Fault> {
+    let pem = read_text(file)?;
     // A key must not leave this machine, and an empty text would remove the certificate.
     if pem.contains("PRIVATE KEY") || !pem.contains("BEGIN CERTIFICATE") {
         let detail = format!("{} must hold PEM certificates and no private key", file.display());

@@ -43,3 +43,17 @@ fn a_rule_is_added_to_the_existing_ones() {
     assert_eq!(sent(&f, "PUT"), json!({ "QueueConfigurations": [old, new] }));
     assert_exit(&f.run(&line.replace(".jpg", "*.jpg")), 2, "no wildcards");
 }
+
+#[test]
+fn an_authorization_header_comes_from_a_file_with_one_line() {
+    let f = Fixture::new();
+    let saved = (200, r#"{"name":"h","arn":"a"}"#);
+    f.peer.script("PATCH /api/v1/webhooks/h", &[saved, saved]);
+    f.write("header", "\n");
+    assert_exit(&f.run("webhook set h --authorization-file header"), 2, "one line");
+    f.write("header", "Bearer t\r\n");
+    assert_exit(&f.run("webhook set h --authorization-file header"), 0, "");
+    assert_eq!(sent(&f, "PATCH")["authorization"], "Bearer t");
+    assert_exit(&f.run("webhook set h --no-authorization"), 0, "");
+    assert_eq!(sent(&f, "PATCH")["authorization"], "");
+}

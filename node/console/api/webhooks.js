@@ -16,7 +16,7 @@ import { apiUrl, request } from "./client.js";
  */
 
 /** @typedef {{ name: string, arn: string, status: WebhookStatus | null }} Webhook Only administrators get the status. */
-/** @typedef {{ url?: string, ca_cert?: string, batch_size?: number, max_backlog?: number }} WebhookSettings */
+/** @typedef {{ url?: string, ca_cert?: string, authorization?: string, batch_size?: number, max_backlog?: number }} WebhookSettings */
 /** @typedef {{ name: string, secret: string | null }} SavedWebhook */
 
 /**

@@ -249,3 +249,34 @@ async fn a_status_accepts_an_event_although_the_connection_stays_open() {
     let outcome = status(&daemon, |it| it["backlog"] == 0 || it["error"].is_string()).await;
     assert_eq!(outcome["delivered"], 1, "{outcome}");
 }
+
+#[tokio::test]
+async fn an_authorization_header_is_sent_and_never_shown() {
+    let (daemon, _) = start(&[]).await;
+    let receiver = Receiver::start().await;
+    let create = |value: &str| {
+        let new = json!({ "name": "hook", "url": receiver.url("/ok"), "authorization": value });
+        daemon.admin("POST /api/v1/webhooks").json(&new)
+    };
+    for invalid in ["", "walrus\r\nhost: other", &"walrus".repeat(1000)] {
+        create(invalid).expect(400).await;
+    }
+    create("Bearer walrus").expect(201).await;
+    follow(&daemon, &["hook"]).await;
+    let steps = [
+        (json!({ "batch_size": 2 }), Some("Bearer walrus")),
+        (json!({ "authorization": "Basic walrus" }), Some("Basic walrus")),
+        (json!({ "authorization": "" }), None),
+    ];
+    for (step, (changes, expected)) in steps.into_iter().enumerate() {
+        change(&daemon, changes).await;
+        daemon.put(&format!("box/{step}"), "a").await;
+        receiver.events(step + 1).await;
+        let headers = receiver.accepted.lock().unwrap()[step].0.clone();
+        assert_eq!(headers.get("authorization").map(|it| it.to_str().unwrap()), expected);
+        for route in ["GET /api/v1/webhooks", "GET /api/v1/audit"] {
+            assert!(!daemon.admin(route).expect(200).await.body.contains("walrus"));
+        }
+    }
+    assert!(!std::fs::read_to_string(daemon.log_file()).unwrap().contains("walrus"));
+}

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::Op;
 use super::control::ControlOp;
+use super::notification::NotificationOp;
 use crate::error::{Fault, Kind};
 
 /// The set of commands and formats that a cluster uses. It only ever increases.
@@ -84,6 +85,9 @@ impl Op {
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,
+            Self::Notification(
+                NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
+            ) => FeatureLevel::FILES,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

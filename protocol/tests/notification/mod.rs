@@ -3,6 +3,7 @@
 mod events;
 mod golden;
 mod outbox;
+mod settings;
 
 use protocol::metadata::Op;
 use protocol::metadata::notification::{

@@ -29,6 +29,12 @@ own("a webhook is created, chosen for a bucket and deleted", async ({ ui }) => {
   await ui.open("webhooks");
   await expect(ui.button("Delete indexer")).toBeVisible();
   await ui.inspect("webhooks");
+  await ui.click("Edit indexer");
+  await ui.inspect("edit-webhook");
+  const saving = ui.page.waitForRequest((request) => request.method() === "PATCH");
+  await ui.dialog.getByRole("textbox", { name: "Authorization header" }).fill("Bearer t");
+  await ui.complete("Save");
+  expect((await saving).postDataJSON().authorization).toBe("Bearer t");
   await ui.click("Delete indexer");
   await expect(ui.dialog).toContainText("1 bucket rule");
   await ui.complete("Delete");

@@ -10,8 +10,11 @@ use protocol::api::{self, SecretText};
 use protocol::metadata::Op;
 use protocol::metadata::notification::query::{self, Status};
 use protocol::metadata::notification::{
-    BACKLOG_DEFAULT, NotificationOp, Webhook, WebhookChange, WebhookName, WebhookSecret,
+    Authorization, BACKLOG_DEFAULT, NotificationOp, Webhook, WebhookChange, WebhookName,
+    WebhookSecret,
 };
+use serde::Deserialize;
+use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -22,6 +25,44 @@ use crate::common::params::Params;
 use crate::common::problem::Failure;
 use node_peer::env::{Env, check_webhook};
 use node_peer::meta::Freshness;
+
+/// Body of `POST webhooks`.
+// The released `api::NewWebhook` and `api::SetWebhook` cannot gain fields.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewWebhook {
+    /// 1 to 64 letters, digits, `_` and `-`.
+    name: String,
+    /// The `http://` or `https://` URL that events are posted to.
+    url: String,
+    /// PEM certificates to trust instead of the system's roots.
+    ca_cert: Option<String>,
+    /// The value of the `Authorization` header to send. No response contains it.
+    authorization: Option<String>,
+    /// The most events in one request, up to 100. By default 1.
+    batch_size: Option<u32>,
+    /// The most events that wait. By default 1,000,000.
+    max_backlog: Option<u64>,
+}
+
+/// Body of `PATCH webhooks/{name}`. An absent field keeps its value.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SetWebhook {
+    url: Option<String>,
+    /// An empty text returns to the system's roots.
+    ca_cert: Option<String>,
+    /// An empty text removes the `Authorization` header.
+    authorization: Option<String>,
+    batch_size: Option<u32>,
+    max_backlog: Option<u64>,
+    /// Replaces the signing secret.
+    #[serde(default)]
+    rotate_secret: bool,
+    /// Sets the count of dropped events to zero.
+    #[serde(default)]
+    reset_dropped: bool,
+}
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -50,24 +91,28 @@ async fn list_webhooks(
 /// Defines a webhook. Its signing secret appears only in this response.
 ///
 /// Requires an administrator.
-#[utoipa::path(post, path = "/api/v1/webhooks", request_body = api::NewWebhook,
+#[utoipa::path(post, path = "/api/v1/webhooks", request_body = NewWebhook,
     responses((status = 201, body = api::SavedWebhook)))]
 async fn create_webhook(
     State(api): State<Arc<Api>>,
     caller: Caller,
-    Json(new): Json<api::NewWebhook>,
+    Json(new): Json<NewWebhook>,
 ) -> Result<(StatusCode, Json<api::SavedWebhook>), Failure> {
     caller.must_be_admin()?;
     let (name, secret) = (named(new.name.parse::<WebhookName>())?, new_secret(&api));
     named(check_webhook(Some(&new.url), new.ca_cert.as_deref()))?;
-    let op = NotificationOp::Create(Box::new(Webhook {
+    let webhook = Box::new(Webhook {
         name: name.clone(),
         url: new.url,
         ca_cert: new.ca_cert,
         secret,
         batch_size: new.batch_size.unwrap_or(1),
         max_backlog: new.max_backlog.unwrap_or(BACKLOG_DEFAULT),
-    }));
+    });
+    let op = match new.authorization.map(Authorization::new) {
+        Some(authorization) => NotificationOp::CreateAuthorized { webhook, authorization },
+        None => NotificationOp::Create(webhook),
+    };
     // A client's idempotency key is not used: a replay would return a secret that was not stored.
     proposed(&api, &caller, &HeaderMap::new(), Op::Notification(op)).await?;
     Ok((StatusCode::CREATED, saved(&name, Some(secret))))
@@ -76,14 +121,14 @@ async fn create_webhook(
 /// Changes a webhook. Waiting events go to the new URL, signed with the new secret.
 ///
 /// Requires an administrator.
-#[utoipa::path(patch, path = "/api/v1/webhooks/{name}", request_body = api::SetWebhook,
+#[utoipa::path(patch, path = "/api/v1/webhooks/{name}", request_body = SetWebhook,
     responses((status = 200, body = api::SavedWebhook)))]
 async fn set_webhook(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-    Json(set): Json<api::SetWebhook>,
+    Json(set): Json<SetWebhook>,
 ) -> Result<Json<api::SavedWebhook>, Failure> {
     caller.must_be_admin()?;
     let name = named(name.parse::<WebhookName>())?;
@@ -99,7 +144,13 @@ async fn set_webhook(
         reset_dropped: set.reset_dropped,
     });
     let headers = if secret.is_some() { HeaderMap::new() } else { headers };
-    let op = NotificationOp::Change { name: name.clone(), change };
+    let op = match set.authorization {
+        Some(value) => {
+            let authorization = (!value.is_empty()).then(|| Authorization::new(value));
+            NotificationOp::ChangeAuthorized { name: name.clone(), change, authorization }
+        }
+        None => NotificationOp::Change { name: name.clone(), change },
+    };
     proposed(&api, &caller, &headers, Op::Notification(op)).await?;
     Ok(saved(&name, secret))
 }

@@ -84,6 +84,11 @@ async function settingsDialog(old) {
     body: () => [
       old ? nothing : field("Name", "name", { hint: "Letters, digits, underscores and hyphens." }),
       field("URL", "url", { value: old?.url, placeholder: "https://app.example/events" }),
+      field("Authorization header", "authorization", {
+        optional: true,
+        placeholder: "Bearer TOKEN",
+        hint: old ? "Leave it empty to keep the current one." : "Only if the receiver needs one.",
+      }),
       html`<div class="field">
         <label for="field-ca">CA certificate</label>
         <textarea
@@ -102,12 +107,15 @@ async function settingsDialog(old) {
         value: old?.max_backlog ?? 1_000_000,
         hint: "Events beyond it are dropped and reported.",
       }),
+      old ? checkbox("Remove the current Authorization header", "unset", false) : nothing,
       old ? checkbox("Replace the signing secret", "rotate", false) : nothing,
       old?.dropped ? checkbox("Reset the count of dropped events", "reset", false) : nothing,
     ],
     async submit(value) {
       const ca = value("ca").trim();
+      const authorization = value("authorization").trim();
       const settings = {
+        ...((authorization || value("unset")) && { authorization }),
         url: value("url").trim(),
         batch_size: Number(value("batch")),
         max_backlog: Number(value("backlog")),

@@ -13,8 +13,8 @@ use futures::stream::FuturesUnordered;
 use protocol::Fault;
 use protocol::fault_injection::Bug;
 use protocol::metadata::notification::{
-    ERROR_BYTES_MAX, Event, NotificationOp, Outbox, SignedRequest, Webhook, WebhookName, query,
-    retry_delay,
+    Authorization, ERROR_BYTES_MAX, Event, NotificationOp, Outbox, SignedRequest, Webhook,
+    WebhookName, query, retry_delay,
 };
 use protocol::metadata::{Actor, Op, Source, SourceError};
 use tracing::{debug, info, warn};
@@ -93,6 +93,7 @@ async fn sweep<E: Env>(meta: &Meta<E>) {
 /// The start of an outbox.
 struct Page {
     webhook: Webhook,
+    authorization: Option<Authorization>,
     outbox: Outbox,
     events: Vec<Event>,
 }
@@ -104,7 +105,8 @@ impl Page {
             return Ok(None);
         };
         let events = query::events(state, &outbox, PAGE_EVENTS)?;
-        Ok(Some(Self { webhook, outbox, events }))
+        let authorization = query::authorization(state, name)?;
+        Ok(Some(Self { webhook, authorization, outbox, events }))
     }
 }
 
@@ -151,13 +153,13 @@ impl<E: Env> Sender<E> {
         let (name, id) = (self.name.clone(), self.id);
         // Local state has only committed events. At worst it has some that were delivered.
         let page = self.meta.read(Freshness::Local, move |state| Page::read(state, &name, id));
-        let Some(Page { webhook, outbox, events }) = page.await? else {
+        let Some(Page { webhook, authorization, outbox, events }) = page.await? else {
             return Ok(Progress::CaughtUp);
         };
         let deadline = self.meta.env().now().after(ACKNOWLEDGE_INTERVAL);
         let (mut delivered, mut error) = (outbox.first, None);
         for batch in events.chunks(webhook.batch_size.max(1) as usize) {
-            error = self.post(&webhook, delivered, batch).await.err();
+            error = self.post(&webhook, authorization.as_ref(), delivered, batch).await.err();
             if error.is_none() || self.meta.bugs().has(Bug::AckBeforeDelivery) {
                 delivered += batch.len() as u64;
             }
@@ -187,9 +189,16 @@ impl<E: Env> Sender<E> {
     }
 
     /// Sends one request, and returns the reason if the receiver did not accept it.
-    async fn post(&self, webhook: &Webhook, position: u64, events: &[Event]) -> Result<(), String> {
+    async fn post(
+        &self,
+        webhook: &Webhook,
+        authorization: Option<&Authorization>,
+        position: u64,
+        events: &[Event],
+    ) -> Result<(), String> {
         let env = self.meta.env();
-        let request = SignedRequest::new(&webhook.secret, position, events, env.wall());
+        let mut request = SignedRequest::new(&webhook.secret, position, events, env.wall());
+        request.headers.extend(authorization.map(|it| ("authorization", it.expose().to_owned())));
         let mut reason = match env.within(REQUEST_TIMEOUT, self.client.post(webhook, request)).await
         {
             Some(Ok(200..=299)) => return Ok(()),

@@ -102,7 +102,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: Option<&ObjectVersion>,
     ) -> Result<(), Stop> {
-        let mut rules = query::stored_rules(&self.draft, bucket)?;
+        let mut rules = query::effective_rules(&self.draft, bucket)?;
         let mut webhooks = BTreeSet::new();
         rules.retain(|(id, rule)| rule.matches(kind, key.as_str()) && webhooks.insert(*id));
         if rules.is_empty() {

@@ -1,6 +1,6 @@
 //! Applies [`NotificationOp`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::step::{Step, Stop, invalid};
 use crate::limits::{PURGE_STEP, S3_RULES_MAX};
@@ -8,8 +8,8 @@ use crate::metadata::command::Op;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::notification::{
-    ERROR_BYTES_MAX, NotificationOp, NotificationRefusal, Outbox, Rule, WEBHOOKS_MAX, Webhook,
-    WebhookChange, WebhookName, keys, query,
+    Authorization, ERROR_BYTES_MAX, NotificationOp, NotificationRefusal, Outbox, Rule,
+    WEBHOOKS_MAX, Webhook, WebhookChange, WebhookName, keys, query,
 };
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};
@@ -29,6 +29,16 @@ impl Step<'_> {
         match op {
             NotificationOp::Create(webhook) => self.create_webhook(webhook)?,
             NotificationOp::Change { name, change } => self.change_webhook(name, change)?,
+            NotificationOp::CreateAuthorized { webhook, authorization } => {
+                self.create_webhook(webhook)?;
+                self.set_authorization(&webhook.name, Some(authorization))?;
+            }
+            NotificationOp::ChangeAuthorized { name, change, authorization } => {
+                self.set_authorization(name, authorization.as_ref())?;
+                if **change != WebhookChange::default() {
+                    self.change_webhook(name, change)?;
+                }
+            }
             NotificationOp::Remove { name, force } => self.remove_webhook(name, *force)?,
             NotificationOp::SetRules { bucket, rules } => {
                 self.set_notification_rules(bucket, rules)?;
@@ -92,6 +102,25 @@ impl Step<'_> {
         self.store_webhook(&new, &outbox)
     }
 
+    fn set_authorization(
+        &mut self,
+        name: &WebhookName,
+        authorization: Option<&Authorization>,
+    ) -> Result<(), Stop> {
+        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+        if !self.draft_has(&keys::outbox(name))? {
+            return Err(NotificationRefusal::NoWebhook(name.clone()).into());
+        }
+        if let Some(defect) = authorization.and_then(Authorization::defect) {
+            return Err(invalid(defect));
+        }
+        match authorization {
+            Some(authorization) => self.set(keys::authorization(name), authorization)?,
+            None => self.delete(keys::authorization(name)),
+        }
+        Ok(())
+    }
+
     fn store_webhook(&mut self, webhook: &Webhook, outbox: &Outbox) -> Result<(), Stop> {
         if let Some(defect) = webhook.defect() {
             return Err(invalid(defect));
@@ -112,6 +141,7 @@ impl Step<'_> {
             return Err(NotificationRefusal::InUse { name: name.clone(), rules, backlog }.into());
         }
         self.delete(keys::webhook(name));
+        self.delete(keys::authorization(name));
         self.delete(keys::outbox(name));
         self.discard_outbox(outbox)
     }
@@ -159,13 +189,7 @@ impl Step<'_> {
     }
 
     fn set_notification_rules(&mut self, bucket: &BucketName, rules: &[Rule]) -> Result<(), Stop> {
-        self.checked(bucket, |rights| {
-            rights.check(&Operation::on_bucket(Action::PutBucketNotification))?;
-            // Events reveal what a listing does.
-            rules.iter().try_for_each(|rule| {
-                rights.check(&Operation::listing(Action::ListBucket, &rule.prefix, None))
-            })
-        })?;
+        let spellings = self.permitted_spellings(bucket, rules)?;
         if rules.len() > S3_RULES_MAX {
             return Err(invalid(format!("a configuration can have at most {S3_RULES_MAX} rules")));
         }
@@ -189,7 +213,42 @@ impl Step<'_> {
         if !stored.is_empty() {
             self.set(keys::rules(bucket), &stored)?;
         }
+        let effective = stored.iter().flat_map(|(id, rule)| match spellings.get(&rule.id) {
+            Some(permitted) => permitted.iter().map(|spelling| (*id, spelling)).collect(),
+            None => vec![(*id, *rule)],
+        });
+        if !spellings.is_empty() {
+            self.set(keys::spellings(bucket), &effective.collect::<Vec<_>>())?;
+        }
         Ok(())
+    }
+
+    /// Checks that the actor may set `rules`, and returns the spellings of the ambiguous ones by ID.
+    ///
+    /// S3 takes a URL-encoded filter and MinIO a literal one, so a rule applies in both spellings.
+    /// Events reveal what a listing does, so a spelling counts only if the actor may list its prefix.
+    fn permitted_spellings(
+        &self,
+        bucket: &BucketName,
+        rules: &[Rule],
+    ) -> Result<BTreeMap<String, Vec<Rule>>, Stop> {
+        let mut spellings = BTreeMap::new();
+        if self.level()? >= FeatureLevel::FILES {
+            let both = |rule: &Rule| Some((rule.id.clone(), vec![rule.decoded()?, rule.clone()]));
+            spellings.extend(rules.iter().take(S3_RULES_MAX).filter_map(both));
+        }
+        self.checked(bucket, |rights| {
+            rights.check(&Operation::on_bucket(Action::PutBucketNotification))?;
+            let check = |rule: &Rule| {
+                rights.check(&Operation::listing(Action::ListBucket, &rule.prefix, None))
+            };
+            spellings.retain(|_, both: &mut Vec<Rule>| {
+                both.retain(|spelling| check(spelling).is_ok());
+                !both.is_empty()
+            });
+            rules.iter().filter(|rule| !spellings.contains_key(&rule.id)).try_for_each(check)
+        })?;
+        Ok(spellings)
     }
 
     /// Removes a bucket's rules. The events that they selected are still delivered.
@@ -203,6 +262,7 @@ impl Step<'_> {
         }
         if !rules.is_empty() {
             self.delete(keys::rules(bucket));
+            self.delete(keys::spellings(bucket));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Rule, WEBHOOKS_MAX, Webhook, WebhookName, WebhookSecret};
+use super::{Authorization, Rule, WEBHOOKS_MAX, Webhook, WebhookName, WebhookSecret};
 use crate::Kind;
 use crate::metadata::name::BucketName;
 use crate::metadata::refusal::Refusal;
@@ -24,6 +24,14 @@ pub enum NotificationOp {
     Acknowledge { name: WebhookName, id: u64, delivered: u64, error: Option<String> },
     /// Removes some events of a removed webhook. For the leader.
     Sweep,
+    /// Like `Create`, for a receiver that needs an `Authorization` header. From feature level 4.
+    CreateAuthorized { webhook: Box<Webhook>, authorization: Authorization },
+    /// Like `Change`, and also replaces or removes that header. From feature level 4.
+    ChangeAuthorized {
+        name: WebhookName,
+        change: Box<WebhookChange>,
+        authorization: Option<Authorization>,
+    },
 }
 
 /// Changes to a [`Webhook`]. A field that is `None` keeps its value.
@@ -43,11 +51,11 @@ impl NotificationOp {
     pub(in crate::metadata) fn audited(&self) -> Option<Self> {
         let mut op = self.clone();
         match &mut op {
-            Self::Create(webhook) => {
+            Self::Create(webhook) | Self::CreateAuthorized { webhook, .. } => {
                 webhook.url.clear();
                 (webhook.ca_cert, webhook.secret) = (None, WebhookSecret::default());
             }
-            Self::Change { change, .. } => {
+            Self::Change { change, .. } | Self::ChangeAuthorized { change, .. } => {
                 change.url = change.url.as_ref().map(|_| String::new());
                 change.ca_cert = change.ca_cert.as_ref().map(|_| None);
                 change.secret = change.secret.map(|_| WebhookSecret::default());
@@ -55,18 +63,26 @@ impl NotificationOp {
             Self::Remove { .. } | Self::SetRules { .. } => {}
             Self::Acknowledge { .. } | Self::Sweep => return None,
         }
+        if let Self::CreateAuthorized { authorization, .. }
+        | Self::ChangeAuthorized { authorization: Some(authorization), .. } = &mut op
+        {
+            *authorization = Authorization::default();
+        }
         Some(op)
     }
 
     /// Returns the action's name and description for the audit log.
     pub(in crate::metadata) fn describe(&self) -> (&'static str, String) {
         match self {
-            Self::Create(webhook) => ("webhook.create", format!("create webhook {}", webhook.name)),
-            Self::Change { name, change } => {
+            Self::Create(webhook) | Self::CreateAuthorized { webhook, .. } => {
+                ("webhook.create", format!("create webhook {}", webhook.name))
+            }
+            Self::Change { name, change } | Self::ChangeAuthorized { name, change, .. } => {
                 let fields = [
                     ("URL", change.url.is_some()),
                     ("CA certificate", change.ca_cert.is_some()),
                     ("secret", change.secret.is_some()),
+                    ("Authorization header", matches!(self, Self::ChangeAuthorized { .. })),
                     ("batch size", change.batch_size.is_some()),
                     ("maximum backlog", change.max_backlog.is_some()),
                     ("count of dropped events", change.reset_dropped),

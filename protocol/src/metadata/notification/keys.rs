@@ -42,3 +42,12 @@ pub(in crate::metadata) fn events(id: u64) -> Key {
 pub(in crate::metadata) fn event(id: u64, position: u64) -> Vec<u8> {
     events(id).number(position).end()
 }
+
+pub(in crate::metadata) fn authorization(name: &WebhookName) -> Vec<u8> {
+    section(5).text(name.as_str()).end()
+}
+
+/// A bucket's rules in each spelling that selects events. Absent if no filter is URL-encoded.
+pub(in crate::metadata) fn spellings(bucket: &BucketName) -> Vec<u8> {
+    section(6).text(bucket.as_str()).end()
+}

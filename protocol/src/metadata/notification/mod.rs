@@ -17,7 +17,7 @@ pub use command::{NotificationOp, NotificationRefusal, WebhookChange};
 pub use event::{Event, EventKind, Outbox};
 pub use request::{SignedRequest, retry_delay};
 pub use rule::Rule;
-pub use webhook::{Webhook, WebhookName, WebhookSecret};
+pub use webhook::{Authorization, Webhook, WebhookName, WebhookSecret};
 
 /// Webhooks in a cluster. It bounds the outbox rows that one write adds.
 pub const WEBHOOKS_MAX: usize = 32;

@@ -1,7 +1,7 @@
 //! Reads of the notification table. Every function fails only if the state cannot be read.
 #![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
-use super::{Event, Outbox, Rule, WEBHOOKS_MAX, Webhook, WebhookName, keys};
+use super::{Authorization, Event, Outbox, Rule, WEBHOOKS_MAX, Webhook, WebhookName, keys};
 use crate::WallTime;
 use crate::metadata::name::BucketName;
 use crate::metadata::source::{Source, SourceError};
@@ -19,6 +19,13 @@ pub struct Status {
 
 pub fn webhook(source: &dyn Source, name: &WebhookName) -> Result<Option<Webhook>, SourceError> {
     Ok(table::get(source, &keys::webhook(name))?)
+}
+
+pub fn authorization(
+    source: &dyn Source,
+    name: &WebhookName,
+) -> Result<Option<Authorization>, SourceError> {
+    Ok(table::get(source, &keys::authorization(name))?)
 }
 
 pub fn outbox(source: &dyn Source, name: &WebhookName) -> Result<Option<Outbox>, SourceError> {
@@ -74,6 +81,18 @@ pub(in crate::metadata) fn stored_rules(
     bucket: &BucketName,
 ) -> Result<Vec<(u64, Rule)>, SourceError> {
     Ok(table::get(source, &keys::rules(bucket))?.unwrap_or_default())
+}
+
+/// Like [`stored_rules`], with the filters that keys are compared with.
+pub(in crate::metadata) fn effective_rules(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<Vec<(u64, Rule)>, SourceError> {
+    let stored = stored_rules(source, bucket)?;
+    if stored.is_empty() {
+        return Ok(stored);
+    }
+    Ok(table::get(source, &keys::spellings(bucket))?.unwrap_or(stored))
 }
 
 pub(in crate::metadata) fn outbox_of(

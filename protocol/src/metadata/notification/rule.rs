@@ -1,5 +1,6 @@
 //! A bucket's notification rule: which events of which keys go to which webhook.
 
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
 use super::{EventKind, WebhookName};
@@ -31,6 +32,16 @@ impl Rule {
         key.starts_with(&self.prefix)
             && key.ends_with(&self.suffix)
             && self.events.iter().any(|pattern| selects(pattern, kind))
+    }
+
+    /// Returns the rule with its filter URL-decoded, if that changes it.
+    pub(in crate::metadata) fn decoded(&self) -> Option<Self> {
+        let decode = |text: &str| {
+            percent_decode_str(&text.replace('+', " ")).decode_utf8().ok().map(String::from)
+        };
+        let decoded =
+            Self { prefix: decode(&self.prefix)?, suffix: decode(&self.suffix)?, ..self.clone() };
+        (decoded != *self).then_some(decoded)
     }
 
     /// Returns what is wrong with it, if anything.

@@ -11,6 +11,7 @@ use super::{BACKLOG_MAX, BATCH_MAX, NotificationRefusal};
 
 const NAME_BYTES_MAX: usize = 64;
 const URL_BYTES_MAX: usize = 2048;
+const AUTHORIZATION_BYTES_MAX: usize = 4096;
 const CA_CERT_BYTES_MAX: usize = 16 << 10;
 
 /// The name of a webhook: 1 to 64 letters, digits, `_` and `-`.
@@ -88,6 +89,36 @@ impl WebhookSecret {
 impl fmt::Debug for WebhookSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("WebhookSecret(..)")
+    }
+}
+
+/// The value of the `Authorization` header of a webhook's requests. `Debug` hides it.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Authorization(String);
+
+impl Authorization {
+    #[must_use]
+    pub const fn new(value: String) -> Self {
+        Self(value)
+    }
+
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns why the value cannot be sent as a header, without quoting it.
+    pub(in crate::metadata) fn defect(&self) -> Option<String> {
+        let is_valid = self.0.len() <= AUTHORIZATION_BYTES_MAX
+            && !self.0.trim().is_empty()
+            && self.0.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
+        (!is_valid).then(|| format!("the Authorization header needs 1 to {AUTHORIZATION_BYTES_MAX} printable ASCII characters"))
+    }
+}
+
+impl fmt::Debug for Authorization {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Authorization(..)")
     }
 }
 

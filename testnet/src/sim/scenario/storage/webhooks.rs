@@ -8,7 +8,8 @@ use futures::future::BoxFuture;
 use node_peer::env::WebhookClient;
 use protocol::Prng;
 use protocol::metadata::notification::{
-    BACKLOG_DEFAULT, NotificationOp, Rule, SignedRequest, Webhook, WebhookName, WebhookSecret,
+    Authorization, BACKLOG_DEFAULT, NotificationOp, Rule, SignedRequest, Webhook, WebhookName,
+    WebhookSecret,
 };
 use protocol::metadata::{Actor, Op};
 use serde_json::Value;
@@ -22,6 +23,9 @@ use crate::sim::rng::nanos;
 use crate::sim::scenario::cluster::Cluster;
 
 pub(super) const NAMES: [&str; 2] = ["first", "second"];
+
+/// The header without which the receiver of the second webhook refuses a request.
+const AUTHORIZATION: &str = "Bearer token";
 
 /// Counted when an audit had events to look for, and found them.
 pub(super) const DELIVERED: &str = "events delivered";
@@ -104,6 +108,12 @@ impl WebhookClient for Receiver {
         Box::pin(async move {
             let latency = Duration::from_millis(lock(&self.state).prng.below(20));
             self.clock.sleep(latency).await;
+            let sent = request.headers.iter().find(|(name, _)| *name == "authorization");
+            if sent.map(|(_, value)| Authorization::new(value.clone()))
+                != authorization(&webhook.name)
+            {
+                return Ok(401);
+            }
             let Some(response) = self.handle(&webhook.name, &request.body) else {
                 return std::future::pending().await;
             };
@@ -117,15 +127,23 @@ pub(super) fn name(text: &str) -> WebhookName {
     text.parse().expect("the name is valid")
 }
 
+pub(super) fn authorization(name: &WebhookName) -> Option<Authorization> {
+    (name.as_str() == NAMES[1]).then(|| Authorization::new(AUTHORIZATION.to_owned()))
+}
+
 pub(super) fn creation(name: WebhookName, batch_size: u32) -> NotificationOp {
-    NotificationOp::Create(Box::new(Webhook {
+    let webhook = Box::new(Webhook {
         url: format!("http://receiver.invalid/{name}"),
         name,
         ca_cert: None,
         secret: WebhookSecret::default(),
         batch_size,
         max_backlog: BACKLOG_DEFAULT,
-    }))
+    });
+    match authorization(&webhook.name) {
+        Some(authorization) => NotificationOp::CreateAuthorized { webhook, authorization },
+        None => NotificationOp::Create(webhook),
+    }
 }
 
 /// Returns a rule for every key.

@@ -51,7 +51,7 @@ pub(in crate::sim::scenario::storage) fn expected(
             // A run's rules have either all events or only creations.
             let is_wanted = if rule.events == ALL_EVENTS { is_changed } else { is_written };
             if is_wanted
-                && key.starts_with(&rule.prefix)
+                && key.starts_with(&rule.prefix.replace("%2F", "/"))
                 && key.ends_with(&rule.suffix)
                 && let Some(webhook) = rule.webhook()
             {

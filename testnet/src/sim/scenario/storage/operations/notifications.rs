@@ -13,6 +13,9 @@ pub(super) async fn change_webhook(mut client: Client) -> Result<(), Fault> {
         webhooks::creation(name, batch_size)
     } else if client.one_in(2) {
         NotificationOp::Remove { name, force: client.one_in(2) }
+    } else if client.one_in(3) {
+        let authorization = webhooks::authorization(&name);
+        NotificationOp::ChangeAuthorized { name, change: Box::default(), authorization }
     } else {
         let change = WebhookChange { batch_size: Some(batch_size), ..WebhookChange::default() };
         NotificationOp::Change { name, change: Box::new(change) }
@@ -25,7 +28,7 @@ pub(super) async fn set_notifications(mut client: Client) -> Result<(), Fault> {
     let (bucket, mut rules) = (client.bucket()?, Vec::new());
     for name in client.view.webhooks.clone().into_keys() {
         let events: &[&str] = if client.one_in(3) { &[CREATIONS] } else { &ALL_EVENTS };
-        let prefix = client.pick(["", "", "logs/"])?.to_owned();
+        let prefix = client.pick(["", "", "logs/", "logs%2F"])?.to_owned();
         let suffix = client.pick(["", "", "a", "c"])?.to_owned();
         if !client.one_in(4) {
             rules.push(Rule { prefix, suffix, ..webhooks::rule(&name, events) });
