@@ -18,7 +18,7 @@ import time
 import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -155,6 +155,42 @@ def check_mc(site: Site, work: Path) -> None:
     assert "downloads/open/* => readonly" in shell("mc anonymous list shoal/downloads", work)
     assert (anonymous("open/"), anonymous()) == ([200, 200, 403], [403, 403, 403])
     shell("mc rb --force shoal/downloads", work)
+
+
+def check_mc_watch(site: Site, work: Path) -> None:
+    def wait_for(expected: dict[str, bytes]) -> None:
+        deadline = time.monotonic() + 60
+        while True:
+            # mc renames and removes files meanwhile.
+            with suppress(FileNotFoundError):
+                files = [path for path in folder.rglob("*") if path.is_file()]
+                if {str(path.relative_to(folder)): path.read_bytes() for path in files} == expected:
+                    return
+            assert time.monotonic() < deadline, f"the folder does not equal {list(expected)}:\n{log.read_text()}"
+            time.sleep(0.1)
+
+    add_alias(site, work)
+    s3 = site.client()
+    s3.create_bucket(Bucket="followed")
+    s3.put_object(Bucket="followed", Key="old", Body=b"old")
+    folder = work / "folder"
+    folder.mkdir()
+    log = work / "mirror.log"
+    mirror = ["mirror", "--watch", "--overwrite", "--remove", "shoal/followed", folder]
+    with s3_proxy.running(["mc", "--config-dir", work / "mc", *mirror], log, (folder / "old").exists):
+        objects = {"old": b"replaced", "a b+c/søk=100%.txt": b"new", "large": LARGE}
+        for key, body in objects.items():
+            s3.put_object(Bucket="followed", Key=key, Body=body)
+        wait_for(objects)
+        s3.delete_object(Bucket="followed", Key="large")
+        del objects["large"]
+        wait_for(objects)
+        assert "ERROR" not in log.read_text(), log.read_text()
+        # A new policy interrupts the stream, so only another listing finds the next object.
+        shell("mc anonymous set download shoal/followed", work)
+        s3.put_object(Bucket="followed", Key="missed", Body=b"missed")
+        wait_for(objects | {"missed": b"missed"})
+    shell("mc rb --force shoal/followed", work)
 
 
 def check_migration(site: Site, work: Path) -> None:
@@ -357,6 +393,7 @@ CHECKS: dict[str, Callable[[Site, Path], None]] = {
     "refusal": check_refusal,
     "terraform": check_terraform,
     "mc": check_mc,
+    "mc-watch": check_mc_watch,
     "migration": check_migration,
     "state": check_state,
     "ansible": check_ansible,

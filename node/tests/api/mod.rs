@@ -30,6 +30,7 @@ mod s3_bodies;
 mod s3_client;
 mod s3_completions;
 mod s3_documents;
+mod s3_events;
 mod s3_keys;
 mod s3_listings;
 mod s3_requests;

@@ -150,7 +150,7 @@ pub fn routers(
 ) -> Routers {
     let services = Arc::new(Services::start(&api, options.guest_rate));
     let state = (Arc::clone(&api), Arc::clone(&services));
-    let s3 = super::s3::router(&api.node, &services, s3_domains)
+    let s3 = super::s3::router(&api, &services, s3_domains)
         .layer(middleware::from_fn_with_state(state.clone(), observe::observe_s3));
     let website = super::s3::website::router(&api, &services, website_domains)
         .layer(middleware::from_fn_with_state(state, observe::observe_website));

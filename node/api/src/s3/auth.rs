@@ -69,6 +69,11 @@ pub(super) async fn authenticate(
     Ok((Caller { principal, token: key.token }, signer))
 }
 
+/// Returns the current user of a key that signed a long request. Fails if the key is no longer valid.
+pub(super) async fn refresh(node: &Node<RealEnv>, access_key: &str) -> Result<Principal> {
+    Ok(find(node, access_key, &[Freshness::Local]).await?.1)
+}
+
 pub(super) fn is_read(head: &Head) -> bool {
     ["GET", "HEAD"].contains(&head.method.as_str())
 }

@@ -21,10 +21,10 @@ use tracing::warn;
 use super::error::{Error, ErrorDocument, Result, error, error_document};
 use super::handoff::{self, Received};
 use super::intake::{self, Reservation};
-use super::{auth, cross_origin, form, render};
+use super::{auth, call, cross_origin, events, form, render};
 use crate::common::allowance::Claim;
 use crate::common::guests::Guest;
-use crate::common::{Services, body};
+use crate::common::{Api, Services, body};
 use node_peer::env::Env;
 use node_peer::env::real::RealEnv;
 use node_peer::node::Node;
@@ -60,6 +60,7 @@ struct Listener {
     /// Holds the limits on anonymous traffic, which anonymous S3 reads share with public links.
     services: Arc<Services>,
     service: S3Service,
+    streams: events::Streams,
     domains: Domains,
     /// The total bytes of XML that all requests currently hold in memory.
     buffered: AtomicUsize,
@@ -83,11 +84,13 @@ struct GuestSlot(Arc<Claim>);
 
 /// Returns a router that serves every request as an S3 request. Subdomains of `domains` and of
 /// `localhost` name buckets.
-pub(crate) fn router(node: &Node<RealEnv>, services: &Arc<Services>, domains: &[String]) -> Router {
+pub(crate) fn router(api: &Arc<Api>, services: &Arc<Services>, domains: &[String]) -> Router {
+    let node = &api.node;
     let listener = Arc::new(Listener {
         node: node.clone(),
         services: Arc::clone(services),
         service: super::service(node),
+        streams: events::Streams::new(api),
         domains: Domains::new(domains),
         buffered: AtomicUsize::new(0),
         next_warning_s: AtomicU64::new(0),
@@ -167,10 +170,14 @@ impl Listener {
         let (body, length) = match signature? {
             Some(signature) => {
                 let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
+                if events::is_requested(&head) {
+                    return self.streams.open(&parts, received, signature.access_key()).await;
+                }
                 parts.extensions.insert(caller);
                 let body = (pieces, BodyDecoder::of_request(&head, signer)?);
                 intake::prepare(env, &head, &received, body, &mut reservation).await?
             }
+            None if events::is_requested(&head) => return Err(call::unsigned()),
             None if is_open_write => {
                 let body = (pieces, BodyDecoder::of_request(&head, None)?);
                 intake::prepare(env, &head, &received, body, &mut reservation).await?

@@ -13,6 +13,7 @@ mod details;
 mod digest;
 mod encryption;
 mod error;
+mod events;
 mod fields;
 mod form;
 mod handoff;

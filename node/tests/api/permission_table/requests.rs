@@ -132,6 +132,9 @@ fn s3(row: &Row) -> Template {
 
         ("ListObjects", _) => get("prefix=se", "seed"),
         ("ListObjectsV2", _) => get("list-type=2&prefix=se", "seed"),
+        ("ListenBucketNotification", _) => {
+            get("events=s3%3AObjectCreated%3A%2A&prefix=se", "Records")
+        }
         ("ListObjectVersions", _) => get("prefix=se&versions=", "seed"),
         ("ListMultipartUploads", _) => get("uploads=", "{multipart.key}"),
         ("ListParts", _) => send(format!("GET {upload}")).shows("{multipart.etag}"),

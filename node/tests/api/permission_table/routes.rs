@@ -34,9 +34,9 @@ pub(super) async fn served(daemon: &Daemon) -> BTreeSet<String> {
     let words = backend.split(|c: char| !c.is_ascii_alphanumeric());
     let operations = words.filter_map(|word| word.strip_suffix("Input"));
     served.extend(operations.filter(|name| !name.is_empty()).map(str::to_owned));
-    // The S3 listener handles CORS preflights before it selects an operation, so the backend does
+    // The S3 listener handles CORS preflights and event streams itself, so the backend does
     // not list them.
-    served.insert("Preflight".to_owned());
+    served.extend(["Preflight", "ListenBucketNotification"].map(str::to_owned));
     served
 }
 

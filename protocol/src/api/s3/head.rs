@@ -30,7 +30,8 @@ const LISTS: [&str; 4] =
 /// Prefixes of the headers whose values may be stored, and so must be UTF-8.
 const STORED: [&str; 4] = ["x-amz-", "content-", "cache-control", "expires"];
 
-/// A request without its body. Every header and parameter has exactly one value.
+/// A request without its body. Every header and parameter has exactly one value, except `events`
+/// in a `GET`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     /// The HTTP method.
@@ -66,7 +67,7 @@ impl Head {
         let (Some(path), Some(params)) = (path, parse_query(query)) else {
             return Err(reject!(InvalidURI, "the path and query must be percent-encoded UTF-8"));
         };
-        check_params(&params, &headers)?;
+        check_params(method, &params, &headers)?;
         let hosted = headers.get("host").and_then(|host| domains.bucket(host));
         let (bucket, key) = match (hosted.as_deref(), &path[1..]) {
             (Some(bucket), key) => (Some(bucket), key),
@@ -116,6 +117,15 @@ impl Head {
         let params = self.params.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         encode_query(params.filter(|(name, _)| !omit.contains(name)))
     }
+
+    /// Like [`Self::canonical_query`], but keeps the order of a repeated parameter's values.
+    pub(super) fn query_sorted_by_name(&self, omit: &[&str]) -> String {
+        let params = self.params.iter().filter(|(name, _)| !omit.contains(&name.as_str()));
+        let mut encoded: Vec<_> =
+            params.map(|(name, value)| (encode(name), encode(value))).collect();
+        encoded.sort_by(|(first, _), (second, _)| first.cmp(second));
+        encoded.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
+    }
 }
 
 fn join_headers<'a>(
@@ -144,7 +154,11 @@ fn join_headers<'a>(
 
 /// Rejects repeated parameters. An `x-amz-` parameter stands for a header, so its name has no case
 /// and it must not contradict that header.
-fn check_params(params: &[(String, String)], headers: &BTreeMap<String, String>) -> Result<()> {
+fn check_params(
+    method: &str,
+    params: &[(String, String)],
+    headers: &BTreeMap<String, String>,
+) -> Result<()> {
     let mut seen = BTreeSet::new();
     for (name, value) in params {
         let header = Some(name.to_ascii_lowercase()).filter(|name| name.starts_with("x-amz-"));
@@ -154,11 +168,16 @@ fn check_params(params: &[(String, String)], headers: &BTreeMap<String, String>)
         {
             return Err(reject!(InvalidArgument, "parameter {name:?} contradicts its header"));
         }
-        if !seen.insert(header.unwrap_or_else(|| name.clone())) {
+        let is_list = method == "GET" && name == "events";
+        if !is_list && !seen.insert(header.unwrap_or_else(|| name.clone())) {
             return Err(reject!(InvalidArgument, "parameter {name:?} appears more than once"));
         }
     }
     Ok(())
+}
+
+fn encode(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 fn decode(text: &str) -> Option<String> {
@@ -178,7 +197,6 @@ pub fn parse_query(query: &str) -> Option<Vec<(String, String)>> {
 
 /// Encodes parameters as a query string, sorted by name.
 pub fn encode_query<'a>(params: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let encode = |text: &str| utf8_percent_encode(text, RESERVED).to_string();
     let sorted: BTreeSet<_> =
         params.into_iter().map(|(name, value)| (encode(name), encode(value))).collect();
     sorted.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")

@@ -130,7 +130,9 @@ fn signature(
     check_coverage(head, &signed)?;
     let signed = Vec::from_iter(signed);
     let (method, names) = (&head.method, signed.join(";"));
-    let query = head.canonical_query(&["X-Amz-Signature"]);
+    let mut queries = BTreeSet::from([head.canonical_query(&["X-Amz-Signature"])]);
+    // MinIO's clients do not sort the values of a repeated parameter.
+    queries.extend(head.param("events").map(|_| head.query_sorted_by_name(&["X-Amz-Signature"])));
     // Clients differ in whether they encode the path again, and in what they take for a space.
     let paths = BTreeSet::from([encode_path(&head.path), head.raw_path.clone()]);
     let header_blocks = BTreeSet::from([
@@ -138,7 +140,7 @@ fn signature(
         canonical_headers(head, &signed, |each| each.is_ascii_whitespace()),
     ]);
     let mut candidates = Vec::new();
-    for path in &paths {
+    for (path, query) in paths.iter().flat_map(|path| queries.iter().map(move |it| (path, it))) {
         for headers in &header_blocks {
             for payload in payloads {
                 let request = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{payload}");
