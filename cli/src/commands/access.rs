@@ -29,13 +29,16 @@ pub(crate) async fn users(
         UserCommand::Create { name, admin, restricted } => {
             let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
-            show(&request.json(&body).send(endpoints).await?, json)
+            show_changed(&request.json(&body).send(endpoints).await?, json)
         }
         UserCommand::Set { name, restricted, .. } => {
             let (path, operation) =
                 (format!("users/{}", segment(name)), format!("change user {name}"));
             let request = ApiRequest::write(Method::PATCH, path, operation);
-            show(&request.json(&SetUser { restricted: *restricted }).send(endpoints).await?, json)
+            show_changed(
+                &request.json(&SetUser { restricted: *restricted }).send(endpoints).await?,
+                json,
+            )
         }
         UserCommand::Quota { name, bytes, buckets } => {
             let [quota_bytes, quota_buckets] = [bytes, buckets].map(|set| set.map(|limit| limit.0));
@@ -77,6 +80,23 @@ pub(crate) async fn users(
 
 pub(super) fn role(details: &UserDetails) -> &str {
     if details.restricted { "restricted" } else { &details.user.role }
+}
+
+/// Also warns about how much a new or changed user can reach.
+fn show_changed(user: &UserDetails, json: bool) -> Result<(), Failure> {
+    show(user, json)?;
+    let name = &user.user.name;
+    match role(user) {
+        "admin" => output::warning(&format!(
+            "{name} can read and delete every file, and manage users and peers"
+        )),
+        "user" => output::warning(&format!(
+            "{name} can read every bucket, including those of other users; to limit them to their own \
+             and granted buckets, run `shoal user set {name} --restricted`"
+        )),
+        _ => {}
+    }
+    Ok(())
 }
 
 fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {

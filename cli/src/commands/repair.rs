@@ -129,6 +129,8 @@ fn repair_fields(status: &RepairStatus) -> Vec<(&'static str, String)> {
             "Offline peers",
             format!("{} (their replicas and fragments are not counted)", status.peers_away),
         ));
+        let risk = "files on offline peers have less redundancy; start those peers before you stop another";
+        fields.push(("At risk", risk.to_owned()));
     }
     if status.copies_given_up > 0 {
         fields.push(("Failed repairs", format!("{} (see `shoal queue`)", status.copies_given_up)));

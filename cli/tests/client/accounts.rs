@@ -89,3 +89,16 @@ fn group_and_session_commands_reach_their_routes() {
         assert_exit(&run(line), 2, "");
     }
 }
+
+#[test]
+fn creating_an_unrestricted_user_says_what_they_can_read() {
+    for restricted in [false, true] {
+        let peer = peer();
+        let user =
+            json!({ "name": "ann", "role": "user", "created": "", "restricted": restricted });
+        peer.script("POST /api/v1/users", &[(201, &user.to_string())]);
+        let output = with_input(&peer, &["user", "create", "ann"], "", home().path());
+        assert_exit(&output, 0, if restricted { "" } else { "ann can read every bucket" });
+        assert_eq!(output.stderr.is_empty(), restricted);
+    }
+}

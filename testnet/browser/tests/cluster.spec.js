@@ -36,6 +36,9 @@ threePeers(
     }
     await ui.expectAccessible();
     await page.screenshot({ path: info.outputPath("degraded.png") });
+    await expect(ui.region("Repair")).toContainText("With 1 peer offline");
+    await expect(ui.region("Repair")).toContainText(/Under-replicated\s*(Not counted|At least)/);
+    await ui.region("Repair").screenshot({ path: info.outputPath("repair-at-risk.png") });
 
     const warning = page.getByRole("status", { name: "Cluster warning" });
     await expect(warning).toBeHidden();

@@ -5,7 +5,7 @@ import { isAdmin } from "../../api/session.js";
 import { bytes, count, duration, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
-import { badge, button, card, facts } from "../../ui/elements.js";
+import { badge, button, card, facts, notice } from "../../ui/elements.js";
 import { toast } from "../../ui/toast.js";
 import { peerName } from "./peers.js";
 
@@ -17,21 +17,36 @@ function repairState({ repair, health }) {
   if (repair.copies_given_up) return badge("Needs attention", "bad");
   if (repair.blocks_missing_copies) return badge("Repairing", "warn");
   // Replicas on an offline peer count as missing only once they are reassigned.
-  if (health.peers_online < health.peers) return badge("Offline peers not counted", "warn");
+  if (health.peers_online < health.peers) return badge("Reduced redundancy", "warn");
   return repair.is_more ? badge("Checking") : badge("Nothing to repair", "good");
+}
+
+/** @param {Status} status */
+function underReplicated({ repair, health }) {
+  const blocks = repair.blocks_missing_copies;
+  const isPartial = repair.is_more || health.peers_online < health.peers;
+  if (!isPartial) return count(blocks, "block");
+  return blocks ? `At least ${count(blocks, "block")}` : "Not counted yet";
+}
+
+/** @param {Status} status */
+function offlineRisk({ health }) {
+  const offline = health.peers - health.peers_online;
+  if (offline <= 0) return nothing;
+  const text = `With ${count(offline, "peer")} offline, files have fewer copies or fragments until they are repaired. Some may be unreadable now or after one more failure. Start or replace every offline peer before you stop another.`;
+  return html`<div class="padded">${notice("warn", text)}</div>`;
 }
 
 /** @param {Status} status */
 export function repairCard(status) {
   const { repair } = status;
-  const blocks = repair.blocks_missing_copies;
   const details = facts({
-    "Under-replicated": `${blocks && repair.is_more ? "At least " : ""}${count(blocks, "block")}`,
+    "Under-replicated": underReplicated(status),
     "Left to copy": `${bytes(repair.bytes_missing)}${repair.left_ms ? `, about ${duration(repair.left_ms)}` : ""}`,
     Rate: `${bytes(repair.rate_bytes_per_s)}/s`,
     "Failed copies": number(repair.copies_given_up),
   });
-  return card("Repair", details, repairState(status));
+  return card("Repair", [offlineRisk(status), details], repairState(status));
 }
 
 /** @param {Scrub} scrub */
