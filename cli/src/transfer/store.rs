@@ -95,7 +95,8 @@ impl Uploader<'_> {
         for (name, value) in metadata.iter().flatten() {
             request = request.parameter("metadata", format!("{name}={value}"));
         }
-        let request = request.parameter_if("public", labels.public.then_some(true));
+        let request =
+            with_date(request, source).parameter_if("public", labels.public.then_some(true));
         let commit = |lease: &Lease, root: Root| {
             let op = ObjectOp::Name {
                 cid: root.cid.to_string(),
@@ -106,7 +107,7 @@ impl Uploader<'_> {
                 public: labels.public,
             };
             let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
-            request.json(&ObjectRequest { op, metadata }).conditions(conditions)
+            with_date(request, source).json(&ObjectRequest { op, metadata }).conditions(conditions)
         };
         let (root, response) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
@@ -210,6 +211,14 @@ pub(crate) async fn with_live_file<T>(
             return uploaded.map(Some);
         }
         attempt += 1;
+    }
+}
+
+/// Adds the modification time of a regular file.
+fn with_date(request: ApiRequest, source: &Source) -> ApiRequest {
+    match source.attributes().ok().and_then(|it| it.to_metadata().remove("mtime")) {
+        Some(seconds) => request.header("x-oc-mtime", seconds),
+        None => request,
     }
 }
 

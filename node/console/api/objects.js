@@ -82,6 +82,15 @@ export function isFolderMarker({ key, size }) {
   return size === 0 && key.endsWith("/");
 }
 
+/**
+ * Returns the file's own date if its upload recorded one, or else the time of the upload.
+ * @param {StoredObject} object
+ */
+export function fileDate({ metadata, modified }) {
+  const recorded = new Date(Number(metadata?.mtime || NaN) * 1000);
+  return Number.isNaN(recorded.getTime()) ? modified : recorded.toISOString();
+}
+
 /** @param {string} name */
 export function deleteBucket(name) {
   return request("DELETE", apiUrl(["buckets", name]));
@@ -125,7 +134,7 @@ export function precondition(expected) {
 
 /**
  * @param {string} bucket
- * @param {{ prefix: string, delimiter?: string, owner?: string, after?: string | null, limit?: number }} query
+ * @param {{ prefix: string, delimiter?: string, owner?: string, after?: string | null, limit?: number, metadata?: boolean }} query
  * @param {AbortSignal} [signal]
  * @returns {Promise<Listing>}
  */
@@ -155,7 +164,7 @@ export async function* walkObjects(bucket, query, signal) {
  * @param {AbortSignal} [signal]
  */
 export async function findObject({ bucket, key }, signal) {
-  const { objects } = await listObjects(bucket, { prefix: key, limit: 1 }, signal);
+  const { objects } = await listObjects(bucket, { prefix: key, limit: 1, metadata: true }, signal);
   return objects.find((object) => object.key === key);
 }
 

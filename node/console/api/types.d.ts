@@ -180,6 +180,7 @@ export interface StoredObject extends ObjectFields {
   public_cid?: boolean;
   retention?: { mode: string; until: string };
   legal_hold?: boolean;
+  metadata?: Record<string, string>;
   current: boolean;
   deleted: boolean;
 }

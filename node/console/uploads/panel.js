@@ -1,5 +1,6 @@
 // The panel that shows upload progress and asks before a file is overwritten.
 
+import { fileDate } from "../api/objects.js";
 import { bytes, count, date, number, visible } from "../lib/format.js";
 import { html, nothing, repeat } from "../lib/lit.js";
 import { modeOf } from "../lib/modes.js";
@@ -132,7 +133,7 @@ function describe(upload) {
       ];
     case "conflict":
       return [
-        existing && `Already exists: ${bytes(existing.size)}, ${date(existing.modified)}`,
+        existing && `Already exists: ${bytes(existing.size)}, ${date(fileDate(existing))}`,
         [control("Replace", [upload], replace), control("Skip", [upload], cancel)],
       ];
     case "failed":

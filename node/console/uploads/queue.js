@@ -199,7 +199,11 @@ async function send(upload, signal) {
     upload.existing = existing;
     if (existing && existing.version !== upload.replaces?.version) return "conflict";
     if (!existing) await names.file(upload, signal);
-    upload.headers = { ...precondition(existing), "X-Shoal-Request": requestId() };
+    upload.headers = {
+      ...precondition(existing),
+      "X-Shoal-Request": requestId(),
+      "X-OC-Mtime": String(upload.file.lastModified / 1000),
+    };
   }
   /** @param {number} sentBytes */
   function onProgress(sentBytes) {

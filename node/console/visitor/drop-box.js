@@ -33,6 +33,7 @@ async function send(file, progress) {
   return new Promise((resolve) => {
     const request = new XMLHttpRequest();
     request.open("PUT", `${form.action}/${encodeURIComponent(file.name)}`);
+    request.setRequestHeader("X-OC-Mtime", String(file.lastModified / 1000));
     request.responseType = "json";
     request.upload.onprogress = ({ loaded }) => (progress.value = loaded);
     request.onerror = () => resolve("The connection was lost, or this is a folder.");

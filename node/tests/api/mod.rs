@@ -10,6 +10,7 @@ mod conditions;
 mod customer_keys;
 mod daemon;
 mod dav;
+mod file_details;
 mod fsck;
 mod gateway;
 mod headers;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Op;
 use super::control::ControlOp;
 use super::notification::NotificationOp;
+use super::share::ShareOp;
 use crate::error::{Fault, Kind};
 
 /// The set of commands and formats that a cluster uses. It only ever increases.
@@ -88,6 +89,7 @@ impl Op {
             Self::Notification(
                 NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
             ) => FeatureLevel::FILES,
+            Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

@@ -1,5 +1,6 @@
 //! Tests of share links in the state machine.
 
+mod dates;
 mod drop_box;
 mod golden;
 mod lifetime;

@@ -9,6 +9,7 @@ pub(crate) mod client;
 pub(crate) mod conditions;
 pub(crate) mod cookie;
 pub(crate) mod entity;
+pub(crate) mod file_details;
 pub(crate) mod guests;
 pub(crate) mod headers;
 pub(crate) mod params;

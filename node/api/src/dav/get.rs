@@ -10,6 +10,7 @@ use super::call::{Call, View};
 use super::error::Result;
 use crate::common::auth::GUARDED;
 use crate::common::entity::Entity;
+use crate::common::file_details::guess_type;
 
 const FOLDER_TEXT: &str = "This is a WebDAV folder. Open its address in a WebDAV client.\n";
 
@@ -52,6 +53,5 @@ pub(super) fn media_type(path: &DavPath, stated: &ContentType) -> ContentType {
     if *stated != ContentType::default() {
         return stated.clone();
     }
-    let guess = mime_guess::from_path(path.name()).first_raw();
-    guess.and_then(|guess| ContentType::new(guess).ok()).unwrap_or_default()
+    guess_type(path.name())
 }

@@ -25,7 +25,7 @@ use crate::common::conditions::Validators;
 use crate::common::entity::Entity;
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;
-use crate::common::{Api, body, headers};
+use crate::common::{Api, body, file_details, headers};
 use node_peer::meta::Freshness;
 use node_peer::objects::{
     Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
@@ -85,14 +85,14 @@ pub(super) async fn put(
     let mut params = Params::new(query);
     let options = content::options(&mut params)?;
     let description = Description {
-        content_type: content_type_of(params::content_type(&headers)?)?,
+        content_type: content_type_of(&key, params::content_type(&headers)?)?,
         tags: named(Tags::new(params::pairs("tag", params.take_all("tag"))?))?,
         public: params.flag("public")?.unwrap_or(false),
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
-    let metadata = user_metadata::from_params(&mut params)?;
+    let metadata = user_metadata::of_upload(&api, &headers, &mut params).await?;
     let written = put_object_with_metadata(
         &caller.objects(&api),
         change,
@@ -253,6 +253,10 @@ pub(super) async fn act(
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;
     let requested = description_of(&op);
+    let metadata = match refers {
+        true => Some(user_metadata::with_date(&api, &headers, metadata.unwrap_or_default()).await?),
+        false => metadata,
+    };
     let op = user_metadata::attach(op, metadata)?;
     let source = if let Op::Copy { from, .. } | Op::Move { from, .. } = &op { from } else { &name };
     let source_bucket = source.bucket.clone();
@@ -319,7 +323,7 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
             content: Content {
                 root: named(cid.parse::<protocol::Cid>())?,
                 size,
-                content_type: content_type_of(content_type)?,
+                content_type: content_type_of(name.key.as_str(), content_type)?,
                 upload: named(upload.parse::<protocol::OwnerId>())?,
             },
             tags: tags_of(tags)?,
@@ -437,6 +441,6 @@ fn object_response(status: StatusCode, info: api::ObjectInfo) -> Response {
     response
 }
 
-fn content_type_of(text: Option<String>) -> Result<ContentType, Failure> {
-    text.map(|text| named(ContentType::new(&text))).transpose().map(Option::unwrap_or_default)
+fn content_type_of(key: &str, text: Option<String>) -> Result<ContentType, Failure> {
+    text.map_or_else(|| Ok(file_details::guess_type(key)), |text| named(ContentType::new(&text)))
 }

@@ -29,6 +29,7 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("tag", "A tag as `NAME=VALUE`; can be repeated"),
     ("type", "Serve as this media type: image, audio, video, `application/pdf` or `text/plain`"),
     ("upload", "Upload id from `POST /api/v1/uploads`"),
+    ("X-OC-Mtime", "The date of an uploaded file, in Unix seconds"),
     ("X-Shoal-Request", "Idempotency key of 32 hexadecimal digits; a retry is applied only once"),
 ];
 
@@ -122,6 +123,9 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
                 "Range",
                 "If-Range",
             ],
+            ("/api/v1/objects/{bucket}/{key}", "put" | "post") => {
+                &["If-Match", "If-None-Match", "X-Shoal-Request", "X-OC-Mtime"]
+            }
             ("/api/v1/objects/{bucket}/{key}", _) => {
                 &["If-Match", "If-None-Match", "X-Shoal-Request"]
             }

@@ -2,15 +2,33 @@
 
 use std::collections::BTreeMap;
 
+use axum::http::HeaderMap;
 use protocol::metadata::s3::{S3Op, UserMetadata};
-use protocol::metadata::{ObjectName, Op};
+use protocol::metadata::{FeatureLevel, ObjectName, Op};
 
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;
+use crate::common::{Api, file_details};
 
-/// Takes the `metadata=NAME=VALUE` parameters of a write.
-pub(super) fn from_params(params: &mut Params) -> Result<UserMetadata, Failure> {
-    Ok(UserMetadata::new(params::pairs("metadata", params.take_all("metadata"))?)?)
+/// Adds the file's date to the entries of an upload, unless they have one.
+pub(super) async fn with_date(
+    api: &Api,
+    headers: &HeaderMap,
+    stated: BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let mut entries = file_details::date_entry(api, headers, FeatureLevel::ACCESS_CONTROL).await?;
+    entries.extend(stated);
+    Ok(entries)
+}
+
+/// Takes the `metadata=NAME=VALUE` parameters of an upload, and its file's date.
+pub(super) async fn of_upload(
+    api: &Api,
+    headers: &HeaderMap,
+    params: &mut Params,
+) -> Result<UserMetadata, Failure> {
+    let stated = params::pairs("metadata", params.take_all("metadata"))?;
+    Ok(UserMetadata::new(with_date(api, headers, stated).await?)?)
 }
 
 /// Returns the command that also stores `metadata`, if there is any.

@@ -14,6 +14,7 @@ use s3s::dto::{Metadata, Timestamp, TimestampFormat};
 
 use super::error::{Result, error};
 use super::fields::{self, header};
+use crate::common::file_details::guess_type;
 
 /// The headers, other than `Content-Type`, that are stored with an object and returned with it.
 pub(super) const CONTENT_HEADERS: [&str; 5] =
@@ -30,7 +31,13 @@ pub(super) const OBJECT_TAGS_MAX: usize = 10;
 
 /// Builds a new object's metadata from the request headers. `metadata` holds the `x-amz-meta-*`
 /// values as decoded by `s3s`. It omits any that came from the query of a presigned URL.
-pub(super) fn new_object(headers: &HeaderMap, metadata: Option<Metadata>) -> Result<NewObject> {
+///
+/// Without a `Content-Type`, the media type is guessed from `key`.
+pub(super) fn new_object(
+    headers: &HeaderMap,
+    key: Option<&str>,
+    metadata: Option<Metadata>,
+) -> Result<NewObject> {
     let content_type = header(headers, "content-type")?.map(ContentType::new).transpose();
     let content_type = content_type.map_err(|reason| error!(InvalidArgument, "{reason}"))?;
     let legal_hold = match header(headers, "x-amz-object-lock-legal-hold")? {
@@ -53,8 +60,8 @@ pub(super) fn new_object(headers: &HeaderMap, metadata: Option<Metadata>) -> Res
         attributes.headers.extend(value.map(|value| (name.to_owned(), value.to_owned())));
     }
     let tags = header(headers, "x-amz-tagging")?.map(query_tags).transpose()?;
-    let (content_type, tags) = (content_type.unwrap_or_default(), tags.unwrap_or_default());
-    Ok(NewObject { content_type, tags, attributes })
+    let content_type = content_type.or_else(|| key.map(guess_type)).unwrap_or_default();
+    Ok(NewObject { content_type, tags: tags.unwrap_or_default(), attributes })
 }
 
 /// Returns whether a stored header is one that peers of feature level 2 do not know.

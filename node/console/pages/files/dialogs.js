@@ -5,6 +5,7 @@ import { NameCheck } from "../../api/names.js";
 import {
   createFolder,
   deleteObject,
+  fileDate,
   findObject,
   getBucket,
   moveObject,
@@ -80,7 +81,7 @@ export async function confirmTarget(name, signal, moved) {
     body: () =>
       html`<p>
         <b>${userText(name.key)}</b> already exists (${bytes(existing.size)}, modified
-        ${date(existing.modified)}). Replace it? ${overwrite}
+        ${date(fileDate(existing))}). Replace it? ${overwrite}
       </p>`,
   });
   if (!agreed) throw new Error(`${name.key} already exists. Choose another name.`);

@@ -1,5 +1,6 @@
 // The files and subfolders of a folder, as a table or a grid.
 
+import { fileDate } from "../../api/objects.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { redrawNow } from "../../lib/view.js";
@@ -136,7 +137,7 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
     { title: "Owner", cell: ofFile((file) => file.owner) },
     {
       ...sortable("Modified", "-modified", "modified"),
-      cell: ofFile((file) => date(file.modified)),
+      cell: ofFile((file) => date(fileDate(file))),
     },
     { title: "Actions", kind: "controls", cell: controls },
   ]);

@@ -1,6 +1,6 @@
 // Loads and sorts the entries of a folder. A peer lists only by key, so sorting needs all of them.
 
-import { LISTING_ROWS_MAX, isFolderMarker, listObjects } from "../../api/objects.js";
+import { LISTING_ROWS_MAX, fileDate, isFolderMarker, listObjects } from "../../api/objects.js";
 import { sessionEvents } from "../../api/session.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { preferences } from "./preferences.js";
@@ -75,7 +75,7 @@ function sorted(entries, order) {
   /** @param {Entry} entry */
   function valueOf(entry) {
     if (!("key" in entry) || order.endsWith("name")) return 0;
-    return sign * (order.endsWith("size") ? entry.size : Date.parse(entry.modified));
+    return sign * (order.endsWith("size") ? entry.size : Date.parse(fileDate(entry)));
   }
   const rows = entries.map((entry) => ({ entry, value: valueOf(entry), path: pathOf(entry) }));
   rows.sort(
@@ -97,7 +97,14 @@ async function listPart(query, after, signal) {
   const { bucket, prefix, name, owner } = query;
   const { prefixes, objects, next } = await listObjects(
     bucket,
-    { prefix: prefix + name, delimiter: "/", owner, after, limit: LISTING_ROWS_MAX },
+    {
+      prefix: prefix + name,
+      delimiter: "/",
+      owner,
+      after,
+      limit: LISTING_ROWS_MAX,
+      metadata: true,
+    },
     signal,
   );
   const folders = prefixes.map((prefix) => ({ bucket, prefix, owner }));

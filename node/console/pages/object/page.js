@@ -2,6 +2,7 @@
 
 import { ApiError, ifDenied } from "../../api/client.js";
 import {
+  fileDate,
   findObject,
   getBucket,
   isDownloadable,
@@ -139,7 +140,8 @@ function detailsCard(object) {
       Size: bytes(object.size),
       Type: object.content_type,
       Owner: object.owner,
-      Modified: date(object.modified),
+      Modified: date(fileDate(object)),
+      Written: date(object.modified),
       CID: html`<code>${object.cid}</code>`,
       ...(retention && {
         Retention: `${isRetained(object) ? "Until" : "Ended"} ${date(retention.until)} (${retention.mode} mode)`,

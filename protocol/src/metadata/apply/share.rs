@@ -35,7 +35,16 @@ impl Step<'_> {
         match op {
             ShareOp::Create(new) => self.create_share(new),
             ShareOp::Revoke { id } => self.revoke_share(*id),
-            ShareOp::Receive { id, name, content } => self.receive_file(*id, name, content),
+            ShareOp::Receive { id, name, content } => {
+                self.receive_file(*id, name, content, Attributes::default())
+            }
+            ShareOp::ReceiveWithMetadata { id, name, content, metadata } => {
+                self.level()?
+                    .require(FeatureLevel::FILES)
+                    .map_err(|fault| invalid(fault.detail))?;
+                let attributes = Attributes { metadata: metadata.clone(), ..Attributes::default() };
+                self.receive_file(*id, name, content, attributes)
+            }
         }
     }
 
@@ -140,7 +149,13 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    fn receive_file(&mut self, id: u64, name: &str, content: &Content) -> Result<Outcome, Stop> {
+    fn receive_file(
+        &mut self,
+        id: u64,
+        name: &str,
+        content: &Content,
+        attributes: Attributes,
+    ) -> Result<Outcome, Stop> {
         let share = query::share(&self.draft, id)?.filter(|it| self.user() == Some(&it.creator));
         let mut share = share.ok_or(ShareRefusal::Ended)?;
         if share.rights(&self.draft, &self.client, self.at)?.is_err() {
@@ -149,7 +164,6 @@ impl Step<'_> {
         share.check_upload(name, content.size)?;
         let key = self.free_drop_key(&share, name)?;
         let new = NewVersion { content: content.clone(), tags: Tags::default(), public: false };
-        let attributes = Attributes::default();
         let record =
             self.authorize_write(&share.bucket, &new.described(&key, &attributes, None))?;
         self.check_upload(content.upload)?;

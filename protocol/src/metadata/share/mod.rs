@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::PasswordHash;
 use super::name::{BucketName, Label, ObjectKey, UserName};
 use super::refusal::Refusal;
+use super::s3::UserMetadata;
 use super::s3::hex;
 use super::value::Content;
 use crate::limits::{BUCKET_SHARES_MAX, DROP_NAME_BYTES_MAX, USER_SHARES_MAX};
@@ -144,6 +145,8 @@ pub enum ShareOp {
     /// Stores a visitor's file in a drop box, under `name` or else a free variant of it. The actor
     /// is the link's creator. Gives [`super::Outcome::Written`].
     Receive { id: u64, name: String, content: Content },
+    /// Like `Receive`, with the user metadata that holds the file's date. From feature level 4.
+    ReceiveWithMetadata { id: u64, name: String, content: Content, metadata: UserMetadata },
 }
 
 impl ShareOp {
@@ -168,7 +171,9 @@ impl ShareOp {
                 ("share.create", text)
             }
             Self::Revoke { id } => ("share.revoke", format!("revoke link {id}")),
-            Self::Receive { id, .. } => ("share.upload", format!("upload through link {id}")),
+            Self::Receive { id, .. } | Self::ReceiveWithMetadata { id, .. } => {
+                ("share.upload", format!("upload through link {id}"))
+            }
         }
     }
 }

@@ -2,10 +2,11 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use protocol::api::dav::Properties;
 use protocol::metadata::policy::{Action, Operation, Rights};
 use protocol::metadata::share::Scope;
 use protocol::metadata::{
-    ListQuery, NamedObject, ObjectKey, ObjectName, Source, SourceError, query, s3,
+    ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError, query, s3,
 };
 
 use super::pages::{self, FolderPage, Media, Row};
@@ -42,7 +43,8 @@ async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
     let read = move |state: &dyn Source| s3::query::current(state, &wanted);
     let found = visit.api.node.meta().read(CAUGHT_UP, read).await?;
     let found = found.filter(|found| zip::obstacle(&visit.rights, &name.key, found).is_none());
-    let object = found.ok_or_else(unavailable)?.object;
+    let version = found.ok_or_else(unavailable)?;
+    let object = &version.object;
     let content = object.content.as_ref().ok_or_else(unavailable)?;
     let file_name = name.key.as_str().rsplit('/').next().unwrap_or_default();
     let entity = Entity::object(&name, content, object.modified).known_as(file_name);
@@ -52,10 +54,17 @@ async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
         (true, _) => entity.with_download_name(&mut visit.params())?,
         (false, true) => entity,
         (false, false) => {
-            return Ok(pages::file(visit, file_name, &object, media).respond(StatusCode::OK));
+            return Ok(pages::file(visit, file_name, &with_file_date(version), media)
+                .respond(StatusCode::OK));
         }
     };
     entity.serve(&visit.api, &visit.request.method, &visit.request.headers).await
+}
+
+/// Returns a version as pages show it: with the file's own date, if its upload recorded one.
+fn with_file_date(version: s3::Version) -> ObjectVersion {
+    let date = Properties::from(version.attributes.metadata).modified();
+    ObjectVersion { modified: date.unwrap_or(version.object.modified), ..version.object }
 }
 
 async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Response, Failure> {
@@ -99,7 +108,9 @@ fn folder_page(
         }
         let version = s3::query::with_attributes(state, bucket, &name.key, object)?;
         let is_available = zip::obstacle(rights, &name.key, &version).is_none();
-        files.push(Row { name: relative(name.key.as_str()), object: version.object, is_available });
+        // User metadata needs the right to read the file.
+        let object = if is_available { with_file_date(version) } else { version.object };
+        files.push(Row { name: relative(name.key.as_str()), object, is_available });
     }
     let folders = listing.prefixes.iter().map(String::as_str).map(relative).collect();
     Ok(Some(FolderPage { folders, files, is_first, next: listing.next.as_deref().map(relative) }))

@@ -8,13 +8,15 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol::api::s3::{BodyDecoder, FormReader, Rejection};
 use protocol::limits::S3_FORM_FIELDS_BYTES_MAX;
+use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::share::{ShareOp, ShareRefusal, Volume};
-use protocol::metadata::{Actor, Content, ContentType, Op, Refusal, Source, query};
+use protocol::metadata::{Actor, Content, FeatureLevel, Op, Refusal, Source, query};
 use protocol::{Fault, Kind};
 use tracing::debug;
 
 use super::{Pieces, Visit, pages, path_of, see_other, unavailable};
 use crate::common::client::context_of;
+use crate::common::file_details;
 use crate::common::problem::Failure;
 use node_peer::meta::Freshness;
 use node_peer::objects::{s3, within_quota};
@@ -98,6 +100,8 @@ fn declared_length(visit: &Visit) -> u64 {
 async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Result<(), Failure> {
     let share = &visit.share;
     share.check_upload(name, bytes_min).map_err(|refusal| for_visitor(refusal.into()))?;
+    let date = file_details::date_entry(&visit.api, &visit.request.headers, FeatureLevel::FILES);
+    let metadata = UserMetadata::new(date.await?)?;
     let (creator, bucket) = (share.creator.clone(), share.bucket.clone());
     let fits =
         move |state: &dyn Source| query::check_size(state, &creator, Some(&bucket), bytes_min);
@@ -109,11 +113,14 @@ async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Re
     let content = within_quota(&objects, &actor, Some(share.bucket.clone()), content);
     let staged = s3::stage(&objects, content).await?;
     // A visitor's own media type could disguise the file.
-    let guessed = mime_guess::from_path(name).first_raw();
-    let content_type = guessed.and_then(|text| ContentType::new(text).ok()).unwrap_or_default();
+    let content_type = file_details::guess_type(name);
     let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let content = Content { root, size, content_type, upload };
-    let op = Op::Share(ShareOp::Receive { id: share.id, name: name.to_owned(), content });
+    let name = name.to_owned();
+    let op = Op::Share(match metadata.is_empty() {
+        true => ShareOp::Receive { id: share.id, name, content },
+        false => ShareOp::ReceiveWithMetadata { id: share.id, name, content, metadata },
+    });
     s3::commit(&objects, actor, op, Some(staged)).await?.map_err(for_visitor)?;
     Ok(())
 }

@@ -111,7 +111,7 @@ pub(in crate::s3) async fn object(
     let since = [input.copy_source_if_modified_since, input.copy_source_if_unmodified_since];
     let from = CopyFrom::parse(call, &input.copy_source, since)?;
     let name = call.name(&input.key)?;
-    let requested = describe::new_object(&call.headers, input.metadata)?;
+    let requested = describe::new_object(&call.headers, Some(&input.key), input.metadata)?;
     let changes_something = replaces(call, "x-amz-metadata-directive")?
         || replaces(call, "x-amz-tagging-directive")?
         || digest::requested_algorithm(&call.headers)?.is_some()

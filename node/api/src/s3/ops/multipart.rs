@@ -19,7 +19,8 @@ pub(in crate::s3) async fn create(
     call: &Call,
     input: CreateMultipartUploadInput,
 ) -> Result<CreateMultipartUploadOutput> {
-    let mut object = Box::new(describe::new_object(&call.headers, input.metadata)?);
+    let mut object =
+        Box::new(describe::new_object(&call.headers, Some(&input.key), input.metadata)?);
     let kind = fields::header(&call.headers, "x-amz-checksum-type")?;
     let checksum = match (digest::requested_algorithm(&call.headers)?, kind) {
         (Some(algorithm), kind) => Some((algorithm, checksum_type(algorithm, kind)?)),

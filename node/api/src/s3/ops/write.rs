@@ -21,7 +21,7 @@ use crate::s3::{auth, describe, encryption, fields, screen, wanted};
 use node_peer::objects::s3::Staged;
 
 pub(in crate::s3) async fn put(call: &Call, input: PutObjectInput) -> Result<PutObjectOutput> {
-    let object = describe::new_object(&call.headers, input.metadata)?;
+    let object = describe::new_object(&call.headers, Some(&input.key), input.metadata)?;
     let payload = Payload::of_request(call, input.body, input.content_length)?;
     store(call, call.name(&input.key)?, object, payload).await
 }
@@ -46,7 +46,8 @@ pub(in crate::s3) async fn post(
     call.wanted.subject.clone_from(&input.key);
     call.context = Arc::new(wanted::with_headers(&call.context, &call.headers)?);
     call.check_expected_owner().await?;
-    let mut object = describe::new_object(&call.headers, None)?;
+    // A guess from the file name could give a type that the signed policy does not allow.
+    let mut object = describe::new_object(&call.headers, None, None)?;
     if let Some(document) = form.fields.get("tagging") {
         check_schema(document.as_bytes())?;
         let parsed =

@@ -18,7 +18,7 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
         if !after.buckets.contains_key(&new.bucket) || !after.users.contains_key(&new.creator) {
             return Err(format!("{new:?} outlived its bucket or creator"));
         }
-        let is_upload = matches!(change.command.op, Op::Share(ShareOp::Receive { id: target, .. }) if target == *id);
+        let is_upload = matches!(change.command.op, Op::Share(ShareOp::Receive { id: target, .. } | ShareOp::ReceiveWithMetadata { id: target, .. }) if target == *id);
         match before.shares.get(id) {
             None if !may_begin(change, new) => return Err(format!("{new:?} is not permitted")),
             Some(old) if old != new && !is_upload => return Err(format!("{old:?} changed")),
@@ -64,7 +64,12 @@ fn may_end(change: &Change<'_>, share: &Share) -> bool {
 
 pub(super) fn drop_boxes(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, command, .. } = change;
-    let Op::Share(ShareOp::Receive { id, content, .. }) = &command.op else { return Ok(()) };
+    let Op::Share(
+        ShareOp::Receive { id, content, .. } | ShareOp::ReceiveWithMetadata { id, content, .. },
+    ) = &command.op
+    else {
+        return Ok(());
+    };
     let links = before.shares.get(id).zip(after.shares.get(id));
     let (old, new) = links.ok_or("a link that does not exist accepted a file")?;
     let Scope::DropBox { prefix, limit } = &old.scope else {
@@ -82,6 +87,14 @@ pub(super) fn drop_boxes(change: &Change<'_>) -> Result<(), String> {
             && name.key.as_str().strip_prefix(prefix.as_str()).is_some_and(|it| !it.contains('/'))
     };
     let changed: Vec<&ObjectName> = changed.collect();
+    if let Op::Share(ShareOp::ReceiveWithMetadata { metadata, .. }) = &command.op
+        && changed
+            .iter()
+            .flat_map(|name| after.versions(name))
+            .any(|it| it.attributes.metadata != *metadata)
+    {
+        return Err(format!("{changed:?} did not keep {metadata:?}"));
+    }
     match changed[..] {
         [name] if is_new_child(name) && is_unblocked(change, old) => Ok(()),
         _ => Err(format!("{old:?} changed {changed:?}")),

@@ -6,6 +6,7 @@ use node_peer::env::Env as _;
 use node_peer::meta::Freshness;
 use protocol::Fault;
 use protocol::metadata::policy::PublicAccessBlock;
+use protocol::metadata::s3::UserMetadata;
 use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume, query};
 use protocol::metadata::{
     Access, Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Source,
@@ -56,7 +57,11 @@ pub(super) async fn drop_file(mut client: Client) -> Result<(), Fault> {
     let staged = client.stage(bytes).await?;
     let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let content = Content { root, size, content_type: ContentType::default(), upload };
-    let op = Op::Share(ShareOp::Receive { id: share.id, name, content });
+    let metadata = UserMetadata::new([("mtime".to_owned(), size.to_string())].into())?;
+    let op = Op::Share(match client.one_in(2) {
+        true => ShareOp::Receive { id: share.id, name, content },
+        false => ShareOp::ReceiveWithMetadata { id: share.id, name, content, metadata },
+    });
     client.commit(Actor::User(share.creator.clone()), op, Some(staged)).await?;
     client.expect(Property::Named, &format!("a dropped file has content {root}"), |view| {
         let mut contents = view.all_versions().filter_map(|(_, it)| it.object.content.as_ref());

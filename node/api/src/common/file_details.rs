@@ -1,0 +1,35 @@
+//! The media type and the date of an uploaded file, for every front end.
+
+use std::collections::BTreeMap;
+
+use axum::http::HeaderMap;
+use protocol::api::FileAttributes;
+use protocol::metadata::{ContentType, FeatureLevel};
+use protocol::{Fault, Kind};
+
+use super::Api;
+
+/// Returns the media type for a file whose client stated none.
+pub(crate) fn guess_type(name: &str) -> ContentType {
+    let guess = mime_guess::from_path(name).first_raw().filter(|_| !name.ends_with('/'));
+    guess.and_then(|guess| ContentType::new(guess).ok()).unwrap_or_default()
+}
+
+/// Returns the user metadata that records the date in `X-OC-Mtime`, the header that WebDAV clients use.
+///
+/// Clients send it without being asked to. A cluster below the `required` level therefore stores the
+/// file without its date, as its older peers do.
+pub(crate) async fn date_entry(
+    api: &Api,
+    headers: &HeaderMap,
+    required: FeatureLevel,
+) -> Result<BTreeMap<String, String>, Fault> {
+    let Some(value) = headers.get("x-oc-mtime") else { return Ok(BTreeMap::new()) };
+    let entry = [("mtime".to_owned(), value.to_str().unwrap_or_default().to_owned())];
+    let date = FileAttributes::parse(&entry.into())
+        .map_err(|_| Fault::new(Kind::Invalid, "X-OC-Mtime must be a time in Unix seconds"))?;
+    match api.node.meta().require_level(required).await {
+        Err(fault) if fault.kind == Kind::Conflict => Ok(BTreeMap::new()),
+        reached => reached.map(|()| date.to_metadata()),
+    }
+}
