@@ -52,10 +52,12 @@ impl Holding {
 
     /// Checks that `k + m` peers have synced and referenced a fragment of each coded leaf, and that
     /// the other blocks survive as many losses. A peer that `is_rebuilt` has lost its references.
+    /// `lost_disks` peers may have confirmed their part before they were destroyed.
     pub(super) fn check_durable(
         &self,
         cluster: &Cluster,
         is_rebuilt: impl Fn(&Host) -> bool,
+        lost_disks: usize,
     ) -> Result<(), String> {
         let keys = self.keys(cluster)?;
         let losses = keys.iter().find_map(|key| key.class().coding()).map_or(0, |it| it.spare());
@@ -73,7 +75,7 @@ impl Holding {
             };
             let copies: Vec<Bytes> = cluster.hosts().iter().filter_map(held).collect();
             let wanted = key.class().coding().map_or(losses + 1, |coding| coding.holders());
-            if copies.len() < wanted {
+            if copies.len() + lost_disks < wanted {
                 return Err(format!("{key} is durable on {} of {wanted} peers", copies.len()));
             }
             check_fragments(key, &copies)?;
@@ -106,7 +108,12 @@ impl Holding {
                     .push(copy.ok_or(format!("n{number} lacks {key}"))?.bytes);
             }
         }
+        let zones: BTreeSet<_> = placement.topology().peers().iter().map(|it| &it.zone).collect();
         for key in keys {
+            let used: BTreeSet<_> = holders(cluster, &key).iter().map(|host| host.zone()).collect();
+            if used.len() < zones.len().min(wanted(&key)) {
+                return Err(format!("{key} is in only {} of {} zones", used.len(), zones.len()));
+            }
             let copies = copies.remove(&key).unwrap_or_default();
             if copies.len() < wanted(&key) {
                 return Err(format!("{key} is assigned to only {} peers", copies.len()));

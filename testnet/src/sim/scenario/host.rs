@@ -12,6 +12,7 @@ use node_peer::env::Env as _;
 use node_peer::index::Id;
 use node_peer::{Node, NodeSettings, StartMode, StartOptions};
 use protocol::limits::LIST_ROWS_MAX;
+use protocol::topology::Zone;
 use protocol::{ClusterId, Fault};
 use tokio::sync::oneshot;
 
@@ -62,6 +63,10 @@ impl Host {
         let (after, last) = Id::range_of(cluster);
         let found = federation.index.ids(Some(&after), Some(&last), LIST_ROWS_MAX)?;
         Ok(found.into_iter().map(|(_, sequence)| sequence).collect())
+    }
+
+    pub(super) fn zone(&self) -> Zone {
+        self.settings.zone.clone()
     }
 
     /// Returns whether the machine's disk was lost.

@@ -1,4 +1,5 @@
-//! The joins and drains of the `erasure` scenario, and its wait for every version to reach its class.
+//! The joins, drains and disk losses of the `erasure` scenario, and its wait for every version to
+//! reach its class.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use protocol::topology::Zone;
 use protocol::{Fault, Kind};
 
 use super::incidents::Site;
+use crate::sim::CrashKind;
 use crate::sim::properties::Property;
 use crate::sim::properties::replication::REPLICATION_TIMEOUT;
 use crate::sim::scenario::requests::actor;
@@ -19,11 +21,21 @@ pub(super) const RECOVERED_ACROSS: &str = "recovery across a conversion";
 pub(super) const CLASS_REFUSED: &str = "class refused";
 const DRAIN_REFUSED: &str = "drain refused";
 const DRAINED: &str = "peer drained";
+const DISK_LOST: &str = "disk lost while a class is coded";
+const ZONES_SETTLED: &str = "fragments settled in several zones";
 const SETTLED: &str = "classes settled";
 
 /// Events without which the scenario would prove little.
-pub(super) const EVENTS: [&str; 6] =
-    [DECODED_READ, RECOVERED_ACROSS, CLASS_REFUSED, DRAIN_REFUSED, DRAINED, SETTLED];
+pub(super) const EVENTS: [&str; 8] = [
+    DECODED_READ,
+    RECOVERED_ACROSS,
+    CLASS_REFUSED,
+    DRAIN_REFUSED,
+    DRAINED,
+    DISK_LOST,
+    SETTLED,
+    ZONES_SETTLED,
+];
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -45,9 +57,43 @@ impl Site {
     }
 
     async fn add_peer(&mut self) {
+        let zones = &self.cluster.plan.zones;
+        let zone = zones[self.prng.index(zones.len()).unwrap_or(0)].clone();
+        self.add_peer_in(zone).await;
+    }
+
+    async fn add_peer_in(&mut self, zone: Zone) {
         let through = self.any_member();
-        let host = self.cluster.add(Zone::default());
+        let host = self.cluster.add(zone);
         self.admit(&through, &host).await;
+    }
+
+    /// Destroys a peer's disk and replaces the peer. Repair continues under the next faults.
+    pub(super) async fn lose_disk(&mut self) {
+        let keeps_quorum = self.machines().iter().all(|host| {
+            let status = host.node().map(|node| node.meta().status());
+            status.is_some_and(|status| !status.is_joint && status.voters().len() >= 3)
+        });
+        if !self.tolerates_loss || self.draining.is_some() || !keeps_quorum {
+            return;
+        }
+        self.tolerates_loss = false;
+        let host = self.any_member();
+        host.crash(CrashKind::Disk);
+        self.ledger.disk_lost();
+        if !self.ledger.view().codings.is_empty() {
+            self.ledger.count(DISK_LOST);
+        }
+        self.add_peer_in(host.zone()).await;
+        for _ in 0..REPLICATION_TIMEOUT.as_secs() / POLL_INTERVAL.as_secs() {
+            let via = self.any_member();
+            operator::remove(&self.cluster, &via, &host).await;
+            if !host.needs_removal() {
+                return;
+            }
+            self.run_for(POLL_INTERVAL).await;
+        }
+        self.ledger.record_violation(Property::Heals, format!("cannot remove n{}", host.number));
     }
 
     /// Starts a drain, which continues under the next faults.
@@ -112,7 +158,13 @@ pub(super) async fn settle(site: &mut Site) {
     for poll in 1..=REPLICATION_TIMEOUT.as_secs() / POLL_INTERVAL.as_secs() {
         site.poll_drain().await;
         last = match (holdings::check_settled(&cluster).await, &site.draining) {
-            (Ok(()), None) => return ledger.count(SETTLED),
+            (Ok(()), None) => {
+                let zones = &cluster.plan.zones;
+                if zones.iter().any(|it| *it != zones[0]) && !ledger.view().codings.is_empty() {
+                    ledger.count(ZONES_SETTLED);
+                }
+                return ledger.count(SETTLED);
+            }
             (_, Some(host)) => format!("n{} is still draining", host.number),
             (Err(detail), None) => detail,
         };

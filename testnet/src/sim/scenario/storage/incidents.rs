@@ -31,6 +31,8 @@ pub(super) struct Site {
     pub(super) locked_out: Vec<Arc<Host>>,
     /// A peer whose drain has started, until it is removed.
     pub(super) draining: Option<Arc<Host>>,
+    /// Whether all acknowledged data must survive the loss of one disk.
+    pub(super) tolerates_loss: bool,
 }
 
 /// One kind of incident.
@@ -65,6 +67,7 @@ incidents! {
     ERASURE_INCIDENTS:
     3 join_peer,
     4 drain_peer,
+    4 lose_disk,
     1 skip_time,
     3 rebuild_indexes,
     3 recover_from_backup,
@@ -82,7 +85,15 @@ pub(super) async fn run_random(site: &mut Site) {
 
 impl Site {
     pub(super) const fn new(cluster: Arc<Cluster>, ledger: Arc<Ledger>, prng: Prng) -> Self {
-        Self { cluster, ledger, prng, backups: Vec::new(), locked_out: Vec::new(), draining: None }
+        Self {
+            cluster,
+            ledger,
+            prng,
+            backups: Vec::new(),
+            locked_out: Vec::new(),
+            draining: None,
+            tolerates_loss: true,
+        }
     }
 
     /// Repairs the network and the disks.

@@ -55,6 +55,8 @@ struct Inner {
     unrecoverable: BTreeSet<OwnerId>,
     /// The next log index when each host's block index was last rebuilt.
     rebuilds: BTreeMap<usize, u64>,
+    /// The next log index when a disk was lost.
+    disk_lost_at: Option<u64>,
     /// The changes that webhooks must receive, each with the id of its webhook.
     notices: Vec<(u64, Notice)>,
     counts: BTreeMap<&'static str, u64>,
@@ -148,7 +150,7 @@ impl Ledger {
                 self.record_violation(property, format!("{detail}, by entry {index}: {command:?}"));
             }
         }
-        if let Err(detail) = self.check_conversion(&change, &inner.rebuilds) {
+        if let Err(detail) = self.check_conversion(&change, inner) {
             let detail = format!("{detail} when entry {index} commits: {command:?}");
             self.record_violation(Property::Synced, detail);
         }
@@ -173,7 +175,7 @@ impl Ledger {
     fn check_conversion(
         &self,
         change: &Change<'_>,
-        rebuilds: &BTreeMap<usize, u64>,
+        Inner { rebuilds, disk_lost_at, .. }: &Inner,
     ) -> Result<(), String> {
         let Some((name, number)) = change.converted() else { return Ok(()) };
         let version = change.after.version(name, number).ok_or("the version is gone")?;
@@ -188,7 +190,13 @@ impl Ledger {
         // A session's id is the index of the entry that opened it.
         let began = session_of(content.upload);
         let is_rebuilt = |host: &Host| rebuilds.get(&host.number).is_some_and(|at| *at > began);
-        holding.check_durable(&self.cluster(), is_rebuilt)
+        let lost_disks = usize::from(disk_lost_at.is_some_and(|at| at > began));
+        holding.check_durable(&self.cluster(), is_rebuilt, lost_disks)
+    }
+
+    pub(super) fn disk_lost(&self) {
+        let inner = &mut *lock(&self.inner);
+        inner.disk_lost_at = Some(inner.next_index);
     }
 
     pub(super) fn index_rebuilt(&self, host: &Host) {

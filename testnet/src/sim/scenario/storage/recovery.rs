@@ -11,7 +11,6 @@ use node_peer::meta::recovery::{self, Survivor};
 use protocol::backup::BackupDecoder;
 use protocol::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
 use protocol::raft::{Progress, decode};
-use protocol::topology::Zone;
 use protocol::{Fault, Kind};
 
 use super::incidents::Site;
@@ -55,6 +54,8 @@ impl Site {
         self.cluster.blackout();
         // A recovery ends every membership, and with it any drain.
         self.draining = None;
+        // The survivor acknowledges writes alone.
+        self.tolerates_loss = false;
         // Under a wrong clock, restoring an earlier history would reuse log indexes.
         self.backups.clear();
         let mut others = self.members();
@@ -96,7 +97,7 @@ impl Site {
             raft_id: self.prng.next_u64().max(1),
             peer: host.machine.peer(),
             name: DisplayName::new(&format!("n{}", host.number))?,
-            zone: Zone::default(),
+            zone: host.zone(),
             capacity_bytes: DEVICE_BYTES,
             addresses: Vec::new(),
             state: MemberState::Active,

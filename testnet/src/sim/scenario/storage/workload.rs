@@ -20,7 +20,7 @@ pub enum Workload {
     /// Every kind of request, on small replicated objects, under clock errors.
     #[default]
     Storage,
-    /// Larger objects in buckets whose class changes, while peers join and drain.
+    /// Larger objects in buckets whose class changes, while peers join, drain and lose disks.
     Erasure,
 }
 
@@ -68,7 +68,7 @@ impl Workload {
         }
     }
 
-    /// Draws a small cluster whose disks never lose synced data, so that any data loss is a bug.
+    /// Draws a small cluster that never loses more disks than it tolerates, so any data loss is a bug.
     pub(super) fn plan(self, prng: &mut Prng, peers: Option<usize>) -> Plan {
         let (peer_counts, replica_counts) = match self {
             Self::Storage => ([1, 2, 3, 3, 3, 4], [1, 2, 3]),
@@ -89,6 +89,10 @@ impl Workload {
         if self == Self::Erasure {
             // The checks parse interior nodes from the disks, so no segment may compress them.
             plan.store.small_block_bytes = 64 << 10;
+            // Two zones allow few classes, and one zone for each peer allows all.
+            let zones = [1, 2, 3, 3, peers, peers][prng.index(6).unwrap_or(0)];
+            let zone = |peer| Zone::new(&format!("z{}", peer % zones)).unwrap_or_default();
+            plan.zones = (0..peers).map(zone).collect();
         }
         plan
     }
