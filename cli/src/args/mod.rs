@@ -371,6 +371,9 @@ pub(crate) enum Command {
         /// Check only this bucket [default: all buckets and pins]
         #[arg(value_name = "BUCKET", value_parser = value::identifier)]
         bucket: Option<String>,
+        /// Permanently remove the lost versions and pins. First bring back every peer and disk that survived
+        #[arg(long)]
+        delete_lost: bool,
     },
     /// Start garbage collection on every peer
     #[command(after_help = "Example: shoal gc\n\n\

@@ -19,6 +19,8 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);
 struct Totals {
     checked: u64,
     lost: u64,
+    /// The lost versions and pins that this run removed.
+    removed: u64,
     unavailable: u64,
     under_replicated: u64,
     unreachable_peers: BTreeSet<String>,
@@ -38,8 +40,9 @@ impl Totals {
     }
 
     fn verdict(&self) -> Result<(), Fault> {
-        if self.lost > 0 {
-            let detail = "data loss: upload the lost objects again, or delete them";
+        if self.lost > self.removed {
+            let detail = "data loss: upload the lost objects again, then remove the versions that are \
+                          still lost with `shoal fsck --delete-lost`";
             return Err(Fault::new(Kind::Corrupt, detail));
         }
         if self.unavailable > 0 {
@@ -55,16 +58,22 @@ impl Totals {
 pub(crate) async fn run(
     endpoints: &Endpoints,
     bucket: Option<&str>,
+    delete_lost: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    match check(endpoints, bucket, json).await {
+    match check(endpoints, bucket, delete_lost, json).await {
         // A check that was cut short must not exit as if it had passed.
         Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
         totals => Ok(totals?.verdict()?),
     }
 }
 
-async fn check(endpoints: &Endpoints, bucket: Option<&str>, json: bool) -> Result<Totals, Failure> {
+async fn check(
+    endpoints: &Endpoints,
+    bucket: Option<&str>,
+    delete_lost: bool,
+    json: bool,
+) -> Result<Totals, Failure> {
     let (mut totals, mut rows, mut after) = (Totals::default(), JsonRows::open("problems"), None);
     loop {
         let request = ApiRequest::get("fsck", "check the stored objects")
@@ -78,16 +87,21 @@ async fn check(endpoints: &Endpoints, bucket: Option<&str>, json: bool) -> Resul
         } else {
             page.problems.iter().try_for_each(|problem| output::line(&describe(problem)))?;
         }
+        if delete_lost {
+            totals.removed += super::lost::remove(endpoints, &page.problems).await?;
+        }
         after = page.next;
         if after.is_none() {
             break;
         }
     }
-    let Totals { checked, lost, unavailable, under_replicated, unreachable_peers } = &totals;
+    let Totals { checked, lost, removed, unavailable, under_replicated, unreachable_peers } =
+        &totals;
     if json {
         rows.close(&[
             ("checked", json!(checked)),
             ("lost", json!(lost)),
+            ("removed", json!(removed)),
             ("unavailable", json!(unavailable)),
             ("under_replicated", json!(under_replicated)),
             ("unreachable_peers", json!(unreachable_peers)),
@@ -97,6 +111,9 @@ async fn check(endpoints: &Endpoints, bucket: Option<&str>, json: bool) -> Resul
             "Checked {checked} versions and pins: {lost} lost, {unavailable} unavailable, \
              {under_replicated} under-replicated."
         ))?;
+        if delete_lost {
+            output::line(&format!("Removed {removed} of the {lost} lost versions and pins."))?;
+        }
         if !unreachable_peers.is_empty() {
             let names = Vec::from_iter(unreachable_peers.iter().cloned()).join(", ");
             output::warning(&format!(

@@ -21,6 +21,7 @@ pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
 pub(crate) mod login;
+mod lost;
 pub(crate) mod object;
 pub(crate) mod patch;
 pub(crate) mod publish;
@@ -112,7 +113,9 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cluster(subcommand) => cluster::run(endpoints, subcommand, json).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
-        Command::Fsck { bucket } => fsck::run(endpoints, bucket.as_deref(), json).await,
+        Command::Fsck { bucket, delete_lost } => {
+            fsck::run(endpoints, bucket.as_deref(), *delete_lost, json).await
+        }
         Command::Repair(subcommand) => repair::run(endpoints, subcommand, json).await,
         Command::Scrub(subcommand) => repair::scrub(endpoints, subcommand, json).await,
         Command::Gc { pause: false, resume: false } => repair::collect(endpoints, json).await,

@@ -31,7 +31,8 @@ const NEXT_STEPS: &str = "\
 Recovered. Next:
   1. Start this peer as usual. Add --reset-admin-token if your token is lost or newer than the backup.
   2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
-  3. Run `shoal fsck` to list the objects that lost blocks.
+  3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
+     rest for good with `shoal fsck --delete-lost`.
   4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.";
 
 /// The arguments of the command.

@@ -278,6 +278,11 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::drills::disaster::restore(ctx).boxed_local(),
     },
     Scenario {
+        name: "lost-objects",
+        shows: "after a lost majority, uploads and deletions end the loss and free the space",
+        run: |ctx| super::drills::lost_objects::run(ctx).boxed_local(),
+    },
+    Scenario {
         name: "rejoin",
         shows: "a peer with corrupt metadata is not ready, and rejoins with its blocks",
         run: |ctx| super::drills::disaster::rejoin(ctx).boxed_local(),

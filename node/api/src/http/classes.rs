@@ -47,12 +47,14 @@ pub(super) async fn explain_waits(
     let facts = api.node.meta().read(Freshness::Local, ClassFacts::read).await?;
     // Only the members themselves know whether they are full.
     let report = services.monitor.status().await?;
+    let shortage = api.node.conversion_shortage().await;
     for bucket in buckets {
         if let Some(conversion) = &mut bucket.conversion
             && conversion.pending_versions > 0
             && let Ok(class) = bucket.class.parse()
         {
-            conversion.waiting_for = facts.waiting_for(class, &report.status.peers);
+            conversion.waiting_for =
+                facts.waiting_for(class, &report.status.peers).or_else(|| shortage.clone());
         }
     }
     Ok(())

@@ -33,7 +33,12 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
     // Several peers can know of the same loss, so their counts cannot be added.
     let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
     let facts = node.meta().read(Freshness::Local, ClassFacts::read).await?;
-    let (classes, copies) = (facts.assess(&peers), topology.copies());
+    let copies = topology.copies();
+    let mut classes = facts.assess(&peers);
+    if classes.pending_versions > 0 && classes.waiting_for.is_none() {
+        classes.waiting_for =
+            node.env().within(TIMEOUT, node.conversion_shortage()).await.flatten();
+    }
     let capacity = Capacity::assess(&peers, copies);
     let capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
     let health = Health::assess_with_classes(&cluster.peers, has_leader, copies, &repair, &classes)

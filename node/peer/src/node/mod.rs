@@ -209,6 +209,12 @@ impl<E: Env> Node<E> {
         repair::fsck(self.objects(), bucket, after, limit).await
     }
 
+    /// Returns the space that a conversion lacks, in words that complete "waiting for".
+    #[doc(hidden)]
+    pub async fn conversion_shortage(&self) -> Option<String> {
+        repair::conversion_shortage(&self.subsystems.repair).await
+    }
+
     /// Queues a garbage collection job for every online peer.
     ///
     /// # Errors

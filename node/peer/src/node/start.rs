@@ -67,7 +67,8 @@ impl<E: Env> Node<E> {
         let handler =
             PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
         let stats = StatsSource::default();
-        let handler = stats.wrap(handler);
+        let conversion_space = repair::ConversionSpace::default();
+        let handler = stats.wrap(conversion_space.wrap(store.clone(), handler));
         let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
         for class in Class::ALL {
             let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
@@ -118,7 +119,9 @@ impl<E: Env> Node<E> {
             bugs: settings.bugs(),
             state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
         };
-        let subsystems = Arc::new(Subsystems::new(objects, settings.placements.clone()));
+        let mut subsystems = Subsystems::new(objects, settings.placements.clone());
+        subsystems.repair.conversion_space = conversion_space;
+        let subsystems = Arc::new(subsystems);
         let compat = Arc::new(settings.compat_context(&subsystems));
         let search = Search::over(settings.index);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
@@ -151,6 +154,7 @@ impl<E: Env> Node<E> {
         env.spawn("convert", repair::run_conversions(repair.clone()));
         env.spawn("recovered", repair::restore_after_recovery(repair.clone(), self.heal.clone()));
         env.spawn("references", repair::restore_references(repair.clone(), self.heal.clone()));
+        env.spawn("lost.search", repair::search_for_losses(repair.clone()));
         env.spawn("lost", repair::track_lost_content(repair.clone()));
         env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));
         env.spawn("search", search::run_indexer(search.clone(), self.search.clone(), opened_at));

@@ -39,6 +39,7 @@ impl<E: Env> Subsystems<E> {
                 scan_metrics: ScanMetrics::default(),
                 bugs: *bugs,
                 recovery: Arc::default(),
+                conversion_space: Default::default(),
                 full: Arc::default(),
             },
             cluster: ClusterContext { env: env.clone(), meta: meta.clone(), peers: peers.clone() },

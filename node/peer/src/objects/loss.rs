@@ -4,6 +4,7 @@
 //! object version needs it. Each peer records the losses that it discovers, and `repair::lost` clears them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use protocol::dag::pb::Node;
@@ -34,6 +35,8 @@ pub(crate) struct LostContent {
     roots: Mutex<BTreeMap<Cid, Cid>>,
     /// Roots with a block that no member had, which may or may not still be live.
     suspects: Mutex<BTreeMap<Cid, Cid>>,
+    /// Whether content may be lost that `roots` does not list.
+    needs_search: AtomicBool,
     /// Signalled when a root or a suspect is added, or a root is removed.
     pub(crate) changed: Notify,
 }
@@ -59,7 +62,18 @@ impl LostContent {
         if roots.len() < LOST_ROOTS_MAX || roots.contains_key(&root) {
             roots.insert(root, block);
             self.changed.notify_one();
+        } else {
+            self.request_search();
         }
+    }
+
+    /// Makes `repair::loss_search` survey all content.
+    pub(crate) fn request_search(&self) {
+        self.needs_search.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_search_request(&self) -> bool {
+        self.needs_search.swap(false, Ordering::Relaxed)
     }
 
     /// Queues a root for a full search. If the queue is full, a later read queues it again.

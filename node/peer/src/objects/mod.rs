@@ -52,6 +52,7 @@ pub use propose::dry_run;
 pub use propose::new_request;
 pub use propose::propose;
 pub use provenance::held_blocks;
+pub(crate) use provenance::referenced;
 pub use quota::within_quota;
 pub use thumbnails::ThumbnailSize;
 pub use thumbnails::thumbnail;

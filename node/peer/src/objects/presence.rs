@@ -3,20 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
 use protocol::erasure::{Coding, StorageClass};
-use protocol::limits::CLUSTER_PEERS_MAX;
+use protocol::limits::{CLUSTER_PEERS_MAX, HAS_CIDS_MAX};
 use protocol::metadata::{Member, Source, SourceError, query};
 use protocol::wire::{Class, Reply, Request};
 use protocol::{Cid, Codec, Fault, Kind, PeerId};
 
-use super::ObjectContext;
+use super::{ObjectContext, coded};
 use crate::env::Env;
 use crate::meta::Freshness;
 
 /// Members queried concurrently.
 const FANOUT_MAX: usize = 16;
+
+/// Concurrent requests to one member.
+const MEMBER_REQUESTS_MAX: usize = 4;
 
 /// Timeout for one member's index lookups.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,20 +36,28 @@ pub(crate) struct Presence {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holders {
     pub(crate) replicas: Vec<PeerId>,
-    /// The number of members with a fragment in each coding.
-    fragments: BTreeMap<Coding, usize>,
+    /// The members with a fragment in each coding.
+    fragments: BTreeMap<Coding, Vec<PeerId>>,
 }
 
 impl Holders {
     /// Returns whether these members can supply the block.
     pub(crate) fn can_read(&self) -> bool {
-        !self.replicas.is_empty() || self.fragments.iter().any(|(it, held)| *held >= it.needed())
+        !self.replicas.is_empty()
+            || self.fragments.iter().any(|(it, held)| held.len() >= it.needed())
+    }
+
+    /// Returns the key and the holders of each form that can supply `block`. Replicas come last.
+    pub(crate) fn readable_forms(&self, block: Cid) -> Vec<(Cid, &[PeerId])> {
+        let coded = self.fragments.iter().filter(|(coding, held)| held.len() >= coding.needed());
+        let coded = coded.map(|(it, held)| (block.in_class(StorageClass::Coded(*it)), &held[..]));
+        coded.chain((!self.replicas.is_empty()).then_some((block, &self.replicas[..]))).collect()
     }
 
     /// Returns whether the block has `copies` replicas, or all fragments of one coding.
     pub(crate) fn is_complete(&self, copies: usize) -> bool {
         self.replicas.len() >= copies
-            || self.fragments.iter().any(|(it, held)| *held >= it.holders())
+            || self.fragments.iter().any(|(it, held)| held.len() >= it.holders())
     }
 }
 
@@ -59,15 +69,16 @@ pub(crate) async fn probe<E: Env>(
     context: &ObjectContext<E>,
     cids: &[Cid],
 ) -> Result<Presence, Fault> {
-    let mut presence = query_members(context, cids).await?;
+    let mut presence = query_members(context, cids, false).await?;
     let absent = |(_, holders): &(&Cid, &mut Holders)| !holders.can_read();
     let (cids, slots): (Vec<Cid>, Vec<_>) =
         cids.iter().zip(&mut presence.holders).filter(absent).unzip();
+    let has_unlisted = !cids.is_empty() && coded::may_have_unlisted(context).await?;
     // Members respond at different times, so one round can miss a block that is being moved or converted.
-    if !cids.is_empty() && presence.unreachable.is_empty() {
-        let again = query_members(context, &cids).await?;
+    if has_unlisted || (!cids.is_empty() && presence.unreachable.is_empty()) {
+        let again = query_members(context, &cids, has_unlisted).await?;
         slots.into_iter().zip(again.holders).for_each(|(slot, holders)| *slot = holders);
-        presence.unreachable = again.unreachable;
+        presence.unreachable.extend(again.unreachable);
     }
     Ok(presence)
 }
@@ -75,10 +86,14 @@ pub(crate) async fn probe<E: Env>(
 async fn query_members<E: Env>(
     context: &ObjectContext<E>,
     cids: &[Cid],
+    in_every_coding: bool,
 ) -> Result<Presence, Fault> {
     // The peer table is incomplete just after startup, which would make blocks look lost.
     let read = |state: &dyn Source| Ok((members(state)?, query::codings(state)?));
     let (members, mut codings) = context.meta.read(Freshness::Local, read).await?;
+    if in_every_coding {
+        codings = Coding::all().collect();
+    }
     codings.retain(|_| cids.iter().any(|cid| cid.codec() == Codec::Raw));
     let coded = codings.into_iter().map(StorageClass::Coded);
     let forms = [StorageClass::Replicated].into_iter().chain(coded);
@@ -88,25 +103,27 @@ async fn query_members<E: Env>(
         return Err(Fault::new(Kind::Unavailable, "this peer is still joining the cluster"));
     }
     let requests = members.into_iter().map(|member| {
-        let (context, forms) = (context.clone(), forms.clone());
+        let (context, keys) = (context.clone(), forms.concat());
+        let parts = Vec::from_iter(keys.chunks(HAS_CIDS_MAX).map(<[Cid]>::to_vec));
         async move {
-            let requests = forms.into_iter().map(|keys| held_by(&context, member.peer, keys));
-            (join_all(requests).await.into_iter().collect::<Option<Vec<_>>>(), member)
+            let requests = parts.into_iter().map(|keys| held_by(&context, member.peer, keys));
+            let held: Vec<_> = stream::iter(requests).buffered(MEMBER_REQUESTS_MAX).collect().await;
+            (held.into_iter().collect::<Option<Vec<_>>>().map(|parts| parts.concat()), member)
         }
     });
     let mut responses = stream::iter(requests.collect::<Vec<_>>()).buffered(FANOUT_MAX);
     let mut presence =
         Presence { holders: vec![Holders::default(); cids.len()], unreachable: BTreeSet::new() };
     while let Some((held, member)) = responses.next().await {
-        let Some(held) = held.filter(|all| all.iter().all(|held| held.len() == cids.len())) else {
+        let Some(held) = held.filter(|held| held.len() == forms.len() * cids.len()) else {
             presence.unreachable.insert(member.name.to_string());
             continue;
         };
-        for (keys, held) in forms.iter().zip(held) {
+        for (keys, held) in forms.iter().zip(held.chunks(cids.len().max(1))) {
             let blocks = presence.holders.iter_mut().zip(keys).zip(held);
-            for ((holders, key), _) in blocks.filter(|(_, is_held)| *is_held) {
+            for ((holders, key), _) in blocks.filter(|(_, is_held)| **is_held) {
                 match key.class().coding() {
-                    Some(coding) => *holders.fragments.entry(coding).or_default() += 1,
+                    Some(coding) => holders.fragments.entry(coding).or_default().push(member.peer),
                     // An interior node has the same key in every class.
                     None if holders.replicas.contains(&member.peer) => {}
                     None => holders.replicas.push(member.peer),

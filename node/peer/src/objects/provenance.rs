@@ -232,7 +232,7 @@ fn plan<E: Env>(
 }
 
 /// Returns the blocks that one of `owners` references on `peer`.
-async fn referenced<E: Env>(
+pub(crate) async fn referenced<E: Env>(
     context: &ObjectContext<E>,
     peer: PeerId,
     cids: &[Cid],

@@ -8,7 +8,7 @@ use protocol::fault_injection::Bugs;
 use protocol::repair::ClientLatency;
 use protocol::{Instant, PeerId};
 
-use super::{GcMetrics, RecoveryGate, ScanMetrics};
+use super::{ConversionSpace, GcMetrics, RecoveryGate, ScanMetrics};
 use crate::cluster::ClusterContext;
 use crate::env::Env;
 use crate::meta::Meta;
@@ -36,6 +36,7 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) scan_metrics: ScanMetrics,
     pub(crate) bugs: Bugs,
     pub(crate) recovery: Arc<RecoveryGate>,
+    pub(crate) conversion_space: ConversionSpace,
     /// Peers that reported a full disk, and when each report expires.
     pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
 }

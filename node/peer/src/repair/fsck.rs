@@ -6,7 +6,8 @@ use protocol::metadata::query::{self, ContentCursor, ContentName, NamedContent};
 use protocol::metadata::{BucketName, Source};
 use protocol::{Fault, Kind};
 
-use super::survey::{DagFindings, Survey};
+use super::healed::survey_and_reference;
+use super::survey::DagFindings;
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::objects::ObjectContext;
@@ -14,8 +15,8 @@ use crate::objects::ObjectContext;
 /// Content size at which a page ends: about 16,000 blocks, so that a client sees progress.
 const PAGE_BYTES_MAX: u64 = 16 << 30;
 
-/// Checks up to `limit` entries after the cursor, and updates this peer's record of lost content.
-/// Deleted objects are skipped.
+/// Checks up to `limit` entries after the cursor, records their losses, and restores their
+/// references to healed blocks. Deleted objects are skipped.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if the bucket does not exist, or [`Kind::Unavailable`] without a quorum.
@@ -41,11 +42,10 @@ pub(crate) async fn fsck<E: Env>(
         Ok(Ok((page, roots, copies)))
     };
     let (page, roots, copies) = context.meta.read(Freshness::Latest, read).await??;
-    let mut survey = Survey::new(context, &roots, copies);
-    while !survey.step().await?.is_empty() {}
+    let uploads: Vec<_> = page.entries.iter().map(|entry| entry.upload).collect();
+    let survey = Box::pin(survey_and_reference(context, &uploads, &roots, copies)).await?;
 
     // The blocks of an upload that was purged during the survey were freed, not lost.
-    let uploads: Vec<_> = page.entries.iter().map(|entry| entry.upload).collect();
     let read = move |state: &dyn Source| {
         let exists = |id: &_| Ok(query::committed_upload(state, *id)?.is_some());
         uploads.iter().map(exists).collect::<Result<Vec<bool>, _>>()
@@ -56,7 +56,7 @@ pub(crate) async fn fsck<E: Env>(
     for ((entry, findings), exists) in page.entries.into_iter().zip(survey.findings).zip(exists) {
         match findings.lost_block {
             Some(block) if exists => context.state.lost.record(entry.root, block),
-            None if findings.unavailable == 0 => context.state.lost.clear(&entry.root),
+            None if exists && findings.unreferenced > 0 => context.state.lost.request_search(),
             Some(_) | None => {}
         }
         let state = findings.state().filter(|_| exists);
@@ -82,7 +82,7 @@ fn problem(state: FsckState, entry: NamedContent, findings: &DagFindings) -> Fsc
         size: entry.size,
         lost_blocks: findings.lost,
         unavailable_blocks: findings.unavailable,
-        under_replicated_blocks: findings.under_replicated,
+        under_replicated_blocks: findings.under_replicated.max(findings.unreferenced),
     };
     match entry.name {
         ContentName::Pin(user) => FsckProblem { pinned_by: Some(user.to_string()), ..problem },

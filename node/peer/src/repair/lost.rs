@@ -1,8 +1,8 @@
 //! Maintains this peer's record of lost content.
 //!
-//! The record is saved in the block index. A root is cleared once its lost block is stored again or
-//! no live pin or object version has it. This task also decides whether the roots that failed reads
-//! could only suspect are lost.
+//! The record is saved in the block index. A root is cleared once its blocks are stored again and all
+//! its uploads reference them, or once no live pin or object version has it. This task also decides
+//! whether the roots that failed reads could only suspect are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use protocol::metadata::{Source, query};
 use protocol::{Cid, Fault};
 use tracing::{debug, warn};
 
-use super::RepairContext;
+use super::{RepairContext, loss_search};
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
@@ -32,6 +32,9 @@ pub(crate) async fn track_lost_content<E: Env>(context: RepairContext<E>) {
         BTreeMap::new()
     });
     saved.iter().for_each(|(root, block)| lost.record(*root, *block));
+    if saved.len() == LOST_ROOTS_MAX {
+        lost.request_search();
+    }
     loop {
         let entries = lost.entries();
         if entries != saved {
@@ -66,11 +69,15 @@ async fn recheck<E: Env>(
     all.extend(entries);
     let found = find_roots(&context.objects, &all.keys().copied().collect()).await?;
     let (roots, blocks): (Vec<Cid>, Vec<Cid>) = all.into_iter().unzip();
+    let mut healed = BTreeSet::new();
     for (roots, blocks) in roots.chunks(HAS_CIDS_MAX).zip(blocks.chunks(HAS_CIDS_MAX)) {
         let presence = probe(&context.objects, blocks).await?;
         for ((root, block), holders) in roots.iter().zip(blocks).zip(&presence.holders) {
             let is_missing = !holders.can_read() && found.get(root) == Some(&true);
             match (is_missing, entries.contains_key(root)) {
+                (false, _) if holders.can_read() && found.contains_key(root) => {
+                    healed.insert(*root);
+                }
                 (false, true) => lost.clear(root),
                 (true, false) if presence.unreachable.is_empty() => lost.record(*root, *block),
                 // The block may have been restored on a member that did not respond.
@@ -78,6 +85,11 @@ async fn recheck<E: Env>(
                 (true, true) | (false, false) => {}
             }
         }
+    }
+    if !healed.is_empty() {
+        let result = loss_search::search(context, Some(&healed)).await?;
+        healed.retain(|root| !result.lost.contains_key(root) && !result.undecided.contains(root));
+        healed.iter().for_each(|root| lost.clear(root));
     }
     Ok(())
 }

@@ -13,11 +13,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::fault_injection::Bug;
-use protocol::metadata::{Source, query};
+use protocol::limits::LIST_ROWS_MAX;
+use protocol::metadata::query::{self, ContentName, NamedContent};
+use protocol::metadata::{Source, SourceError};
 use protocol::{Fault, Kind};
 use tracing::{info, warn};
 
-use super::references::{LOST_NODE, reference_all, retry_pause};
+use super::references::{LOST_NODE, Walk, reference_all, retry_pause};
 use super::{Heal, RepairContext, gc};
 use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
 use crate::meta::Freshness;
@@ -28,7 +30,7 @@ const RESTORED: &[u8] = b"references";
 
 /// Why a peer neither frees nor hands over its blocks.
 pub(super) const PENDING: &str = "block references are still being restored after a recovery; if \
-    this lasts, run `shoal fsck`, then upload the lost objects again or delete them";
+    this lasts, run `shoal fsck`, then upload the lost objects again or run `shoal fsck --delete-lost`";
 
 /// What this peer may do with its blocks in a cluster that has been through a recovery.
 #[derive(Debug, Default)]
@@ -106,7 +108,7 @@ async fn attempt<E: Env>(
             if !is_paused {
                 record_live(&context.objects, &walk.lost).await?;
             }
-            match (walk.has_lost_node, is_paused) {
+            match (needs_unknown_blocks(context, walk).await?, is_paused) {
                 (true, true) => return Ok(false),
                 (true, false) => return Err(Fault::new(Kind::Unavailable, LOST_NODE)),
                 (false, _) => *cost = Duration::ZERO,
@@ -122,11 +124,54 @@ async fn attempt<E: Env>(
         batch.put(Map::RaftState, RESTORED, Bytes::new());
         env.disk().write(batch, Durability::Synced).await.map_err(failed)?;
         info!("block references restored after the recovery");
+        // A walk records only some losses, and a peer without blocks does not walk.
+        if context.meta.status().is_leader {
+            context.objects.state.lost.request_search();
+        }
     }
     gate.open();
     // Collection ignored every dead owner until now.
     gc::sweep(context).await?;
     Ok(true)
+}
+
+/// Returns whether content that someone still wants has lost a node that lists its blocks.
+async fn needs_unknown_blocks<E: Env>(
+    context: &RepairContext<E>,
+    walk: Walk,
+) -> Result<bool, Fault> {
+    let Some(roots) = walk.incomplete.filter(|_| walk.has_lost_node) else {
+        return Ok(walk.has_lost_node);
+    };
+    let mut cursor = None;
+    loop {
+        let roots = roots.clone();
+        let read = move |state: &dyn Source| {
+            let page = query::contents(state, None, cursor.as_ref(), (LIST_ROWS_MAX, u64::MAX))?;
+            for entry in page.entries.iter().filter(|entry| roots.contains(&entry.root)) {
+                if !entry.is_deleted && !is_deleted_since_recovery(state, entry)? {
+                    return Ok((true, None));
+                }
+            }
+            Ok((false, page.next))
+        };
+        match context.meta.read(Freshness::Local, read).await? {
+            (is_wanted, None) => return Ok(is_wanted),
+            (_, next) => cursor = next,
+        }
+    }
+}
+
+/// Deleting a lost object gives it up, even if a trash period, versioning or an object lock keeps its
+/// versions listed.
+fn is_deleted_since_recovery(
+    state: &dyn Source,
+    entry: &NamedContent,
+) -> Result<bool, SourceError> {
+    let ContentName::Version { name, current: None, .. } = &entry.name else { return Ok(false) };
+    let marker = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
+    let recovery = query::recovery(state)?;
+    Ok(marker.zip(recovery).is_some_and(|(marker, recovery)| marker.modified >= recovery.at))
 }
 
 fn failed(error: DiskError) -> Fault {

@@ -40,7 +40,7 @@ const WRITES_MAX: usize = 64;
 
 /// Why blocks are kept although no known DAG contains them.
 pub(super) const LOST_NODE: &str = "an object has lost the node that lists its blocks; run \
-    `shoal fsck`, then upload the lost objects again or delete them";
+    `shoal fsck`, then upload the lost objects again or run `shoal fsck --delete-lost`";
 
 /// Returns the pause before another attempt, given how long the failed one walked.
 pub(super) fn retry_pause(cost: Duration) -> Duration {
@@ -118,6 +118,8 @@ pub(super) struct Walk {
     /// Whether a pin or an object that is not deleted has lost an interior node, so that the
     /// blocks below it are unknown.
     pub(super) has_lost_node: bool,
+    /// The roots that have lost an interior node, or `None` if there are too many to list.
+    pub(super) incomplete: Option<BTreeSet<Cid>>,
 }
 
 /// References the local blocks of all committed content, in every form that it may need.
@@ -158,7 +160,8 @@ pub(super) async fn reference_all<E: Env>(context: &RepairContext<E>) -> Result<
     }
     let incomplete = find_roots(&context.objects, &losses.incomplete).await?;
     let has_lost_node = losses.has_more || incomplete.values().any(|is_live| *is_live);
-    Ok(Walk { lost: losses.blocks, has_lost_node })
+    let incomplete = (!losses.has_more).then_some(losses.incomplete);
+    Ok(Walk { lost: losses.blocks, has_lost_node, incomplete })
 }
 
 /// What a walk found missing, for at most [`LOST_ROOTS_MAX`] roots.
@@ -224,13 +227,14 @@ async fn reference<E: Env>(
         let writes: Vec<_> = owned.into_iter().map(write).collect();
         let mut writes = stream::iter(writes).buffered(WRITES_MAX);
         while writes.next().await.transpose()?.is_some() {}
-        leaves.record_unexpected(context).await?;
+        leaves.record_unexpected(&context.objects).await?;
     }
     for (root, findings) in roots.iter().map(|roots| roots.root).zip(survey.findings) {
         match findings.unread_node {
             Some(FsckState::Unavailable) => {
                 let detail = format!(
-                    "cannot list the blocks of {root}; start or remove the offline members"
+                    "cannot list the blocks of {root}; start the offline members, or remove those that \
+                     are lost for good"
                 );
                 return Err(Fault::new(Kind::Unavailable, detail));
             }

@@ -20,6 +20,8 @@ pub(super) struct DagFindings {
     pub(super) lost: u64,
     pub(super) unavailable: u64,
     pub(super) under_replicated: u64,
+    /// Readable blocks that only other uploads keep. `healed` counts them.
+    pub(super) unreferenced: u64,
     /// One of the lost blocks of the DAG. A lost part list leaves the content readable.
     pub(super) lost_block: Option<Cid>,
     /// The worst state of an interior node that could not be read, and so hides its descendants.
@@ -32,7 +34,7 @@ impl DagFindings {
         let counts = [
             (FsckState::Lost, self.lost),
             (FsckState::Unavailable, self.unavailable),
-            (FsckState::UnderReplicated, self.under_replicated),
+            (FsckState::UnderReplicated, self.under_replicated + self.unreferenced),
         ];
         counts.into_iter().find(|(_, count)| *count > 0).map(|(state, _)| state)
     }
@@ -54,6 +56,12 @@ impl DagFindings {
     }
 }
 
+/// A block and the members that store it.
+pub(super) struct LocatedBlock {
+    pub(super) block: DagBlock,
+    pub(super) holders: Holders,
+}
+
 /// A survey in progress.
 pub(super) struct Survey<'a, E: Env> {
     context: &'a ObjectContext<E>,
@@ -62,6 +70,8 @@ pub(super) struct Survey<'a, E: Env> {
     copies: usize,
     /// One entry per root.
     pub(super) findings: Vec<DagFindings>,
+    /// The blocks of the last batch that the members can supply.
+    pub(super) readable: Vec<LocatedBlock>,
     /// Names of the members that failed to respond at least once.
     pub(super) unreachable: BTreeSet<String>,
 }
@@ -75,7 +85,15 @@ impl<'a, E: Env> Survey<'a, E> {
     ) -> Self {
         let findings = vec![DagFindings::default(); roots.len()];
         let walk = DagWalk::of_contents(roots);
-        Self { context, roots, walk, copies, findings, unreachable: BTreeSet::new() }
+        Self {
+            context,
+            roots,
+            walk,
+            copies,
+            findings,
+            readable: Vec::new(),
+            unreachable: BTreeSet::new(),
+        }
     }
 
     /// Checks the next batch of blocks and returns it. An empty batch ends the survey.
@@ -83,6 +101,7 @@ impl<'a, E: Env> Survey<'a, E> {
     /// # Errors
     /// Fails if the local metadata cannot be read or a node is malformed.
     pub(super) async fn step(&mut self) -> Result<Vec<DagBlock>, Fault> {
+        self.readable.clear();
         let batch = self.walk.next_batch();
         if batch.is_empty() {
             return Ok(batch);
@@ -102,8 +121,9 @@ impl<'a, E: Env> Survey<'a, E> {
             }
             findings.under_replicated += u64::from(!holders.is_complete(self.copies));
             if block.is_node() {
-                reads.push(read_node(self.context, block, holders.replicas));
+                reads.push(read_node(self.context, block, holders.replicas.clone()));
             }
+            self.readable.push(LocatedBlock { block, holders });
         }
         self.unreachable.extend(presence.unreachable);
         for (node, bytes) in join_all(reads).await {

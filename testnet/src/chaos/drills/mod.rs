@@ -2,5 +2,6 @@
 
 pub(super) mod disaster;
 pub(super) mod encryption;
+pub(super) mod lost_objects;
 pub(super) mod reconfigure;
 mod site;

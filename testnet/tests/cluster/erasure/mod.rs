@@ -1,9 +1,11 @@
 //! Erasure coding on simulated clusters: directed tests, and the seeded `erasure` scenario.
 
 mod conversion;
+mod healing;
 mod reads;
 mod repair;
 mod scenario;
+mod space;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -53,7 +53,8 @@ pub(crate) async fn claim_on_holders<E: Env>(
     Ok(try_join_all(claims).await?.concat())
 }
 
-async fn claim<E: Env>(
+/// Like [`claim_on_holders`], on one peer.
+pub(crate) async fn claim<E: Env>(
     context: &ObjectContext<E>,
     peer: PeerId,
     owner: OwnerId,

@@ -9,10 +9,10 @@ mod share;
 
 use bytes::Bytes;
 use protocol::erasure::{Coding, Fragment, Point};
-use protocol::metadata::query;
+use protocol::metadata::{Source, query};
 use protocol::{Cid, Fault, Kind, PeerId};
 
-pub(crate) use claim::{claim_on_holders, require_holders};
+pub(crate) use claim::{claim, claim_on_holders, require_holders};
 pub(crate) use metrics::CodingMetrics;
 pub(crate) use read::{Reader, decode, decode_any};
 pub(super) use share::{SharedLeaves, share_leaves};
@@ -24,6 +24,14 @@ use crate::meta::Freshness;
 /// Returns the codings that the local metadata lists as in use.
 pub(crate) async fn codings<E: Env>(context: &ObjectContext<E>) -> Result<Vec<Coding>, Fault> {
     context.meta.read(Freshness::Local, query::codings).await
+}
+
+/// Returns whether members may hold fragments in codings that the metadata does not list. That is so
+/// from a recovery until garbage collection resumes.
+pub(super) async fn may_have_unlisted<E: Env>(context: &ObjectContext<E>) -> Result<bool, Fault> {
+    let read =
+        |state: &dyn Source| Ok(query::gc_paused(state)? && query::recovery(state)?.is_some());
+    context.meta.read(Freshness::Local, read).await
 }
 
 /// Computes the fragment that `holder` stores under `key`, from the verified block.

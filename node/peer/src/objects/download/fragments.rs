@@ -15,7 +15,7 @@ use protocol::{Cid, Codec, PeerId};
 use super::{DownloadTask, Event};
 use crate::env::Env;
 use crate::objects::coded::{self, Reader};
-use crate::objects::{ObjectContext, replica};
+use crate::objects::{ObjectContext, presence, replica};
 
 /// What one download knows about coded leaves.
 #[derive(Debug, Default)]
@@ -46,14 +46,20 @@ pub(super) async fn likely<E: Env>(
     if peer == view.own() && !view.assigned(&cid).contains(&peer) {
         return None;
     }
-    let mut codings = coded::codings(context).await.ok().filter(|all| !all.is_empty())?;
+    let mut codings = coded::codings(context).await.ok()?;
+    if coded::may_have_unlisted(context).await.ok()? {
+        let holders = presence::probe(context, &[cid]).await.ok()?.holders.pop()?;
+        for (key, _) in holders.readable_forms(cid) {
+            codings.extend(key.class().coding().filter(|coding| !codings.contains(coding)));
+        }
+    }
     if codings.len() > 1 {
         let keys = codings.iter().map(|coding| cid.in_class(StorageClass::Coded(*coding)));
         let held = replica::has_each(context, keys.collect(), peer, Class::Control).await;
         let first = held.unwrap_or_default().iter().take(codings.len()).position(|held| *held);
         codings.swap(0, first.unwrap_or(0));
     }
-    Some(codings)
+    (!codings.is_empty()).then_some(codings)
 }
 
 impl<E: Env> DownloadTask<E> {

@@ -13,7 +13,7 @@ use protocol::{Cid, Fault, OwnerId};
 use super::COMMIT_TIMEOUT;
 use crate::env::Env;
 use crate::meta::Freshness;
-use crate::repair::RepairContext;
+use crate::objects::ObjectContext;
 
 /// The large leaves that a walk found in the local store, by upload.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl LocalLeaves {
     /// Commits what the metadata does not know yet.
     pub(crate) async fn record_unexpected<E: Env>(
         self,
-        context: &RepairContext<E>,
+        context: &ObjectContext<E>,
     ) -> Result<(), Fault> {
         if self.0.is_empty() {
             return Ok(());

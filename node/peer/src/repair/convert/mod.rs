@@ -4,6 +4,7 @@
 //! are copied or coded by ordinary repair jobs, within the repair budget.
 
 mod forms;
+mod space;
 mod version;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,11 +13,12 @@ use std::time::Duration;
 
 use protocol::limits::REPAIRS_IN_FLIGHT_MAX;
 use protocol::metadata::{BucketName, ObjectKey, PendingVersion, Source, query};
-use protocol::{Fault, Instant};
+use protocol::{Fault, Instant, Kind};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::{debug, warn};
 
 pub(super) use forms::LocalLeaves;
+pub(crate) use space::{ConversionSpace, conversion_shortage};
 
 use super::RepairContext;
 use crate::env::Env;
@@ -70,6 +72,8 @@ struct Converter<E: Env> {
     /// The size and start time of each running conversion.
     running: BTreeMap<VersionId, (u64, Instant)>,
     delayed: BTreeMap<VersionId, Instant>,
+    /// The version whose lack of space is reported, and whether this sweep has found it pending.
+    short_of_space: Option<(VersionId, bool)>,
     failures: u32,
     /// When the next page may be read or the next conversion may start.
     resume_at: Instant,
@@ -88,6 +92,7 @@ pub(crate) async fn run_conversions<E: Env>(context: RepairContext<E>) {
         queue: VecDeque::new(),
         running: BTreeMap::new(),
         delayed: BTreeMap::new(),
+        short_of_space: None,
         failures: 0,
         resume_at: env.now(),
         warn_at: env.now(),
@@ -142,6 +147,12 @@ impl<E: Env> Converter<E> {
             debug!(err = %fault, "cannot list the versions to convert");
             Vec::new()
         });
+        if let Some((id, is_pending)) = &mut self.short_of_space {
+            // An attempt that has run for long has found the space.
+            let started = self.running.get(id).map(|(_, started)| *started);
+            let has_space = started.is_some_and(|started| now.since(started) > RETRY_MIN);
+            *is_pending |= !has_space && page.iter().any(|pending| id_of(pending) == *id);
+        }
         self.cursor = page.last().cloned();
         if self.cursor.is_none() {
             self.end_sweep(now);
@@ -156,6 +167,9 @@ impl<E: Env> Converter<E> {
     }
 
     fn end_sweep(&mut self, now: Instant) {
+        if self.short_of_space.take_if(|(_, is_pending)| !std::mem::take(is_pending)).is_some() {
+            self.context.conversion_space.set_waiting_for(None);
+        }
         self.cursor = None;
         self.resume_at = now.after(POLL_INTERVAL);
     }
@@ -176,6 +190,11 @@ impl<E: Env> Converter<E> {
             Err(fault) => fault,
         };
         metrics.conversion_failures.inc();
+        if fault.kind == Kind::Full {
+            self.short_of_space = Some((id.clone(), true));
+            let shortage = format!("free space: {}", fault.detail);
+            self.context.conversion_space.set_waiting_for(Some(shortage));
+        }
         self.failures = self.failures.saturating_add(1);
         if self.delayed.len() < DELAYED_MAX {
             self.delayed.insert(id, now.after((took * RETRY_FACTOR).clamp(RETRY_MIN, RETRY_MAX)));

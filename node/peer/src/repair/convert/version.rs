@@ -2,7 +2,7 @@
 //! uploads. Garbage collection then frees what only the old one referenced.
 //!
 //! The swap follows only after every assigned peer has confirmed a durable reference to every block.
-//! An attempt that fails leaves an uncommitted upload, which is collected like any other.
+//! An attempt that fails ends its upload, which frees what it stored.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,9 +19,12 @@ use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
 use tokio::sync::Semaphore;
 
 use super::COMMIT_TIMEOUT;
+use super::space::{Demand, Reservation};
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::objects::coded::{claim_on_holders, require_holders};
+use crate::objects::end_upload;
+use crate::objects::replica::has_each;
 use crate::repair::RepairContext;
 use crate::repair::jobs::read_block;
 
@@ -69,32 +72,15 @@ async fn attempt<E: Env>(
     pending: &PendingVersion,
     conversion: Conversion,
 ) -> Result<bool, Fault> {
-    let mut walk = DagWalk::of_contents(&[conversion.roots]);
-    let first = next_batch(context, &mut walk, &conversion, pending.size).await?;
-    // While a holder is offline, do not even open an upload.
-    require_holders(&context.objects, first.keys().copied())?;
+    // While a holder is offline or lacks space, do not even open an upload.
+    let demand = demand_of(context, &conversion, pending.size).await?;
+    let space = Reservation::new(context, demand).await?;
     let upload = context.objects.sessions.begin().await?;
-    for part in parts(first) {
-        store(context, jobs, upload.owner(), &part).await?;
-    }
-    loop {
-        let batch = next_batch(context, &mut walk, &conversion, pending.size).await?;
-        if batch.is_empty() {
-            break;
-        }
-        for part in parts(batch) {
-            let give_up_at = context.env.now().after(RETRY_FOR);
-            loop {
-                if conversion_of(context, pending).await? != Some(conversion) {
-                    return Ok(false);
-                }
-                match store(context, jobs, upload.owner(), &part).await {
-                    Ok(()) => break,
-                    Err(fault) if context.env.now() >= give_up_at => return Err(fault),
-                    Err(_) => context.env.sleep_until(context.env.now().after(RETRY_PAUSE)).await,
-                }
-            }
-        }
+    let stored = store_all(context, jobs, pending, conversion, upload.owner(), space).await;
+    if stored != Ok(true) {
+        // Otherwise the partial copy keeps its space until the session closes.
+        end_upload(&context.objects, Actor::System, upload.owner()).await.ok();
+        return stored;
     }
     let op = Op::Class(ClassOp::Convert {
         name: pending.name.clone(),
@@ -105,6 +91,80 @@ async fn attempt<E: Env>(
     });
     context.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await?;
     Ok(true)
+}
+
+/// Returns the bytes that each holder lacks of the new form.
+async fn demand_of<E: Env>(
+    context: &RepairContext<E>,
+    conversion: &Conversion,
+    size: u64,
+) -> Result<Demand, Fault> {
+    let mut walk = DagWalk::of_contents(&[conversion.roots]);
+    let mut demand = Demand::new();
+    loop {
+        let batch = next_batch(context, &mut walk, conversion, size).await?;
+        if batch.is_empty() {
+            return Ok(demand);
+        }
+        for part in parts(batch) {
+            let assigned = require_holders(&context.objects, part.keys().copied())?;
+            let ask = |(peer, keys)| has_each(&context.objects, keys, peer, Class::Background);
+            let responses = try_join_all(assigned.clone().into_iter().map(ask)).await?;
+            for ((peer, keys), held) in assigned.into_iter().zip(responses) {
+                for (key, _) in keys.into_iter().zip(held).filter(|(_, is_held)| !is_held) {
+                    *demand.entry(peer).or_default() += stored_bytes(key, part[&key]);
+                }
+            }
+        }
+    }
+}
+
+/// Stores the new form for `owner`. Returns false if the version changed in the meantime.
+async fn store_all<E: Env>(
+    context: &RepairContext<E>,
+    jobs: &Semaphore,
+    pending: &PendingVersion,
+    conversion: Conversion,
+    owner: OwnerId,
+    mut space: Reservation<'_, E>,
+) -> Result<bool, Fault> {
+    let mut walk = DagWalk::of_contents(&[conversion.roots]);
+    let mut is_first = true;
+    loop {
+        let batch = next_batch(context, &mut walk, &conversion, pending.size).await?;
+        if batch.is_empty() {
+            return Ok(true);
+        }
+        for part in parts(batch) {
+            if std::mem::take(&mut is_first) {
+                store(context, jobs, owner, &part, &mut space).await?;
+                continue;
+            }
+            let give_up_at = context.env.now().after(RETRY_FOR);
+            loop {
+                if conversion_of(context, pending).await? != Some(conversion) {
+                    return Ok(false);
+                }
+                let stored = async {
+                    space.confirm().await?;
+                    store(context, jobs, owner, &part, &mut space).await
+                };
+                match stored.await {
+                    Ok(()) => break,
+                    // Waiting for space would keep from uploads what the earlier batches took.
+                    Err(fault) if fault.kind == Kind::Full => return Err(fault),
+                    Err(fault) if context.env.now() >= give_up_at => return Err(fault),
+                    Err(_) => context.env.sleep_until(context.env.now().after(RETRY_PAUSE)).await,
+                }
+            }
+        }
+    }
+}
+
+/// Returns the size of the replica or fragment `key` of a block.
+fn stored_bytes(key: Cid, block_bytes: u64) -> u64 {
+    let needed = key.class().coding().map_or(1, |coding| coding.needed() as u64);
+    block_bytes.min(protocol::limits::BLOCK_BYTES_MAX.into()) / needed
 }
 
 async fn conversion_of<E: Env>(
@@ -168,6 +228,7 @@ async fn store<E: Env>(
     jobs: &Semaphore,
     owner: OwnerId,
     batch: &Batch,
+    space: &mut Reservation<'_, E>,
 ) -> Result<(), Fault> {
     for round in 0..=JOB_ROUNDS_MAX {
         let keys = batch.keys().copied().collect();
@@ -185,7 +246,10 @@ async fn store<E: Env>(
         // The jobs of one block then run together, and read it from memory.
         missing.sort_unstable();
         let copy = |(key, target)| run_job(context, jobs, owner, (key, batch[&key]), target);
-        try_join_all(missing.into_iter().map(copy)).await?;
+        try_join_all(missing.clone().into_iter().map(copy)).await?;
+        for (key, peer) in missing {
+            space.release(peer, stored_bytes(key, batch[&key]));
+        }
     }
     Err(Fault::new(Kind::Unavailable, "peers still lack blocks that were sent to them"))
 }
@@ -198,8 +262,7 @@ async fn run_job<E: Env>(
     target: PeerId,
 ) -> Result<(), Fault> {
     let _permit = jobs.acquire().await;
-    let needed = key.class().coding().map_or(1, |coding| coding.needed() as u64);
-    let bytes = block_bytes.min(protocol::limits::BLOCK_BYTES_MAX.into()) / needed;
+    let bytes = stored_bytes(key, block_bytes);
     let sources = context.peers.view().assigned(&key.block());
     // A target that has a replica codes it from its own disk, so nothing crosses the network.
     let holder = (key.is_fragment() && sources.contains(&target)).then_some(target);

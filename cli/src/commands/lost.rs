@@ -1,0 +1,78 @@
+//! `shoal fsck --delete-lost`: removes the versions and pins whose data is lost.
+//!
+//! `shoal rm` is not enough for that, because a trash period or versioning keeps the lost version.
+
+use protocol::api::{FsckProblem, FsckState, Object};
+use protocol::{Fault, Kind};
+use reqwest::Method;
+use tokio::time::timeout;
+
+use crate::args::target::Name;
+use crate::client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
+use crate::client::request::ApiRequest;
+use crate::output;
+
+/// Removes the lost ones among `problems`, and returns how many. A refusal, such as for an object
+/// lock, is printed and does not stop the others.
+pub(super) async fn remove(endpoints: &Endpoints, problems: &[FsckProblem]) -> Result<u64, Fault> {
+    let mut removed = 0;
+    // Older versions go first, so that a lost one does not become current.
+    for problem in problems.iter().rev().filter(|problem| problem.state == FsckState::Lost) {
+        match remove_one(endpoints, problem).await {
+            Ok(()) => removed += 1,
+            // Removing a pin also removes the other users' pins of the same content.
+            Err(fault) if fault.kind == Kind::NotFound => removed += 1,
+            Err(fault) if fault.kind == Kind::Unavailable => return Err(fault),
+            Err(fault) => output::fault(&fault),
+        }
+    }
+    Ok(removed)
+}
+
+async fn remove_one(endpoints: &Endpoints, problem: &FsckProblem) -> Result<(), Fault> {
+    let FsckProblem { bucket: Some(bucket), key: Some(key), version: Some(version), .. } = problem
+    else {
+        let path = format!("content/{}", problem.cid);
+        let request = ApiRequest::write(Method::DELETE, path, format!("remove {}", problem.cid));
+        return request.execute(endpoints).await;
+    };
+    let name = Name::new(bucket, key).map_err(|reason| Fault::new(Kind::Invalid, reason))?;
+    let operation = format!("remove version {version} of {name}");
+    // A multipart object that has lost only its part list still has all its bytes.
+    if problem.lost_blocks == 1 && is_readable(endpoints, &name, version).await? {
+        let detail = format!(
+            "version {version} of {name} can still be read, so it was kept; download it and upload \
+             it again, then remove it with `shoal rm --version`"
+        );
+        return Err(Fault::new(Kind::Conflict, detail));
+    }
+    let request = ApiRequest::write(Method::DELETE, name.path("objects"), operation);
+    request.parameter("version", version).execute(endpoints).await?;
+    let current = ApiRequest::object_metadata(&name, None);
+    if problem.current && current.send::<Object>(endpoints).await.is_ok() {
+        output::warning(&format!("{name} has gone back to an older version"));
+    }
+    Ok(())
+}
+
+/// Reads a version to its end, and discards the bytes.
+async fn is_readable(endpoints: &Endpoints, name: &Name, version: &str) -> Result<bool, Fault> {
+    let request = ApiRequest::get(name.path("objects"), format!("read {name}"));
+    let request = request.parameter("version", version);
+    let read = endpoints.with_failover(Routing::InOrder, async |peer| {
+        let mut response = request.send_to(endpoints, peer).await?;
+        loop {
+            match timeout(IDLE_TIMEOUT, response.chunk()).await {
+                Ok(Ok(Some(_))) => {}
+                Ok(Ok(None)) => return Ok(true),
+                // A peer that meets a lost block in the middle of a response closes the connection.
+                Ok(Err(_)) => return Ok(false),
+                Err(_) => return Err(peer.connection_error(&request.operation, &"it stalled")),
+            }
+        }
+    });
+    match read.await {
+        Err(fault) if matches!(fault.kind, Kind::Unavailable | Kind::Busy) => Err(fault),
+        read => Ok(read.unwrap_or(false)),
+    }
+}
