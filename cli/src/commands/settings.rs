@@ -37,12 +37,23 @@ pub(crate) async fn config(
 ) -> Result<(), Failure> {
     // First, because it is the part that the cluster is most likely to refuse.
     let encryption = encryption(endpoints, require_encryption).await?;
+    let replicas_before = match change.replicas {
+        Some(_) => Some(send(endpoints, &read()).await?.replicas),
+        None => None,
+    };
     let request = if *change == SetClusterSettings::default() {
         read()
     } else {
         ApiRequest::write(Method::PATCH, "cluster/settings", "change the settings").json(change)
     };
     let settings = send(endpoints, &request).await?;
+    if let Some(before) = replicas_before.filter(|before| *before > settings.replicas) {
+        output::warning(&format!(
+            "warning: existing data goes from {before} copies to {}, and peers will delete the \
+             others; to undo this, run `shoal cluster config --replicas {before}`",
+            settings.replicas
+        ));
+    }
     if usize::from(settings.replicas) > settings.members.len() && change.replicas.is_some() {
         output::warning(&format!(
             "warning: blocks get only {} replicas until more peers join",

@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: Members of cluster {{ $labels.cluster }} cannot reach a peer
-          description: Find it with `shoal cluster status`, then restart or remove it.
+          description: Find it with `shoal cluster status`, then restart it. Removing it gives up its copies.
 
       - alert: ShoalDiskFailed
         expr: shoal_blocks_dir_up{job="shoal"} == 0
@@ -95,7 +95,7 @@ groups:
           severity: warning
         annotations:
           summary: Cluster {{ $labels.cluster }} has too few peers or zones for a storage class in use
-          description: Run `shoal doctor` for the requirement, then add a peer or choose another class.
+          description: Run `shoal doctor` for the requirement, then add a peer or choose another class, which may tolerate fewer losses.
 
       - alert: ShoalConversionStuck
         expr: >-

@@ -100,7 +100,7 @@ tests:
           - exp_labels: { severity: warning, cluster: a }
             exp_annotations:
               summary: Cluster a has too few peers or zones for a storage class in use
-              description: Run `shoal doctor` for the requirement, then add a peer or choose another class.
+              description: Run `shoal doctor` for the requirement, then add a peer or choose another class, which may tolerate fewer losses.
       - { eval_time: 11m, alertname: ShoalClassUnmet, exp_alerts: [] }
 
   - name: a conversion waits in cluster a and keeps failing in b, while c has a long one that failed once
@@ -170,7 +170,7 @@ tests:
           - exp_labels: { severity: warning, cluster: a }
             exp_annotations:
               summary: Members of cluster a cannot reach a peer
-              description: Find it with `shoal cluster status`, then restart or remove it.
+              description: Find it with `shoal cluster status`, then restart it. Removing it gives up its copies.
       - { eval_time: 8m, alertname: ShoalPeerDead, exp_alerts: [] }
 
   - name: a0 has 9% of its file system free and a1 has 11%

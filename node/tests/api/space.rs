@@ -115,7 +115,11 @@ async fn with_one_of_two_peers_offline_the_error_names_remedies_that_work() {
     b.signal(Signal::KILL);
     status_when(&a, "the remedy", |status| status.health.summary.contains("start b, or")).await;
     let detail = a.admin("PUT /api/v1/objects/box/a").body("x").expect(503).await.text("detail");
-    for part in ["peer b is offline", "upload --replicas 1", "config --replicas 1"] {
+    for part in [
+        "peer b is offline",
+        "upload --replicas 1",
+        "config --replicas 1` would also delete copies",
+    ] {
         assert!(detail.contains(part), "{detail}");
     }
     a.admin("PUT /api/v1/objects/box/a?replicas=1").body("x").expect(201).await;

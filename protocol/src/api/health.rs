@@ -222,7 +222,9 @@ fn write_remedy(peers: &[Peer], writable: u64) -> String {
     match writable {
         0 => format!("{start}add a peer with capacity"),
         _ => format!(
-            "{start}add a peer, or accept fewer replicas with `shoal cluster config --replicas {writable}`"
+            "{start}add a peer, or use `shoal upload --replicas {writable}`, which leaves that upload \
+             with fewer copies for now (`shoal cluster config --replicas {writable}` would also \
+             delete copies of all existing data)"
         ),
     }
 }
@@ -389,7 +391,7 @@ mod tests {
     fn a_missing_write_quorum_names_the_peer_and_the_alternatives() {
         let summary = assess(&cluster("Vl"), 2).summary;
         assert!(summary.contains("start a1, or add a peer"), "{summary}");
-        assert!(summary.contains("config --replicas 1"), "{summary}");
+        assert!(summary.contains("config --replicas 1` would also delete copies"), "{summary}");
     }
 
     #[test]

@@ -280,7 +280,7 @@ impl Upload {
         if known < quorum {
             let detail = format!(
                 "{} replicas need at least {quorum} peers with storage capacity, but the cluster has {known}; \
-                 add peers or lower the replica count",
+                 add peers, or request fewer replicas for this upload",
                 self.config.replicas.get()
             );
             return self.fail(Fault::new(Kind::Unavailable, detail), out);

@@ -28,7 +28,7 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
     } else if 2 * usable * u128::from(capacity.replicas) < u128::from(capacity.raw_bytes) {
         let raw = bytes(capacity.raw_bytes);
         let message = format!("{} Most of the peers' {raw} cannot be used.", capacity.summary);
-        check.report(Warning, message, &format!("{grow}, or lower the replication factor."));
+        check.report(Warning, message, &format!("{grow}, or lower the replication factor, which deletes copies of all existing data."));
     }
     check.or_pass(&capacity.summary)
 }

@@ -42,7 +42,7 @@ fn paused_gc(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("gc");
     if status.gc_paused {
         let message = "garbage collection is paused, so deleted data keeps its space";
-        check.report(Warning, message, "Check `shoal fsck`, then run `shoal gc --resume`.");
+        check.report(Warning, message, "Check `shoal fsck`, then run `shoal gc --resume`, which frees all blocks that no object needs.");
     }
     check.findings
 }
@@ -74,7 +74,7 @@ fn quorum(status: &Status) -> Vec<Finding> {
 fn reachability(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("reachability");
     if let Some(offline) = names(status, |member| !member.reachable && !member.peer.drained) {
-        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster remove PEER`, which needs quorum.";
+        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster remove PEER`, which needs quorum and gives up the copies on that peer.";
         check.report(Failure, format!("no response from {offline}"), remedy);
     }
     if let Some(drained) = names(status, |member| !member.reachable && member.peer.drained) {
@@ -103,7 +103,7 @@ fn replication(status: &Status) -> Vec<Finding> {
         check.report(
             Failure,
             "too few storage peers are online to accept writes",
-            "Start the offline peers, add a peer with capacity, or lower the replication factor with `shoal cluster config --replicas N`.",
+            "Start the offline peers, or add a peer with capacity. Meanwhile, `shoal upload --replicas N` stores a file with fewer copies, and repair adds the rest later.",
         );
     } else if storing < status.replicas {
         let message =

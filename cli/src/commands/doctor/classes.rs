@@ -13,7 +13,7 @@ pub(super) fn check(Snapshot { status, classes, .. }: &Snapshot) -> Vec<Finding>
     for coded in &classes.coded {
         let class = &coded.class;
         if let Some(unmet) = &coded.unmet {
-            let remedy = "Add a peer, correct the zones, or choose another class with `shoal bucket set BUCKET --class CLASS`.";
+            let remedy = "Add a peer, correct the zones, or choose another class with `shoal bucket set BUCKET --class CLASS`, which may tolerate fewer losses.";
             check.report(if coded.peers_tolerated == 0 { Failure } else { Warning }, unmet, remedy);
         }
         let remedy = "Start the offline peers, or replace those that are lost for good.";

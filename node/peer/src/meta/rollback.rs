@@ -451,7 +451,8 @@ fn outdated(remembering: PeerId) -> String {
     format!(
         "this data directory is an older copy of this peer's state: peer {remembering} \
              has seen a newer one, so votes and acknowledged writes may be missing and this \
-             peer cannot rejoin; remove it (run `shoal cluster remove` against another peer), \
-             move the directory aside, and join with an empty directory and a new ticket"
+             peer cannot continue; remove it (run `shoal cluster remove` against another peer), \
+             move the directory aside, and join with an empty directory and a new ticket, which \
+             gives up its copies; to keep them, start it with --rejoin TICKET instead"
     )
 }

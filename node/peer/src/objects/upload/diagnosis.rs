@@ -46,8 +46,9 @@ impl<E: Env> UploadTask<E> {
             return String::new();
         }
         format!(
-            ", add a peer, or accept fewer replicas with `shoal upload --replicas {online}` or \
-             `shoal cluster config --replicas {online}`"
+            ", add a peer, or use `shoal upload --replicas {online}`, which leaves that upload with \
+             fewer copies until the peers return (`shoal cluster config --replicas {online}` would \
+             also delete copies of all existing data)"
         )
     }
 }

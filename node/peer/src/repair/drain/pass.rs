@@ -200,7 +200,7 @@ impl<E: Env> DrainPass<'_, E> {
             // The block may be on an unmounted disk.
             fault.detail = format!(
                 "{}; {lost_files} segment files are missing: mount their disk and restart this \
-             peer, or remove it with --force",
+             peer, or remove it with --force, which loses the blocks that only it has",
                 fault.detail
             );
         }
