@@ -57,6 +57,10 @@ pub enum Bug {
     AckBeforeDelivery,
     /// Recovery indexes records that a failed sync left only in the page cache.
     TrustPageCache,
+    /// A restore deletes newer objects although an earlier version is gone.
+    DeleteDespiteLoss,
+    /// A return to an earlier time trims versions, which its other steps may need.
+    TrimOnRevert,
 }
 
 /// A set of bugs, empty by default.

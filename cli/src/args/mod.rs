@@ -254,7 +254,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  shoal restore photos/oslo.jpg 17\n  shoal restore -r photos/2024/\n  \
                       shoal restore -r photos --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
-                      status is 3 if a version of that time is no longer retained.\n\n\
+                      status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
                       A restored object is private until you publish it, unless its bucket is public."
     )]
     Restore(Restore),

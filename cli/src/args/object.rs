@@ -345,6 +345,9 @@ pub(crate) struct Restore {
     /// Print what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// With --at, delete newer objects even if some earlier content is no longer retained or is lost
+    #[arg(long, requires = "at", conflicts_with = "version")]
+    pub(crate) force: bool,
     /// Require this current version or CID
     #[arg(long, value_name = "V", conflicts_with_all = ["recursive", "at"])]
     pub(crate) if_match: Option<Match>,

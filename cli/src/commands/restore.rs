@@ -3,11 +3,22 @@
 //! The whole plan is read before the first change, and each change requires the version that the
 //! plan saw. An object that someone else writes meanwhile is therefore reported and left alone.
 
-use futures::stream::{self, StreamExt};
-use protocol::api::{RestorePlan, RestoreStep, TrashRequest};
+#[cfg(test)]
+mod model_bucket;
+#[cfg(test)]
+mod model_test;
+mod procedure;
+
+use std::collections::BTreeMap;
+use std::sync::Once;
+use std::time::Duration;
+
+use protocol::api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
 use protocol::{Fault, Kind};
+use reqwest::Method;
 use serde::Serialize;
 
+use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
 use crate::args::moment::Moment;
 use crate::args::target::{BucketPrefix, segment};
@@ -19,8 +30,8 @@ use crate::failure::Failure;
 use crate::output;
 use crate::transfer::report::Report;
 
-/// Concurrent requests. Each waits for a metadata commit.
-const REQUESTS_IN_FLIGHT: usize = 16;
+/// Timeout for one check, which looks for the blocks of objects of any size.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Page for RestorePlan {
     fn row_count(&self) -> usize {
@@ -32,19 +43,14 @@ impl Page for RestorePlan {
     }
 }
 
-/// A key and the request that changes it.
-type Change = (String, TrashRequest);
-
-/// The JSON output. The lists hold keys.
+/// The JSON output.
 #[derive(Debug, Default, Serialize)]
 struct Summary {
     at: Option<String>,
     undo_at: Option<String>,
     dry_run: bool,
-    restored: Vec<String>,
-    deleted: Vec<String>,
-    not_retained: Vec<String>,
-    failed: Vec<String>,
+    #[serde(flatten)]
+    result: RestoreResult,
 }
 
 /// # Errors
@@ -55,27 +61,27 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
     let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
     trash::check_target(target, args.recursive).map_err(|reason| fault(Kind::Invalid, &reason))?;
     let mut summary = Summary { dry_run: args.dry_run, ..Summary::default() };
-    let (restores, deletes) = match args.at {
-        Some(at) => plan_for_time(endpoints, args, at, &mut summary).await?,
-        None => (plan_for_trash(endpoints, target).await?, Vec::new()),
+    let changes = if let Some(at) = args.at {
+        plan_for_time(endpoints, args, at, &mut summary).await?
+    } else {
+        let versions = versions_in_trash(endpoints, target).await?;
+        if versions.is_empty() {
+            let reason = "the trash holds nothing there; in a bucket that keeps versions, --at \
+                          TIME also undoes renames and overwrites";
+            return Err(fault(Kind::NotFound, reason).into());
+        }
+        Changes::from_trash(versions)
     };
-    if args.at.is_none() && restores.is_empty() {
-        let reason = "the trash holds nothing there; in a bucket that keeps versions, --at TIME \
-                      also undoes renames and overwrites";
-        return Err(fault(Kind::NotFound, reason).into());
-    }
-    let runner = Runner { endpoints, args, json, report: Report::new(true) };
-    summary.restored = runner.apply("restore", restores, &mut summary.failed).await;
-    // A newer name may hold the only copy of a version that could not be restored.
-    if summary.failed.is_empty() {
-        summary.deleted = runner.apply("delete", deletes, &mut summary.failed).await;
-    } else if !deletes.is_empty() {
-        let count = deletes.len();
+    let runner = Runner { endpoints, args, json, report: Report::new(true), warned: Once::new() };
+    let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
+    summary.result = procedure::restore(&runner, changes, mode).await?;
+    if let count @ 1.. = summary.result.kept.len() {
         output::warning(&format!(
-            "newer objects were not deleted, because a restore failed: {count}"
+            "newer objects are not deleted, because they may hold the only copy of what was not \
+             restored: {count}; if the earlier content is gone for good, --force deletes them"
         ));
     }
-    for key in &summary.not_retained {
+    for key in &summary.result.not_retained {
         let detail =
             format!("{}/{key}: the version of that time is no longer retained", target.bucket);
         runner.report.fail(Fault::new(Kind::NotFound, detail));
@@ -84,27 +90,28 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
     runner.report.status().and(printed)
 }
 
-async fn plan_for_trash(
+/// Returns the version to bring back for each deleted key.
+async fn versions_in_trash(
     endpoints: &Endpoints,
     target: &BucketPrefix,
-) -> Result<Vec<Change>, Fault> {
+) -> Result<BTreeMap<String, String>, Fault> {
     let entries = trash::entries(endpoints, target, true).await?.into_iter();
-    let changes = entries.filter_map(|entry| {
+    let versions = entries.filter_map(|entry| {
         if entry.version.is_none() {
             output::warning(&format!("{}/{} has no version left", target.bucket, entry.key));
         }
-        Some((entry.key.clone(), TrashRequest::Restore { key: entry.key, version: entry.version? }))
+        Some((entry.key, entry.version?))
     });
-    Ok(changes.collect())
+    Ok(versions.collect())
 }
 
-/// Returns the restores and the deletions, and notes what is no longer retained.
+/// Returns the changes, and notes the times in `summary`.
 async fn plan_for_time(
     endpoints: &Endpoints,
     Restore { target, recursive, .. }: &Restore,
     at: Moment,
     summary: &mut Summary,
-) -> Result<(Vec<Change>, Vec<Change>), Fault> {
+) -> Result<Changes, Fault> {
     let path = format!("restore-plan/{}", segment(&target.bucket));
     let request = ApiRequest::get(path, format!("restore {target} to {at}"));
     let pages: Vec<RestorePlan> =
@@ -120,16 +127,7 @@ async fn plan_for_time(
             "nothing in {target} has changed since then, or it does not exist"
         ));
     }
-    let (mut restores, mut deletes) = (Vec::new(), Vec::new());
-    for RestoreStep { key, action, current } in steps {
-        let request = TrashRequest::Revert { key: key.clone(), at: at.utc(), current };
-        match action.as_str() {
-            "lost" => summary.not_retained.push(key),
-            "delete" => deletes.push((key, request)),
-            _ => restores.push((key, request)),
-        }
-    }
-    Ok((restores, deletes))
+    Ok(Changes::to_time(steps, &at.utc()))
 }
 
 struct Runner<'a> {
@@ -137,57 +135,84 @@ struct Runner<'a> {
     args: &'a Restore,
     json: bool,
     report: Report,
+    /// Limits the warning about a peer that cannot check a restore.
+    warned: Once,
+}
+
+const fn verb(change: &Change) -> &'static str {
+    if change.is_deletion { "delete" } else { "restore" }
 }
 
 impl Runner<'_> {
-    /// Returns the keys that it changed, and adds the others to `failed`.
-    async fn apply(
-        &self,
-        verb: &str,
-        changes: Vec<Change>,
-        failed: &mut Vec<String>,
-    ) -> Vec<String> {
-        let Restore { target: BucketPrefix { bucket, .. }, dry_run, .. } = self.args;
-        let results = stream::iter(&changes).map(|(key, body)| async move {
-            let request = trash::change(bucket, body, format!("{verb} {bucket}/{key}"));
-            if *dry_run { Ok(()) } else { request.execute(self.endpoints).await }
-        });
-        let mut results = results.buffered(REQUESTS_IN_FLIGHT);
-        let (mut keys, mut done) = (changes.iter().map(|(key, _)| key.clone()), Vec::new());
-        while let Some((result, key)) = results.next().await.zip(keys.next()) {
-            let Err(fault) = result else {
-                match (self.json, *dry_run) {
-                    (true, _) => {}
-                    (false, true) => self.report.line(&format!("would {verb} {bucket}/{key}")),
-                    (false, false) => self.report.line(&format!("{verb}d {bucket}/{key}")),
-                }
-                done.push(key);
-                continue;
-            };
-            let is_unavailable = fault.kind == Kind::Unavailable;
-            self.report.fail(fault);
-            failed.push(key);
-            if is_unavailable {
-                output::warning("stopping: the cluster is unavailable; run the command again");
-                break;
+    fn operation(&self, change: &Change) -> String {
+        format!("{} {}/{}", verb(change), self.args.target.bucket, change.key)
+    }
+}
+
+impl RestoreSite for Runner<'_> {
+    const CHECKED_TOGETHER: usize = RestoreCheck::CHANGES_MAX;
+
+    async fn check(&self, body: &RestoreCheck) -> Result<RestoreForecast, Fault> {
+        let target = &self.args.target;
+        let path = format!("restore-check/{}", segment(&target.bucket));
+        let request =
+            ApiRequest::write(Method::POST, path, format!("check the restore of {target}"));
+        match request.json(body).timeout(CHECK_TIMEOUT).send(self.endpoints).await {
+            // The bucket has just been listed, so it is the route that is missing.
+            Err(fault) if fault.kind == Kind::NotFound => {
+                let warning =
+                    "this peer runs an older version, which cannot check a restore in advance";
+                self.warned.call_once(|| output::warning(warning));
+                let mut forecast = RestoreForecast::default();
+                forecast.steps.resize_with(body.changes.len(), Default::default);
+                Ok(forecast)
+            }
+            response => response,
+        }
+    }
+
+    async fn apply(&self, change: &Change) -> Result<(), Fault> {
+        let bucket = &self.args.target.bucket;
+        trash::change(bucket, &change.request, self.operation(change)).execute(self.endpoints).await
+    }
+
+    fn report_done(&self, change: &Change) {
+        let bucket = &self.args.target.bucket;
+        match (self.json, self.args.dry_run) {
+            (true, _) => {}
+            (false, true) => self.report.line(&format!("would {}", self.operation(change))),
+            (false, false) => {
+                self.report.line(&format!("{}d {bucket}/{}", verb(change), change.key))
             }
         }
-        failed.extend(keys);
-        done
+    }
+
+    fn report_refused(&self, change: &Change, reason: Fault) {
+        let detail = format!("cannot {}: {}", self.operation(change), reason.detail);
+        self.report.fail(Fault { detail, ..reason });
+    }
+
+    fn report_failed(&self, fault: Fault) {
+        let is_unavailable = fault.kind == Kind::Unavailable;
+        self.report.fail(fault);
+        if is_unavailable {
+            output::warning("stopping: the cluster is unavailable; run the command again");
+        }
     }
 }
 
 impl Summary {
     fn print(&self, args: &Restore) -> Result<(), Failure> {
+        let RestoreResult { restored, deleted, not_retained, failed, .. } = &self.result;
         let [restored, deleted, lost, failed] =
-            [&self.restored, &self.deleted, &self.not_retained, &self.failed].map(Vec::len);
+            [restored, deleted, not_retained, failed].map(Vec::len);
         let mode = if self.dry_run { "dry run: " } else { "" };
         output::line(&format!(
             "{mode}{restored} restored, {deleted} deleted, {lost} no longer retained, {failed} failed"
         ))?;
         if let Some((at, undo_at)) = self.at.as_ref().zip(self.undo_at.as_ref()) {
             // A relative time would mean a later one in the next command.
-            if args.dry_run || failed > 0 {
+            if args.dry_run || failed + lost > 0 {
                 output::warning(&format!("to restore to exactly this time, use --at {at}"));
             }
             if !args.dry_run && restored + deleted > 0 {

@@ -16,6 +16,8 @@ import { getSettings } from "./cluster.js";
  */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
 /** @typedef {{ key: string, action: "restore" | "delete" | "lost", current: string | null }} Step */
+/** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null }} Forecast */
+/** @typedef {Step & Forecast} CheckedStep */
 
 export const DAY_MS = 86_400_000;
 
@@ -80,6 +82,32 @@ export async function readPlan(bucket, query, signal) {
     after = page.next;
   } while (after);
   return steps;
+}
+
+/** The most changes that one request can check. */
+const CHECKED_TOGETHER = 100;
+
+/**
+ * Asks what each step would do, without changing anything.
+ * @param {string} bucket
+ * @param {Step[]} steps
+ * @param {string} at
+ * @param {AbortSignal} signal
+ */
+export async function checkPlan(bucket, steps, at, signal) {
+  /** @type {CheckedStep[]} */
+  const checked = [];
+  let added = {};
+  for (let start = 0; start < steps.length; start += CHECKED_TOGETHER) {
+    const part = steps.slice(start, start + CHECKED_TOGETHER);
+    const changes = part.map(({ key, current }) => ({ op: "revert", key, at, current }));
+    const body = { changes, ...added };
+    /** @type {{ steps: Forecast[], added_bytes: number, added_objects: number }} */
+    const forecast = await request("POST", apiUrl(["restore-check", bucket]), { body, signal });
+    checked.push(...part.map((step, index) => ({ ...step, ...forecast.steps[index] })));
+    added = { added_bytes: forecast.added_bytes, added_objects: forecast.added_objects };
+  }
+  return checked;
 }
 
 /**

@@ -166,8 +166,11 @@ async fn a_restore_reports_what_was_purged_and_refuses_impossible_times() {
     })
     .await;
     let done = shoal_json(daemon, &format!("restore -r docs --at {time}"), 3).await;
-    let lists = ["restored", "deleted", "not_retained"].map(|list| done[list].clone());
+    assert_eq!(shoal(daemon, "cat docs/renamed", 0).await, "one");
+    let lists = ["restored", "kept", "not_retained"].map(|list| done[list].clone());
     assert_eq!(lists, [json!(["kept"]), json!(["renamed"]), json!(["purged"])]);
+    let forced = shoal_json(daemon, &format!("restore -r docs --at {time} --force"), 3).await;
+    assert_eq!(forced["deleted"], json!(["renamed"]));
 
     for (at, status, reason) in [
         ("2024-01-01T00:00:00Z", 404, "the earliest time is"),
@@ -187,9 +190,41 @@ async fn a_failed_restore_leaves_the_newer_names_in_place() {
     let time = moment(daemon).await;
     shoal(daemon, "mv docs/z docs/a", 0).await;
     shoal(daemon, "bucket set docs --quota 3", 0).await;
-    let done = shoal_json(daemon, &format!("restore -r docs --at {time}"), 5).await;
-    assert_eq!((&done["failed"], &done["deleted"]), (&json!(["z"]), &json!([])));
+    for mode in [" --dry-run", ""] {
+        let done = shoal_json(daemon, &format!("restore -r docs --at {time}{mode}"), 5).await;
+        assert_eq!((&done["failed"], &done["deleted"]), (&json!(["z"]), &json!([])));
+    }
     assert_eq!(shoal(daemon, "cat docs/a", 0).await, "one");
+}
+
+#[tokio::test]
+async fn a_file_takes_a_folders_name_only_if_the_folder_goes() {
+    let daemon = &Daemon::start(&[]).await;
+    daemon.put("docs/notes", "file").await;
+    let time = moment(daemon).await;
+    shoal(daemon, "rm docs/notes", 0).await;
+    daemon.put("docs/notes/a", "in the folder").await;
+    for arguments in ["-r --dry-run", "-r", &format!("--at {time}")] {
+        shoal(daemon, &format!("restore docs/notes {arguments}"), 4).await;
+        assert!(tree(daemon).await.keys().eq(["notes/a"]));
+    }
+    shoal(daemon, &format!("restore docs/notes -r --at {time}"), 0).await;
+    assert!(tree(daemon).await.keys().eq(["notes"]));
+}
+
+#[tokio::test]
+async fn a_check_is_bounded() {
+    let daemon = &Daemon::start(&[]).await;
+    daemon.put("docs/a", "one").await;
+    let restore = json!({ "op": "restore", "key": "a", "version": "1" });
+    for (body, status) in [
+        (json!({ "changes": vec![&restore; 101] }), 400),
+        (json!({ "earlier": vec![&restore; 101] }), 400),
+        (json!({ "changes": [{ "op": "purge", "key": "a", "marker": "1" }] }), 400),
+        (json!({ "changes": [restore], "added_bytes": u64::MAX, "added_objects": u64::MAX }), 200),
+    ] {
+        daemon.admin("POST /api/v1/restore-check/docs").json(&body).expect(status).await;
+    }
 }
 
 #[tokio::test]

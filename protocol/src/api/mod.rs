@@ -92,7 +92,10 @@ pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{CreateShare, DropLimits, DropUsage, ShareInfo, ShareList, ZipSummary};
 pub use status::{Link, PeerStats, PeerStatus, Status};
-pub use trash::{RestorePlan, RestoreStep, TrashEntry, TrashList, TrashRequest};
+pub use trash::{
+    RestoreCheck, RestoreForecast, RestorePlan, RestoreStep, StepForecast, TrashEntry, TrashList,
+    TrashRequest,
+};
 pub use upload_parts::{JoinParts, UploadedPart};
 pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};

@@ -3,6 +3,10 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Problem;
+use crate::metadata::trash::{Rehearsal, Rehearsed};
+use crate::{Cid, Fault};
+
 /// A page of deleted objects. Response to `GET trash/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TrashList {
@@ -86,4 +90,67 @@ pub enum TrashRequest {
         /// The step's `current` version; null requires that the object does not exist.
         current: Option<String>,
     },
+}
+
+/// Body of `POST restore-check/{bucket}`. A long restore is checked in parts, in the order of its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RestoreCheck {
+    /// Up to 100 restores or reverts.
+    pub changes: Vec<TrashRequest>,
+    /// Up to 100 accepted changes of earlier parts, whose keys are folders of the keys in `changes`.
+    pub earlier: Vec<TrashRequest>,
+    /// The value from the response to the previous part.
+    pub added_bytes: u64,
+    /// The value from the response to the previous part.
+    pub added_objects: u64,
+}
+
+impl RestoreCheck {
+    /// The most entries in each list, which bounds the work of a request.
+    pub const CHANGES_MAX: usize = 100;
+}
+
+/// Response to `POST restore-check/{bucket}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RestoreForecast {
+    /// One entry for each change.
+    pub steps: Vec<StepForecast>,
+    /// The bytes that all parts so far would add to the bucket.
+    pub added_bytes: u64,
+    /// The objects that all parts so far would add to the bucket.
+    pub added_objects: u64,
+}
+
+/// What one change of a restore would do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct StepForecast {
+    /// Why it would fail or restore unreadable content; null if it would work.
+    pub refusal: Option<Problem>,
+    /// A newer file, or a folder with its final slash, that must go for the restored object to have
+    /// a name of its own; null if there is none.
+    pub obstacle: Option<String>,
+}
+
+impl RestoreForecast {
+    /// Describes a rehearsal. `read_error` returns why a root cannot be read, if it cannot.
+    #[must_use]
+    pub fn new(
+        steps: Vec<Rehearsed>,
+        rehearsal: Rehearsal,
+        read_error: impl Fn(Cid) -> Option<Fault>,
+    ) -> Self {
+        let describe = |Rehearsed { result, obstacle }| {
+            let fault = match result {
+                Ok(content) => content.and_then(|content| read_error(content.root)),
+                Err(refusal) => Some(refusal.into()),
+            };
+            StepForecast { refusal: fault.as_ref().map(Problem::from), obstacle }
+        };
+        let Rehearsal { added_bytes, added_objects } = rehearsal;
+        Self { steps: steps.into_iter().map(describe).collect(), added_bytes, added_objects }
+    }
 }

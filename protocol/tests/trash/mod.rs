@@ -3,6 +3,7 @@
 mod deleted;
 mod golden;
 mod history;
+mod obstacles;
 
 use protocol::metadata::trash::{Scope, TrashOp};
 use protocol::metadata::{

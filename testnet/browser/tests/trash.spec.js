@@ -87,15 +87,34 @@ test("a folder returns to an earlier time after a preview", async ({ ui, cluster
   await ui.inspect("rewind-time");
   await ui.submit("Preview", { Time: time });
   await expect(ui.dialog).toContainText("2 files to restore");
-  await expect(ui.dialog).toContainText("1 file to move to the trash");
+  await expect(ui.dialog).toContainText("1 file to keep");
   await expect(ui.dialog.getByRole("alert")).toContainText(/no longer retained.*lost\.txt/s);
   await ui.inspect("rewind-preview");
   expect(await cluster.text(bucket, "work/replaced.txt")).toBe("ciphertext");
 
   await ui.complete("Restore");
   await expect(ui.row("renamed.txt")).toBeVisible();
-  expect(await cluster.keys(bucket)).toEqual(["outside.txt", ...keys.slice(1)]);
+  expect(await cluster.keys(bucket)).toEqual([
+    "outside.txt",
+    "work/renamed.locked",
+    ...keys.slice(1),
+  ]);
   for (const key of keys.slice(1)) {
     expect(await cluster.text(bucket, key)).toBe(`content of ${key}`);
   }
+});
+
+test("a complete restore replaces a newer folder with its file", async ({ ui, cluster, page }) => {
+  const bucket = "trash-complete";
+  await putAll(cluster, bucket, ["work/notes"]);
+  const time = await nextSecond(page);
+  await cluster.api("DELETE", `objects/${bucket}/work/notes`);
+  await cluster.put(bucket, "work/notes/a", "newer");
+
+  await ui.signIn("folder", { bucket, prefix: "work/" });
+  await ui.act("Restore to a time");
+  await ui.submit("Preview", { Time: time });
+  await expect(ui.dialog).toContainText("1 file to move to the trash");
+  await ui.complete("Restore");
+  expect(await cluster.keys(bucket)).toEqual(["work/notes"]);
 });

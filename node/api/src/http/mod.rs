@@ -38,6 +38,7 @@ mod public;
 mod queue;
 mod quotas;
 mod repair;
+mod restore_check;
 mod s3_keys;
 mod search;
 mod server;

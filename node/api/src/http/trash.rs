@@ -35,7 +35,10 @@ use node_peer::objects::{new_request, propose};
 const FUTURE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
-    OpenApiRouter::new().routes(routes!(list, change)).routes(routes!(plan))
+    OpenApiRouter::new()
+        .routes(routes!(list, change))
+        .routes(routes!(plan))
+        .routes(routes!(super::restore_check::check))
 }
 
 fn scope_of(params: &mut Params) -> Result<Scope, Failure> {
@@ -178,7 +181,7 @@ async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
+pub(super) async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
     Ok(Op::Trash(match request {
         TrashRequest::Restore { key, version } => {
             let (name, version) = (name_of(bucket, &key)?, version_of(&version)?);

@@ -1,6 +1,6 @@
 // Returns a folder to its state at an earlier time, after a preview.
 
-import { readPlan, revert } from "../../api/trash.js";
+import { checkPlan, readPlan, revert } from "../../api/trash.js";
 import { count, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
@@ -8,7 +8,7 @@ import { notice, userText } from "../../ui/elements.js";
 import { toast } from "../../ui/toast.js";
 import { Progress, shortList } from "./progress.js";
 
-/** @import { Step } from "../../api/trash.js" */
+/** @import { CheckedStep, Step } from "../../api/trash.js" */
 /** @import { Bucket } from "../../api/types.js" */
 
 const HOUR_MS = 3_600_000;
@@ -29,7 +29,7 @@ export async function rewindDialog({ name }, prefix) {
   const folder = html`<b>${userText(`${name}/${prefix}`)}</b>`;
   const suggested = localValue(Date.now() - HOUR_MS);
   let at = "";
-  /** @type {Step[]} */
+  /** @type {CheckedStep[]} */
   let steps = [];
   const isPlanned = await formDialog({
     title: "Restore to a time",
@@ -55,6 +55,9 @@ export async function rewindDialog({ name }, prefix) {
       at = new Date(value("at")).toISOString();
       steps = await readPlan(name, { prefix, at }, signal);
       if (!steps.length) throw new Error("The folder is the same as it was then.");
+      const restores = steps.filter(({ action }) => action === "restore");
+      const others = steps.filter(({ action }) => action !== "restore");
+      steps = [...(await checkPlan(name, restores, at, signal)), ...others];
     },
   });
   if (isPlanned) await confirmDialog(name, folder, at, steps);
@@ -64,12 +67,28 @@ export async function rewindDialog({ name }, prefix) {
  * @param {string} bucket
  * @param {unknown} folder
  * @param {string} at
- * @param {Step[]} steps
+ * @param {CheckedStep[]} steps
  */
 async function confirmDialog(bucket, folder, at, steps) {
   /** @param {Step["action"]} action */
   const only = (action) => steps.filter((step) => step.action === action);
-  const [restores, deletes, lost] = [only("restore"), only("delete"), only("lost")];
+  const lost = only("lost");
+  const newer = only("delete");
+  /** @param {string} name A file, or a folder with its final slash. */
+  const isNewer = (name) =>
+    newer.some(({ key }) => (name.endsWith("/") ? key.startsWith(name) : key === name));
+  // A newer name may hold the only copy of a file that cannot be restored.
+  const isComplete =
+    !lost.length &&
+    steps.every(({ refusal, obstacle }) => !refusal && (!obstacle || isNewer(obstacle)));
+  /** @param {CheckedStep} step */
+  const problem = ({ refusal, obstacle }) =>
+    refusal?.detail ?? (obstacle && !isComplete ? `rename or delete ${obstacle} first` : "");
+  const restores = only("restore").filter((step) => !problem(step));
+  const refused = steps
+    .filter(problem)
+    .map((step) => ({ ...step, key: `${step.key}: ${problem(step)}` }));
+  const deletes = isComplete ? newer : [];
   /** @type {(files: Step[], heading: string) => unknown} */
   const group = (files, heading) =>
     files.length
@@ -90,12 +109,16 @@ async function confirmDialog(bucket, folder, at, steps) {
         undo this in the same way.
       </p>`,
       group(restores, "to restore"),
-      group(deletes, "to move to the trash"),
+      group(
+        newer,
+        isComplete ? "to move to the trash" : "to keep, because not everything can be restored",
+      ),
+      refused.length ? notice("warn", group(refused, "that cannot be restored")) : nothing,
       lost.length ? notice("warn", group(lost, "no longer retained, and left unchanged")) : nothing,
       progress.view(),
     ],
     async submit(_value, signal) {
-      // A newer name may hold the only copy of a version, so it goes once all restores succeeded.
+      // This throws if a restore fails, so that nothing is deleted.
       await progress.run(restores, signal, apply);
       await progress.run(deletes, signal, apply);
     },

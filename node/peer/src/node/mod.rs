@@ -209,6 +209,15 @@ impl<E: Env> Node<E> {
         repair::fsck(self.objects(), bucket, after, limit).await
     }
 
+    /// Returns those of `roots` that have a lost or unavailable block, each with the reason.
+    #[doc(hidden)]
+    pub async fn unreadable_roots(
+        &self,
+        roots: &[protocol::repair::ContentRoots],
+    ) -> Result<std::collections::BTreeMap<Cid, Fault>, Fault> {
+        repair::unreadable_roots(self.objects(), roots).await
+    }
+
     /// Returns the space that a conversion lacks, in words that complete "waiting for".
     #[doc(hidden)]
     pub async fn conversion_shortage(&self) -> Option<String> {

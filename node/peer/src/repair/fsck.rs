@@ -1,13 +1,16 @@
 //! Checks one page of object versions and pins for missing and under-replicated blocks.
 
+use std::collections::BTreeMap;
+
 use protocol::api::{FsckPage, FsckProblem, FsckState};
 use protocol::limits::LIST_ROWS_MAX;
 use protocol::metadata::query::{self, ContentCursor, ContentName, NamedContent};
 use protocol::metadata::{BucketName, Source};
-use protocol::{Fault, Kind};
+use protocol::repair::ContentRoots;
+use protocol::{Cid, Fault, Kind};
 
 use super::healed::survey_and_reference;
-use super::survey::DagFindings;
+use super::survey::{DagFindings, Survey};
 use crate::env::Env;
 use crate::meta::Freshness;
 use crate::objects::ObjectContext;
@@ -68,6 +71,27 @@ pub(crate) async fn fsck<E: Env>(
         unreachable_peers: survey.unreachable.into_iter().collect(),
         next: page.next.map(|next| next.to_string()),
     })
+}
+
+/// Returns those of `roots` that have a lost or unavailable block, each with the reason.
+pub(crate) async fn unreadable_roots<E: Env>(
+    context: &ObjectContext<E>,
+    roots: &[ContentRoots],
+) -> Result<BTreeMap<Cid, Fault>, Fault> {
+    let _permit = context.admit()?;
+    let mut survey = Survey::new(context, roots, 1);
+    while !survey.step().await?.is_empty() {}
+    let unreadable = roots.iter().zip(survey.findings).filter_map(|(roots, findings)| {
+        let fault = match findings.state()? {
+            FsckState::Lost => Fault::new(Kind::Corrupt, "data loss: that version has lost blocks"),
+            FsckState::Unavailable => {
+                Fault::new(Kind::Unavailable, "that version needs peers that are offline")
+            }
+            FsckState::UnderReplicated => return None,
+        };
+        Some((roots.root, fault))
+    });
+    Ok(unreadable.collect())
 }
 
 fn problem(state: FsckState, entry: NamedContent, findings: &DagFindings) -> FsckProblem {

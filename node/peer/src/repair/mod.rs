@@ -30,7 +30,7 @@ pub(crate) use anti_entropy::{cluster_repair_status, run_anti_entropy};
 pub(crate) use context::RepairContext;
 pub(crate) use convert::{ConversionSpace, conversion_shortage, run_conversions};
 pub(crate) use drain::drain;
-pub(crate) use fsck::fsck;
+pub(crate) use fsck::{fsck, unreadable_roots};
 pub(crate) use gc::{GcMetrics, run_gc};
 pub(crate) use jobs::{follow_peers, run_executor, run_queue};
 pub(crate) use loss_search::search_for_losses;

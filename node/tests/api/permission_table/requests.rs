@@ -253,7 +253,7 @@ fn native(row: &Row) -> Template {
         "thumbnails" => Some(send("GET /api/v1/thumbnails/{bucket}/{photo}").shows("WEBP")),
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
-        "trash" | "restore-plan" => request.trash(),
+        "trash" | "restore-plan" | "restore-check" => request.trash(),
         _ => request.administration(),
     };
     let template = template.unwrap_or_else(|| {
@@ -345,6 +345,11 @@ impl Native<'_> {
             ("GET trash/{bucket}", _) => return Some(self.query("prefix={deleted}").shows(key)),
             ("GET restore-plan/{bucket}", _) => {
                 return Some(self.query("prefix={deleted}&at={deleted.modified}").shows(key));
+            }
+            ("POST restore-check/{bucket}", _) => {
+                let change = json!({ "op": "restore", "key": key, "version": "{deleted.version}" });
+                let request = send(self.row.operation).json(&json!({ "changes": [change] }));
+                return Some(request.shows("\"refusal\":null"));
             }
             (_, "restore") => json!({ "op": op, "key": key, "version": "{deleted.version}" }),
             (_, "revert") => json!({ "op": op, "key": key, "at": "{deleted.modified}" }),

@@ -194,6 +194,7 @@ impl Step<'_> {
         // version.
         new.public = false;
         let record = self.authorize_write(bucket, &new.described(key, &attributes, Some(name)))?;
+        self.check_obstacles(&record, key, version)?;
         Ok((record, new, attributes))
     }
 

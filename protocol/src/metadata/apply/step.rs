@@ -80,6 +80,8 @@ pub(super) struct Step<'a> {
     /// Whether the command is an S3 request on an object.
     pub(super) is_s3: bool,
     pub(super) cause: Cause,
+    /// Whether new versions leave the older ones alone, whatever the bucket's version limit.
+    pub(super) spares_history: bool,
 }
 
 impl<'a> Step<'a> {
@@ -95,6 +97,7 @@ impl<'a> Step<'a> {
             principal: None,
             client: Arc::default(),
             is_s3: false,
+            spares_history: false,
             cause: Cause::Upload,
         }
     }

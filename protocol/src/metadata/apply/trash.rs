@@ -5,6 +5,7 @@ use super::object::{NewVersion, check};
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::WallTime;
+use crate::fault_injection::{Bug, Bugs};
 use crate::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, PURGE_STEP};
 use crate::metadata::command::{ObjectName, Precondition};
 use crate::metadata::level::FeatureLevel;
@@ -14,7 +15,7 @@ use crate::metadata::policy::{Acl, Action, Operation};
 use crate::metadata::s3::{self, S3Refusal, Version, Versioning};
 use crate::metadata::trash::rows::{self, BucketTrash};
 use crate::metadata::trash::{self, Difference, Earlier, TrashOp, TrashRefusal};
-use crate::metadata::value::{Content, Due, ObjectVersion};
+use crate::metadata::value::{Bucket, Content, Due, ObjectVersion};
 
 impl From<TrashRefusal> for Stop {
     fn from(refusal: TrashRefusal) -> Self {
@@ -104,6 +105,21 @@ impl Step<'_> {
         Ok(if is_early { Release::AfterGrace } else { Release::Now })
     }
 
+    /// Refuses to bring back a deleted object if a file and a folder would then share a name.
+    pub(super) fn check_obstacles(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        version: u64,
+    ) -> Result<(), Stop> {
+        if self.level()? >= FeatureLevel::FILES
+            && let Some(name) = trash::obstacle_to_version(&self.draft, bucket, key, version)?
+        {
+            return Err(TrashRefusal::Obstructed(name).into());
+        }
+        Ok(())
+    }
+
     /// Removes the markers instead of copying the version, so that it works in a bucket that is at
     /// its byte quota. It needs the permissions of a copy.
     fn undelete(&mut self, name: &ObjectName, version: u64) -> Result<Outcome, Stop> {
@@ -178,6 +194,9 @@ impl Step<'_> {
         trash::check_revertible(&self.draft, &record, to)??;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;
+        // After a move, this key's history can hold the version that another key returns to.
+        self.spares_history =
+            self.level()? >= FeatureLevel::FILES && !Bugs::injected().has(Bug::TrimOnRevert);
         match trash::difference(&self.draft, &record, key, current.as_ref(), to)? {
             Difference::Same => Ok(Outcome::Done),
             Difference::Created => self.delete_object(bucket, key, precondition),

@@ -62,6 +62,7 @@ impl Step<'_> {
         self.set_current(&mut record, key, before.as_ref(), after)?;
         self.register_version(&mut record, key, version, attributes)?;
         if let Some(keep) = record.keep_versions
+            && !self.spares_history
             && (after.is_some() || self.purges_deleted(bucket)?)
         {
             self.trim(&mut record, key, keep as usize)?;

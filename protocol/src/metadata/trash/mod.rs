@@ -5,6 +5,8 @@
 
 mod deleted;
 mod history;
+mod obstacle;
+mod rehearsal;
 pub(super) mod rows;
 mod scan;
 
@@ -18,10 +20,12 @@ use crate::{Kind, WallTime};
 
 pub use deleted::{Deleted, list, own_period, period};
 pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
+pub use rehearsal::{Rehearsal, Rehearsed};
 pub use scan::{Page, Scope};
 
 pub(super) use deleted::{deadline, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};
+pub(super) use obstacle::obstacle_to_version;
 
 /// A command of feature level 3. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +69,9 @@ pub enum TrashRefusal {
     MovedOutOfReach,
     #[error("the object has changed since the trash was listed")]
     Changed,
+    /// The key of a file, or of a folder with its final slash. From feature level 4.
+    #[error("a file and a folder would have the same name; rename or delete {0:?} first")]
+    Obstructed(String),
 }
 
 impl TrashRefusal {
@@ -73,6 +80,7 @@ impl TrashRefusal {
             Self::Unversioned(_) | Self::Versioned(_) | Self::Irreversible(_) => Kind::Conflict,
             Self::BeforeHistory { .. } | Self::NotRetained => Kind::NotFound,
             Self::MovedOutOfReach => Kind::Denied,
+            Self::Obstructed(_) => Kind::Conflict,
             Self::Changed => Kind::Precondition,
         }
     }

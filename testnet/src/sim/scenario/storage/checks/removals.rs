@@ -57,9 +57,7 @@ fn has_cause(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
         }
         Op::S3(S3Op::Put(put)) => put.name == *name && is_replaced(),
         Op::S3(S3Op::NativePut(put)) => put.name == *name && is_replaced(),
-        Op::Trash(
-            TrashOp::Undelete { name: target, .. } | TrashOp::Revert { name: target, .. },
-        ) => target == name && is_replaced(),
+        Op::Trash(TrashOp::Undelete { name: target, .. }) => target == name && is_replaced(),
         Op::Trash(TrashOp::Discard { name: target, .. }) => {
             target == name && change.before.root(name).is_none()
         }
