@@ -20,7 +20,7 @@ use crate::client::request::ApiRequest;
 use crate::client::response::root_cause;
 use crate::failure::{Failure, io_fault};
 use crate::output;
-use crate::transfer::partial::{already_exists, existing};
+use crate::transfer::download::partial::{already_exists, existing};
 
 const OPERATION: &str = "back up the metadata";
 

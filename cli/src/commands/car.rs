@@ -13,9 +13,9 @@ use crate::args::target::Target;
 use crate::client::endpoint::Endpoints;
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
-use crate::transfer::car_export::CarExport;
-use crate::transfer::car_import;
-use crate::transfer::target::FileTarget;
+use crate::transfer::download::car_export::CarExport;
+use crate::transfer::download::target::FileTarget;
+use crate::transfer::upload::car_import;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,

@@ -23,12 +23,14 @@ use crate::commands::{import, object};
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::dag::dag_fault;
-use crate::transfer::fetch::{DownloadSize, Fetch, FetchError};
+use crate::transfer::download::fetch::{DownloadSize, Fetch, FetchError};
+use crate::transfer::download::target::FileTarget;
+use crate::transfer::download::tree;
 use crate::transfer::filter::Filter;
+use crate::transfer::preserve;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
-use crate::transfer::target::FileTarget;
-use crate::transfer::{SyncContext, preserve, pull, tree_download};
+use crate::transfer::sync::{SyncContext, pull};
 
 const PRESERVE_NEEDS: &str =
     "--preserve needs a named file as the source and a regular file as the output";
@@ -115,7 +117,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
             {
                 target = path.to_owned();
             }
-            let bytes = tree_download::run(endpoints, (origin, cid), &root, &target).await?;
+            let bytes = tree::run(endpoints, (origin, cid), &root, &target).await?;
             let mut row = row("directory", bytes);
             row.bytes_written = Some(bytes);
             row

@@ -17,8 +17,8 @@ use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
-use crate::transfer::send::StreamUpload;
-use crate::transfer::source::Source;
+use crate::transfer::upload::send::StreamUpload;
+use crate::transfer::upload::source::Source;
 
 /// Overwrites a range of an object.
 ///

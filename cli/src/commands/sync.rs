@@ -10,11 +10,12 @@ use crate::client::endpoint::Endpoints;
 use crate::client::sides::Sides;
 use crate::failure::Failure;
 use crate::transfer::filter::Filter;
-use crate::transfer::mirror::{Mirror, Side};
+use crate::transfer::preserve;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
-use crate::transfer::route::Route;
-use crate::transfer::{SyncContext, preserve, watch};
+use crate::transfer::sync::mirror::{Mirror, Side};
+use crate::transfer::sync::route::Route;
+use crate::transfer::sync::{SyncContext, watch};
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
     let sides = Sides::open(options, args)?;

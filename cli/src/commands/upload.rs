@@ -19,9 +19,9 @@ use crate::transfer::filter::Filter;
 use crate::transfer::preserve;
 use crate::transfer::report::Report;
 use crate::transfer::scan::{Scan, VANISHED};
-use crate::transfer::source::Source;
-use crate::transfer::store::{Uploader, with_live_file};
-use crate::transfer::tree::{self, TreeObject};
+use crate::transfer::upload::source::Source;
+use crate::transfer::upload::store::{Uploader, with_live_file};
+use crate::transfer::upload::tree::{self, TreeObject};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {

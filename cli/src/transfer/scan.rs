@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use protocol::{Fault, Kind};
 use walkdir::{DirEntry, WalkDir};
 
+use super::blocking;
+use super::download::partial;
 use super::filter::Filter;
 use super::report::Report;
-use super::scope::Scope;
-use super::{SyncContext, blocking, partial};
+use super::sync::SyncContext;
+use super::sync::scope::Scope;
 use crate::failure::io_fault;
 
 /// The most entries in a local or remote listing, which is held in memory.

@@ -1,0 +1,265 @@
+//! Downloads one file. Blocks are fetched in parallel within a bounded window and written in order.
+//!
+//! `protocol::dag::Reader` chooses the blocks, and requests rotate over the endpoints. Every byte
+//! is verified before it is written. The output of an interrupted download is reused up to the
+//! first leaf that does not match its CID.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the client is not simulated: it writes on a blocking thread"
+)]
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
+use protocol::api::FileAttributes;
+use protocol::dag::{BlockPaths, BlockRequest, ByteRange, DagError, Reader};
+use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
+use protocol::{Cid, Codec, Fault, Kind};
+use tokio::sync::mpsc;
+
+use super::partial::PartialFile;
+use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use crate::client::origin::Origin;
+use crate::failure::io_fault;
+use crate::output::Progress;
+use crate::transfer::dag::dag_fault;
+use crate::transfer::{blocking, is_transient};
+
+/// The most pieces that can be queued for the writer thread. The queue absorbs brief disk stalls
+/// and holds at most 4 MiB.
+const PIECES_TO_WRITE: usize = 4;
+
+/// Why a download failed.
+#[derive(Debug)]
+pub(crate) enum FetchError {
+    /// A block could not be fetched.
+    Fetch(Fault),
+    /// The output could not be written.
+    Write(io::Error),
+}
+
+/// The parameters of one file's download.
+#[derive(Clone, Debug)]
+pub(crate) struct Fetch<'a> {
+    pub(crate) endpoints: &'a Endpoints,
+    pub(crate) origin: Origin<'a>,
+    pub(crate) cid: Cid,
+    /// The verified root block.
+    pub(crate) root: Bytes,
+    /// The CIDs on the path from the downloaded directory's root to this file's parent. Empty for a
+    /// single file.
+    pub(crate) ancestors: &'a [Cid],
+    pub(crate) range: ByteRange,
+    /// The limit on bytes that are in flight or waiting to be written in order.
+    pub(crate) window_bytes: u64,
+    pub(crate) progress: &'a Progress,
+}
+
+/// The byte counts of a finished download.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DownloadSize {
+    /// The size of the output.
+    pub(crate) bytes: u64,
+    /// The number of output bytes that were reused from an interrupted download.
+    pub(crate) bytes_resumed: u64,
+}
+
+impl Fetch<'_> {
+    /// Downloads to a partial file, resuming an earlier one, and renames it to `target`.
+    pub(crate) async fn save(
+        self,
+        target: &Path,
+        replace: bool,
+        attributes: FileAttributes,
+    ) -> Result<DownloadSize, Fault> {
+        let is_whole = self.range == ByteRange::default();
+        let prefix = if is_whole { "" } else { "range." };
+        let part = PartialFile::open(target, &format!("{prefix}{}", self.cid), attributes)?;
+        if !is_whole {
+            // Part of a leaf cannot be verified later, so a range does not resume.
+            part.clear()?;
+        }
+        match self.run(part.handle()?, part.bytes()?).await {
+            Ok(written) => blocking(move || part.commit(replace)).await.map(|()| written),
+            Err(FetchError::Write(error)) => {
+                part.discard();
+                Err(io_fault("cannot write", target, &error))
+            }
+            Err(FetchError::Fetch(mut fault)) => {
+                if is_transient(&fault) && is_whole && part.bytes()? > 0 {
+                    fault.detail.push_str("; run the same command to resume");
+                } else {
+                    part.discard();
+                }
+                Err(fault)
+            }
+        }
+    }
+
+    /// Writes the file to `output`.
+    ///
+    /// `leftover` is the number of unverified bytes already in `output`, or 0 if `output` is not
+    /// readable. The output is truncated at the first leaf that does not match its CID.
+    ///
+    /// # Errors
+    /// Fails if a block is unavailable, the DAG is inconsistent, or a write fails.
+    pub(crate) async fn run(self, output: File, leftover: u64) -> Result<DownloadSize, FetchError> {
+        let mut reader = Reader::new(self.cid, self.range);
+        reader.next_wanted().expect("a reader wants its root");
+        reader.supply(self.cid, self.root.clone()).map_err(|error| self.malformed(&error))?;
+        let mut paths = BlockPaths::new(self.cid);
+        paths.learn(self.cid, &self.root).map_err(|error| self.malformed(&error))?;
+        let mut written = DownloadSize::default();
+        let mut first = None;
+        if leftover > 0 {
+            (written.bytes_resumed, first) =
+                self.resume(&mut reader, &mut paths, &output, leftover).await?;
+            truncate_and_seek(&output, written.bytes_resumed).map_err(FetchError::Write)?;
+            self.progress.add(written.bytes_resumed);
+        }
+        let (pieces, to_write) = mpsc::channel(PIECES_TO_WRITE);
+        let writer = tokio::task::spawn_blocking(move || write_all(output, to_write));
+        let fetched = self.fetch(&mut reader, &mut paths, first, pieces).await;
+        let write_result = writer.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        // Report a write error first, because it also ends the fetch early.
+        let bytes_new = write_result.map_err(FetchError::Write)?;
+        fetched?;
+        written.bytes = written.bytes_resumed + bytes_new;
+        Ok(written)
+    }
+
+    /// Feeds the leaves already in `output` to the reader, up to the first missing or corrupt one.
+    ///
+    /// Returns their total size and the first block that must be fetched.
+    async fn resume(
+        &self,
+        reader: &mut Reader,
+        paths: &mut BlockPaths,
+        output: &File,
+        leftover: u64,
+    ) -> Result<(u64, Option<BlockRequest>), FetchError> {
+        let mut resumed = 0;
+        while reader.bytes_ready() == 0 {
+            let Some(needed) = reader.next_wanted() else { break };
+            if needed.bytes_hint == 0 {
+                // An interior node, which the output does not contain.
+                let ancestors = self.ancestors(paths, needed.cid)?;
+                let block =
+                    self.endpoints.block_with_ancestors(self.origin, &ancestors, needed.cid).await;
+                let block = block.map_err(FetchError::Fetch)?;
+                paths.learn(needed.cid, &block).map_err(|error| self.malformed(&error))?;
+                reader.supply(needed.cid, block).map_err(|error| self.malformed(&error))?;
+                continue;
+            }
+            let is_present = needed.cid.codec() == Codec::Raw
+                && needed.bytes_hint <= u64::from(BLOCK_BYTES_MAX)
+                && resumed + needed.bytes_hint <= leftover;
+            let Some(bytes) = is_present.then(|| leaf_at(output, resumed, needed)).flatten() else {
+                return Ok((resumed, Some(needed)));
+            };
+            // The leaf came from the local file and needs no request, so discard its DAG path.
+            paths.to(needed.cid).map_err(|error| self.malformed(&error))?;
+            reader.supply(needed.cid, bytes).map_err(|error| self.malformed(&error))?;
+            while let Some(bytes) = reader.next_bytes() {
+                resumed += bytes.len() as u64;
+            }
+        }
+        Ok((resumed, None))
+    }
+
+    /// Sends the range's bytes to `pieces` in order. Returns early without an error if the receiver
+    /// closes.
+    async fn fetch(
+        &self,
+        reader: &mut Reader,
+        paths: &mut BlockPaths,
+        first: Option<BlockRequest>,
+        pieces: mpsc::Sender<Bytes>,
+    ) -> Result<(), FetchError> {
+        let mut first = first;
+        let mut requests = FuturesUnordered::new();
+        let mut requested = BTreeSet::new();
+        let mut bytes_in_flight = 0;
+        loop {
+            while let Some(bytes) = reader.next_bytes() {
+                self.progress.add(bytes.len() as u64);
+                if pieces.send(bytes).await.is_err() {
+                    return Ok(());
+                }
+            }
+            if reader.is_finished() {
+                return Ok(());
+            }
+            while requests.len() < BLOCK_REQUESTS_MAX
+                && (requests.is_empty()
+                    || bytes_in_flight + reader.bytes_ready() < self.window_bytes)
+            {
+                let Some(needed) = first.take().or_else(|| reader.next_wanted()) else { break };
+                // A block that occurs at several offsets in the file is fetched only once.
+                if !requested.insert(needed.cid) {
+                    continue;
+                }
+                let cost =
+                    if needed.bytes_hint == 0 { CHUNK_BYTES.into() } else { needed.bytes_hint };
+                bytes_in_flight += cost;
+                let ancestors = self.ancestors(paths, needed.cid)?;
+                requests.push(async move {
+                    (
+                        needed.cid,
+                        cost,
+                        self.endpoints
+                            .block_with_ancestors(self.origin, &ancestors, needed.cid)
+                            .await,
+                    )
+                });
+            }
+            let Some((cid, cost, block)) = requests.next().await else {
+                let detail = format!("cannot read {}: its block sizes are inconsistent", self.cid);
+                return Err(FetchError::Fetch(Fault::new(Kind::Invalid, detail)));
+            };
+            bytes_in_flight -= cost;
+            requested.remove(&cid);
+            let block = block.map_err(FetchError::Fetch)?;
+            paths.learn(cid, &block).map_err(|error| self.malformed(&error))?;
+            reader.supply(cid, block).map_err(|error| self.malformed(&error))?;
+        }
+    }
+
+    /// Returns the path from the root to the parent of `cid`.
+    fn ancestors(&self, paths: &mut BlockPaths, cid: Cid) -> Result<Vec<Cid>, FetchError> {
+        let mut block_path = paths.to(cid).map_err(|error| self.malformed(&error))?;
+        block_path.pop();
+        Ok(self.ancestors.iter().copied().chain([self.cid]).chain(block_path).collect())
+    }
+
+    fn malformed(&self, error: &DagError) -> FetchError {
+        FetchError::Fetch(dag_fault(self.cid, error))
+    }
+}
+
+/// Reads the bytes at `start`, and returns them if they match the wanted leaf.
+fn leaf_at(output: &File, start: u64, needed: BlockRequest) -> Option<Bytes> {
+    let mut bytes = vec![0; usize::try_from(needed.bytes_hint).ok()?];
+    output.read_exact_at(&mut bytes, start).ok()?;
+    needed.cid.matches(&bytes).then(|| bytes.into())
+}
+
+/// Truncates `output` to `bytes` and seeks to its end.
+fn truncate_and_seek(mut output: &File, bytes: u64) -> io::Result<()> {
+    output.set_len(bytes)?;
+    io::Seek::seek(&mut output, io::SeekFrom::Start(bytes)).map(drop)
+}
+
+fn write_all(mut output: File, mut pieces: mpsc::Receiver<Bytes>) -> io::Result<u64> {
+    let mut bytes = 0;
+    while let Some(piece) = pieces.blocking_recv() {
+        output.write_all(&piece)?;
+        bytes += piece.len() as u64;
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,109 @@
+//! Identifies the directory and the source bucket of a sync, so that `sync --watch` notices when
+//! one of them is replaced.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use protocol::{Fault, Kind};
+use serde::{Deserialize, Serialize};
+
+use super::baseline::{DirectoryId, ROOT};
+use crate::client::endpoint::Endpoints;
+use crate::client::metadata::read_bucket;
+use crate::transfer::blocking;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+
+/// A directory and the mount points below it, by relative path. Empty if it is missing.
+pub(super) type Directories = BTreeMap<String, DirectoryId>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Identity {
+    /// `None` if the source bucket is missing, or the user may not read its settings.
+    pub(super) bucket_created: Option<String>,
+    pub(super) directories: Directories,
+}
+
+/// The places whose replacement would make a sync delete the wrong files.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Locations<'a> {
+    /// The local side, whether it is the source or the destination.
+    pub(super) directory: Option<&'a Path>,
+    /// The source, if it is remote.
+    pub(super) source: Option<(&'a Endpoints, &'a Folder)>,
+    pub(super) filter: &'a Filter,
+}
+
+impl Locations<'_> {
+    pub(super) async fn identify(self) -> Result<Identity, Fault> {
+        let mut bucket_created = None;
+        if let Some((endpoints, folder)) = self.source {
+            match read_bucket(endpoints, &folder.location().bucket).await {
+                Ok(info) => bucket_created = Some(info.details.bucket.created),
+                Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => {}
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(Identity { bucket_created, directories: self.directories().await? })
+    }
+
+    pub(super) async fn directories(self) -> Result<Directories, Fault> {
+        let Some(directory) = self.directory else { return Ok(Directories::new()) };
+        let (directory, filter) = (directory.to_owned(), self.filter.clone());
+        blocking(move || {
+            let Ok(root) = fs::canonicalize(directory) else { return Ok(Directories::new()) };
+            let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
+            let mounts = mounts_below(&String::from_utf8_lossy(&table), &root).into_iter();
+            let mounts = mounts.filter(|path| !filter.excludes_directory(path));
+            let identify = |path: String| {
+                let id = DirectoryId::persistent(&root.join(&path))?;
+                Some((path, id))
+            };
+            Ok(mounts.chain([ROOT.to_owned()]).filter_map(identify).collect())
+        })
+        .await
+    }
+
+    /// Says why `now` is not the `expected` identity.
+    pub(super) fn describe_change(self, expected: &Identity, now: &Identity) -> String {
+        let (old, new) = (&expected.directories, &now.directories);
+        let changed = old.keys().chain(new.keys()).find(|path| old.get(*path) != new.get(*path));
+        match (changed, self.directory, self.source) {
+            (Some(path), Some(directory), _) => {
+                format!("{} was unmounted or replaced", directory.join(path).display())
+            }
+            (_, _, Some((_, folder))) if expected.bucket_created != now.bucket_created => {
+                format!("{folder} is not in the bucket that was synced before")
+            }
+            _ => "the source looked missing or replaced when the watch began".to_owned(),
+        }
+    }
+}
+
+/// Returns the mount points below `root` that the kernel's mount table lists, as relative paths.
+fn mounts_below(table: &str, root: &Path) -> Vec<String> {
+    const ESCAPES: [(&str, &str); 4] =
+        [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+    let relative = |line: &str| {
+        let escaped = line.split(' ').nth(4)?.to_owned();
+        let path = ESCAPES.into_iter().fold(escaped, |path, (from, to)| path.replace(from, to));
+        Some(Path::new(&path).strip_prefix(root).ok()?.to_str()?.to_owned())
+    };
+    table.lines().filter_map(relative).filter(|path| !path.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::mounts_below;
+
+    #[test]
+    fn finds_the_mount_points_below_a_directory() {
+        let table = ["/", "/a\\040b", "/a\\040b/c\\134040", "/a\\040bc/d", "/a\\040b/e/f"]
+            .map(|path| format!("30 1 8:1 / {path} rw - ext4 /dev/sda1 rw\n"))
+            .concat();
+        assert_eq!(mounts_below(&(table + "cut"), Path::new("/a b")), ["c\\040", "e/f"]);
+    }
+}

@@ -1,0 +1,98 @@
+//! The three directions of a sync, behind one interface.
+
+use std::path::{Path, PathBuf};
+
+use protocol::Fault;
+
+use super::identity::Locations;
+use super::mirror::Mirror;
+use super::{Pass, SyncContext, pull, push};
+use crate::transfer::report::Report;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Route<'a> {
+    Push {
+        sync: SyncContext<'a>,
+        follow_symlinks: bool,
+    },
+    Pull(SyncContext<'a>),
+    Mirror {
+        mirror: Mirror<'a>,
+        /// The names of the source's and the destination's profiles, or empty.
+        profiles: [&'a str; 2],
+    },
+}
+
+impl<'a> Route<'a> {
+    /// Runs one pass. Fails only if a side cannot be listed. Other failures go to the report.
+    pub(crate) async fn run(self, pass: Option<&Pass<'_>>) -> Result<(), Fault> {
+        match self {
+            Self::Push { sync, follow_symlinks } => {
+                Box::pin(push::run(SyncContext { pass, ..sync }, follow_symlinks)).await
+            }
+            Self::Pull(sync) => Box::pin(pull::run(SyncContext { pass, ..sync })).await,
+            Self::Mirror { mirror, .. } => {
+                let mirror = Mirror { gate: pass.map(|pass| pass.gate), ..mirror };
+                let unfinished = match pass.and_then(|pass| pass.scope) {
+                    Some(scope) => Box::pin(mirror.run_keys(&scope.paths)).await?,
+                    None => Box::pin(mirror.run()).await?,
+                };
+                if let Some(pass) = pass {
+                    pass.is_unfinished.set(!unfinished.is_empty());
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns the route for one pass of a watch, whose gate applies `--max-delete`.
+    pub(super) fn for_pass(mut self, report: &'a Report, jobs_max: usize) -> Self {
+        match &mut self {
+            Self::Push { sync, .. } | Self::Pull(sync) => {
+                (sync.report, sync.max_delete, sync.jobs) = (report, None, sync.jobs.min(jobs_max));
+            }
+            Self::Mirror { mirror, .. } => {
+                (mirror.report, mirror.max_delete) = (report, None);
+                mirror.jobs = mirror.jobs.min(jobs_max);
+            }
+        }
+        self
+    }
+
+    pub(super) fn locations(self) -> Locations<'a> {
+        match self {
+            Self::Push { sync, .. } => {
+                Locations { directory: Some(sync.directory), source: None, filter: sync.filter }
+            }
+            Self::Pull(sync) => Locations {
+                directory: Some(sync.directory),
+                source: Some((sync.endpoints, sync.folder)),
+                filter: sync.filter,
+            },
+            Self::Mirror { mirror, .. } => Locations {
+                directory: None,
+                source: Some((mirror.source.endpoints, mirror.source.folder)),
+                filter: mirror.filter,
+            },
+        }
+    }
+
+    /// Returns the key of the route's records in the cache. It has no endpoints and resolves no
+    /// symlinks, so that the records still apply when a side is replaced.
+    pub(super) fn cache_key(self) -> Vec<u8> {
+        let absolute = |directory: &Path| -> PathBuf {
+            let path = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+            path.components().collect()
+        };
+        let key = match self {
+            Self::Push { sync, .. } => {
+                format!("{}\0{}", absolute(sync.directory).display(), sync.folder)
+            }
+            Self::Pull(sync) => format!("{}\0{}", sync.folder, absolute(sync.directory).display()),
+            Self::Mirror { mirror, profiles: [from, to] } => {
+                format!("{from}\0{}\0{to}\0{}", mirror.source.folder, mirror.destination.folder)
+            }
+        };
+        key.into_bytes()
+    }
+}

@@ -1,0 +1,90 @@
+//! Manages a multi-request upload. The cluster keeps its blocks until the lease expires.
+
+use std::time::Duration;
+
+use protocol::api::UploadBegun;
+use protocol::dag::{Block, Root};
+use protocol::{Cid, Fault, Kind};
+use reqwest::Method;
+
+use super::send::StreamUpload;
+use super::source::Source;
+use super::store::Uploader;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::ApiRequest;
+
+/// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
+pub(crate) const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Returns the timeout for a commit, during which the peer adds a reference to every block.
+pub(crate) fn commit_timeout(blocks: u64) -> Duration {
+    Duration::from_secs(60 + blocks / 20)
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Lease {
+    pub(crate) id: String,
+}
+
+impl Lease {
+    /// Begins an upload that expires `ttl` after its last request. If `ttl` is `None`, the peer
+    /// uses its default.
+    pub(crate) async fn begin(
+        endpoints: &Endpoints,
+        operation: &str,
+        ttl: Option<Duration>,
+    ) -> Result<Self, Fault> {
+        let request = ApiRequest::write(Method::POST, "uploads", operation);
+        let with_ttl = request.clone().parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
+        let response: UploadBegun = match with_ttl.send(endpoints).await {
+            // Older peers reject the parameter.
+            Err(fault) if fault.kind == Kind::Invalid => request.send(endpoints).await?,
+            response => response?,
+        };
+        Ok(Self { id: response.upload })
+    }
+
+    /// Streams a source into the upload and verifies the CID that the peer computed.
+    pub(crate) async fn stream(
+        &self,
+        uploader: Uploader<'_>,
+        source: &Source,
+    ) -> Result<Root, Fault> {
+        let Uploader { endpoints, storage, progress } = uploader;
+        let request =
+            ApiRequest::write(Method::POST, "content", format!("upload {}", source.name()))
+                .header("content-type", "application/octet-stream")
+                .parameter("upload", &self.id);
+        let (request, chunker) = (&storage.apply(request), Some(storage.chunker()));
+        let sent = StreamUpload { endpoints, source, request, chunker, progress }.run().await?;
+        Ok(sent.root.expect("a chunker was given"))
+    }
+
+    pub(crate) async fn put(
+        &self,
+        uploader: Uploader<'_>,
+        block: &Block,
+        operation: &str,
+    ) -> Result<(), Fault> {
+        let request = ApiRequest::write(Method::PUT, format!("blocks/{}", block.cid), operation)
+            .parameter("upload", &self.id)
+            .parameter_if("replicas", uploader.storage.replicas)
+            .timeout(BLOCK_TIMEOUT)
+            .bytes(block.bytes.clone());
+        uploader.endpoints.put_block(&request).await
+    }
+
+    /// Returns the request that pins `cid` with the blocks of this upload.
+    pub(crate) fn pin(&self, cid: Cid, size: u64, operation: &str) -> ApiRequest {
+        ApiRequest::write(Method::PUT, format!("content/{cid}"), operation)
+            .parameter("upload", &self.id)
+            .parameter("size", size)
+    }
+
+    /// Frees uncommitted blocks. If the request fails, they are freed when the lease expires.
+    pub(crate) async fn end(&self, endpoints: &Endpoints) {
+        let path = format!("uploads/{}", segment(&self.id));
+        drop(ApiRequest::write(Method::DELETE, path, "end the upload").execute(endpoints).await);
+    }
+}
