@@ -30,6 +30,12 @@ pub struct ContentRoots {
 }
 
 impl ContentRoots {
+    /// Returns the roots of a DAG alone, without a part list.
+    #[must_use]
+    pub const fn of_dag(root: Cid) -> Self {
+        Self::new(root, None)
+    }
+
     pub(crate) const fn new(root: Cid, manifest: Option<Cid>) -> Self {
         Self { root, manifest }
     }

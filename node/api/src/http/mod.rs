@@ -49,6 +49,7 @@ mod stale;
 mod status;
 mod thumbnails;
 mod trash;
+mod unreadable;
 mod user_metadata;
 mod users;
 mod visitor;
@@ -191,6 +192,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(block_reuse::look_up))
         .routes(routes!(thumbnails::read))
         .routes(routes!(fsck::check))
+        .routes(routes!(unreadable::list_unreadable))
         .routes(routes!(search::find))
         .routes(routes!(catalog::clusters))
         .routes(routes!(locks::list))

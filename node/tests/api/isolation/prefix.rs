@@ -156,6 +156,7 @@ async fn check_own_view(user: &User<'_>) {
     }
     read("objects/#?prefix=home/eve/&after=home/eve/note&limit=1").await;
     read("public-versions/#?prefix=home/eve/&limit=1").await;
+    read("unreadable/#?prefix=home/eve/&limit=1").await;
     read("changes/#?prefix=home/eve/").await;
     for (query, total) in
         [("bucket:#", 1), ("home", 1), ("-note", 1), ("walrus", 0), ("tag:walrus", 0)]
