@@ -43,6 +43,11 @@ pub(crate) fn applies(uploader: Uploader<'_>, source: &Source) -> bool {
     uploader.storage.replicas.is_none() && source.bytes() >= Some(RESUMABLE_BYTES_MIN)
 }
 
+/// Whether a commit may have failed because the cluster lost a block that the client did not send.
+pub(crate) fn is_missing_block(fault: &Fault) -> bool {
+    matches!(fault.kind, Kind::Conflict | Kind::Corrupt)
+}
+
 /// Stores the blocks of `source`, skipping those that an interrupted run has already stored.
 pub(crate) async fn stage(
     uploader: Uploader<'_>,

@@ -68,7 +68,11 @@ impl Uploader<'_> {
         let (root, _) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
             None => {
-                let commit = |lease: &Lease, root: Root| lease.pin(root.cid, root.size, operation);
+                let commit = |lease: &Lease, root: Root| {
+                    Ok(lease
+                        .pin(root.cid, root.size, operation)
+                        .timeout(commit_timeout(root.size >> 20)))
+                };
                 self.stage_and_commit(source, operation, commit).boxed_local().await?
             }
         };
@@ -99,16 +103,7 @@ impl Uploader<'_> {
         let request =
             with_date(request, source).parameter_if("public", labels.public.then_some(true));
         let commit = |lease: &Lease, root: Root| {
-            let op = ObjectOp::Name {
-                cid: root.cid.to_string(),
-                upload: lease.id.clone(),
-                size: root.size,
-                tags: labels.tags.iter().map(|tag| (tag.name.clone(), tag.value.clone())).collect(),
-                content_type: Some(content_type),
-                public: labels.public,
-            };
-            let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
-            with_date(request, source).json(&ObjectRequest { op, metadata }).conditions(conditions)
+            Ok(lease.name(root, source, name, labels)?.conditions(conditions))
         };
         let (root, response) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
@@ -167,10 +162,10 @@ impl Uploader<'_> {
         self,
         source: &Source,
         operation: &str,
-        request: impl FnOnce(&Lease, Root) -> ApiRequest,
+        request: impl Fn(&Lease, Root) -> Result<ApiRequest, Fault>,
     ) -> Result<(Root, Value), Fault> {
         let commit = async |lease: &Lease, root: Root| {
-            let request = request(lease, root).timeout(commit_timeout(root.size >> 20));
+            let request = request(lease, root)?;
             Ok((root, request.send(self.endpoints).await?))
         };
         if !source.is_rereadable() {
@@ -179,18 +174,53 @@ impl Uploader<'_> {
             lease.end(self.endpoints).await;
             return committed;
         }
-        let staged = resumable::stage(self, source, operation).await?;
-        let committed = if staged.is_resumed {
-            // A new lease references only the blocks in use, so that the others are freed.
-            let lease = Lease::begin(self.endpoints, operation, None).await?;
-            let committed = commit(&lease, staged.root).await;
-            lease.end(self.endpoints).await;
-            committed
-        } else {
-            commit(&staged.lease, staged.root).await
+        let mut may_restart = true;
+        loop {
+            let staged = resumable::stage(self, source, operation).await?;
+            let committed = if staged.is_resumed {
+                // A new lease references only the blocks in use, so that the others are freed.
+                let lease = Lease::begin(self.endpoints, operation, None).await?;
+                let committed = commit(&lease, staged.root).await;
+                lease.end(self.endpoints).await;
+                committed
+            } else {
+                commit(&staged.lease, staged.root).await
+            };
+            let is_outdated =
+                staged.is_resumed && committed.as_ref().is_err_and(resumable::is_missing_block);
+            staged.finish(self, committed.as_ref().err()).await;
+            // The journal named blocks that the cluster has lost since. It is gone now, so all are sent.
+            if !is_outdated || !std::mem::take(&mut may_restart) {
+                return committed;
+            }
+            self.progress.subtract(source.bytes().unwrap_or_default());
+        }
+    }
+}
+
+impl Lease {
+    /// Returns the request that commits `source`, whose blocks are in this upload, as an object.
+    pub(crate) fn name(
+        &self,
+        root: Root,
+        source: &Source,
+        name: &Name,
+        labels: &Labels,
+    ) -> Result<ApiRequest, Fault> {
+        let op = ObjectOp::Name {
+            cid: root.cid.to_string(),
+            upload: self.id.clone(),
+            size: root.size,
+            tags: labels.tags.iter().map(|tag| (tag.name.clone(), tag.value.clone())).collect(),
+            content_type: labels.content_type.clone().or_else(|| Some(guess_type(source, name))),
+            public: labels.public,
         };
-        staged.finish(self, committed.as_ref().err()).await;
-        committed
+        let attributes = labels.preserve.then(|| source.attributes()).transpose()?;
+        let metadata = attributes.map(|attributes| attributes.to_metadata());
+        let operation = format!("upload {} to {name}", source.name());
+        let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
+        let request = with_date(request, source);
+        Ok(request.json(&ObjectRequest { op, metadata }).timeout(commit_timeout(root.size >> 20)))
     }
 }
 

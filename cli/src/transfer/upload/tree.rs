@@ -63,19 +63,34 @@ pub(crate) async fn upload(
     if let Some(object) = object {
         uploader.preflight(object.name, object.conditions, operation).await?;
     }
-    let lease = Lease::begin(uploader.endpoints, operation, None).await?;
-    let tree =
-        TreeUpload { uploader, path, scan, report, operation, lease, staged: RefCell::default() };
-    let stored = tokio::select! {
-        stored = Box::pin(tree.store(object)) => stored,
-        never = tree.renew_leases() => match never {},
-    };
-    tree.lease.end(uploader.endpoints).await;
-    let failure = stored.as_ref().err().or(report.first_failure());
-    for staged in tree.staged.into_inner() {
-        staged.finish(uploader, failure).await;
+    let mut may_restart = true;
+    loop {
+        let lease = Lease::begin(uploader.endpoints, operation, None).await?;
+        let tree = TreeUpload {
+            uploader,
+            path,
+            scan,
+            report,
+            operation,
+            lease,
+            staged: RefCell::default(),
+        };
+        let stored = tokio::select! {
+            stored = Box::pin(tree.store(object)) => stored,
+            never = tree.renew_leases() => match never {},
+        };
+        tree.lease.end(uploader.endpoints).await;
+        let failure = stored.as_ref().err().or(report.first_failure());
+        let is_outdated = stored.as_ref().is_err_and(resumable::is_missing_block)
+            && tree.staged.borrow().iter().any(|staged| staged.is_resumed);
+        for staged in tree.staged.into_inner() {
+            staged.finish(uploader, failure).await;
+        }
+        // A journal named blocks that the cluster has lost since. It is gone now, so all are sent.
+        if !is_outdated || !std::mem::take(&mut may_restart) {
+            return stored;
+        }
     }
-    stored
 }
 
 fn check_limits(scan: &Scan) -> Result<(), String> {
