@@ -61,6 +61,12 @@ pub enum Bug {
     DeleteDespiteLoss,
     /// A return to an earlier time trims versions, which its other steps may need.
     TrimOnRevert,
+    /// A sync takes an object with an equal CID for a readable one.
+    TrustEqualCid,
+    /// A sync overwrites and deletes although its source went back in time.
+    TrustOlderSource,
+    /// A sync deletes what could not be copied, and the old names of files that failed.
+    DeleteUncopied,
 }
 
 /// A set of bugs, empty by default.

@@ -29,7 +29,7 @@ pub(crate) struct SyncArgs {
     /// Delete nothing, and fail, if more than N files would be deleted
     #[arg(long, value_name = "N", requires = "delete")]
     pub(crate) max_delete: Option<usize>,
-    /// Treat SRC as complete even if it, or a directory in it, looks unmounted or unexpectedly empty
+    /// Overwrite and delete even if SRC looks unmounted, incomplete, replaced or older than DST
     #[arg(long)]
     pub(crate) trust_source: bool,
     /// List what would be transferred and deleted, and change nothing

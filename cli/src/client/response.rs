@@ -5,6 +5,7 @@
     reason = "the client is not simulated: it uses real timeouts and hashes on blocking threads"
 )]
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -60,6 +61,7 @@ pub(crate) async fn check_status(
 ) -> Result<Response, EndpointError> {
     if response.headers().contains_key(protocol::api::STALE_HEADER) {
         static WARNED: std::sync::Once = std::sync::Once::new();
+        peer.stale_reads.fetch_add(1, Ordering::Relaxed);
         WARNED.call_once(|| {
             crate::output::warning(&format!(
                 "warning: {peer} has no quorum and served a stale read; recent changes may be missing"

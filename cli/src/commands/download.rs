@@ -30,7 +30,7 @@ use crate::transfer::filter::Filter;
 use crate::transfer::preserve;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
-use crate::transfer::sync::{SyncContext, pull};
+use crate::transfer::sync::{SyncContext, SyncOptions, pull};
 
 const PRESERVE_NEEDS: &str =
     "--preserve needs a named file as the source and a regular file as the output";
@@ -257,18 +257,20 @@ async fn folder(
         endpoints,
         directory,
         folder: &Folder::new(location),
-        filter: &Filter::default(),
-        report: &Report::new(true),
-        jobs: JOBS_DEFAULT.into(),
-        delete: false,
-        max_delete: None,
-        trust_source: false,
-        dry_run: false,
         preserve: args.preserve,
-        pass: None,
+        options: SyncOptions {
+            filter: &Filter::default(),
+            report: &Report::new(true),
+            jobs: JOBS_DEFAULT.into(),
+            delete: false,
+            max_delete: None,
+            trust_source: false,
+            dry_run: false,
+            pass: None,
+        },
     };
     pull::download(sync, args.force).await?;
-    sync.report.summarize(json)
+    sync.options.report.summarize(json)
 }
 
 pub(super) fn is_stdout(path: &Path) -> bool {

@@ -15,23 +15,32 @@ use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
 use crate::transfer::sync::mirror::{Mirror, Side};
 use crate::transfer::sync::route::Route;
-use crate::transfer::sync::{SyncContext, watch};
+use crate::transfer::sync::{SyncContext, SyncOptions, watch};
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
     let sides = Sides::open(options, args)?;
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
     let filter = &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden };
+    let shared = SyncOptions {
+        filter,
+        report,
+        jobs: args.jobs.into(),
+        delete: args.delete,
+        max_delete: args.max_delete,
+        trust_source: args.trust_source,
+        dry_run: args.dry_run,
+        pass: None,
+    };
     let (source, destination);
     let route = match &sides {
         Sides::Push { directory, to } => {
             destination = Folder::new(to.location.clone());
-            let sync =
-                context(args, &to.endpoints, directory, &destination, filter, report).await?;
+            let sync = context(args, &to.endpoints, directory, &destination, shared).await?;
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
         Sides::Pull { from, directory } => {
             source = Folder::new(from.location.clone());
-            Route::Pull(context(args, &from.endpoints, directory, &source, filter, report).await?)
+            Route::Pull(context(args, &from.endpoints, directory, &source, shared).await?)
         }
         Sides::Mirror { from, to } => {
             source = Folder::new(from.location.clone());
@@ -39,14 +48,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
             let mirror = Mirror {
                 source: Side { endpoints: &from.endpoints, folder: &source },
                 destination: Side { endpoints: &to.endpoints, folder: &destination },
-                filter,
-                report,
-                jobs: args.jobs.into(),
-                delete: args.delete,
-                max_delete: args.max_delete,
-                trust_source: args.trust_source,
-                dry_run: args.dry_run,
-                gate: None,
+                options: shared,
             };
             let profiles = [&args.from_profile, &args.to_profile];
             Route::Mirror { mirror, profiles: profiles.map(|name| name.as_deref().unwrap_or("")) }
@@ -64,7 +66,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
         };
         return Ok(Box::pin(watch::run(route, options)).await?);
     }
-    route.run(None).await?;
+    route.run().await?;
     if args.trust_source && !args.dry_run {
         watch::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
     }
@@ -77,8 +79,7 @@ async fn context<'a>(
     endpoints: &'a Endpoints,
     directory: &'a Path,
     folder: &'a Folder,
-    filter: &'a Filter,
-    report: &'a Report,
+    options: SyncOptions<'a>,
 ) -> Result<SyncContext<'a>, Fault> {
     if directory.metadata().is_ok_and(|found| !found.is_dir()) {
         let detail = format!(
@@ -91,18 +92,5 @@ async fn context<'a>(
     if args.preserve && !args.continuous.watch {
         preserve::check_supported(endpoints).await?;
     }
-    Ok(SyncContext {
-        endpoints,
-        directory,
-        folder,
-        filter,
-        report,
-        jobs: args.jobs.into(),
-        delete: args.delete,
-        max_delete: args.max_delete,
-        trust_source: args.trust_source,
-        dry_run: args.dry_run,
-        preserve: args.preserve,
-        pass: None,
-    })
+    Ok(SyncContext { endpoints, directory, folder, preserve: args.preserve, options })
 }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Bound;
 
 use protocol::api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
+use protocol::metadata::DIRECTORY_TYPE;
 use protocol::{Cid, Fault, Kind};
 
 use super::filter::Filter;
@@ -29,6 +30,8 @@ pub(crate) struct RemoteFile {
     pub(super) version: String,
     /// Whether its blocks hold ciphertext (SSE-C). Only a listing sets it.
     pub(super) customer_key: bool,
+    /// Whether it is a directory tree instead of a byte stream.
+    pub(super) is_tree: bool,
     /// Empty unless the listing included user metadata.
     pub(super) attributes: Result<FileAttributes, Box<InvalidAttribute>>,
 }
@@ -44,6 +47,7 @@ impl RemoteFile {
             size: object.size,
             version,
             customer_key: false,
+            is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
             attributes: Ok(FileAttributes::default()),
         })
     }
@@ -137,14 +141,6 @@ impl Folder {
     /// Returns when the bucket was created, if that can be read.
     pub(super) async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
         read_bucket(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
-    }
-
-    /// Says that the first write will create the bucket, because its name may be mistyped.
-    pub(super) fn warn_of_missing_bucket(&self, report: &Report) {
-        let bucket = &self.0.bucket;
-        report.warn(&format!(
-            "the destination has no bucket {bucket}; the first upload creates it with default settings"
-        ));
     }
 
     /// Fails unless the bucket can be listed.

@@ -11,7 +11,6 @@ use super::blocking;
 use super::download::partial;
 use super::filter::Filter;
 use super::report::Report;
-use super::sync::SyncContext;
 use super::sync::scope::Scope;
 use crate::failure::io_fault;
 
@@ -48,14 +47,17 @@ pub(crate) struct Scan {
 impl Scan {
     /// Lists the tree below `root`. Fails only if `root` is unreadable or the tree is too large.
     pub(crate) async fn of(root: &Path, filter: &Filter, follow: bool) -> Result<Self, Fault> {
-        let (root, filter) = (root.to_owned(), filter.clone());
-        blocking(move || Self::walk(&root, &filter, follow, None)).await
+        Self::within(root, filter, follow, None).await
     }
 
-    /// Lists the directory of a sync. A partial pass gets its scope and the directories above it.
-    pub(super) async fn of_sync(sync: SyncContext<'_>, follow: bool) -> Result<Self, Fault> {
-        let (root, filter) = (sync.directory.to_owned(), sync.filter.clone());
-        let scope = sync.scope().cloned();
+    /// Like [`Self::of`]. With a scope, lists only that and the directories above it.
+    pub(super) async fn within(
+        root: &Path,
+        filter: &Filter,
+        follow: bool,
+        scope: Option<Scope>,
+    ) -> Result<Self, Fault> {
+        let (root, filter) = (root.to_owned(), filter.clone());
         blocking(move || Self::walk(&root, &filter, follow, scope.as_ref())).await
     }
 
@@ -121,17 +123,6 @@ impl Scan {
             let EntryKind::File { bytes } = kind else { return None };
             Some((path.as_str(), *bytes))
         })
-    }
-
-    /// Returns the sizes of the files at and below the names that are not UTF-8.
-    pub(super) async fn invalid_sizes(&self) -> Result<Vec<u64>, Fault> {
-        let paths = self.invalid_names.clone();
-        blocking(move || {
-            let entries = paths.iter().flat_map(WalkDir::new).flatten();
-            let files = entries.filter(|entry| entry.file_type().is_file());
-            Ok(files.filter_map(|file| Some(file.metadata().ok()?.len())).collect())
-        })
-        .await
     }
 
     /// Yields every directory in the tree except the root.

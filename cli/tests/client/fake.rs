@@ -35,6 +35,8 @@ pub(crate) struct State {
     pub(crate) refused: BTreeMap<Cid, (u16, String)>,
     /// How many of the next block requests get a "busy" response.
     pub(crate) busy_count: usize,
+    /// Whether responses say that they were served without a quorum.
+    pub(crate) is_stale: bool,
     /// The request line of every request.
     pub(crate) requests: Vec<String>,
     /// Scripted responses.
@@ -199,7 +201,10 @@ impl FakePeer {
             };
             let body = response;
             let mut output = stream;
-            let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n", body.len());
+            let stale =
+                if self.state.lock().unwrap().is_stale { "x-shoal-stale: true\r\n" } else { "" };
+            let head =
+                format!("HTTP/1.1 {status} X\r\n{stale}content-length: {}\r\n\r\n", body.len());
             output.write_all(head.as_bytes()).ok()?;
             output.write_all(&body).ok()?;
         }

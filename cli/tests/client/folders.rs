@@ -251,20 +251,20 @@ fn folders_are_copied_and_moved_unless_they_overlap() {
 #[test]
 fn delete_keeps_the_old_name_of_a_file_whose_new_name_fails() {
     let f = Fixture::new();
-    f.remote(&["old", "older", "oldest", "unrelated"]);
+    f.remote(&["old", "older", "oldest", "renamed-and-edited"]);
     f.local(&["new"]);
     f.peer.script("PUT /api/v1/objects/b/p/new", &[(403, &refused(403, "denied", "no").1)]);
     let invalid = |name: &[u8]| f.path("in").join(OsStr::from_bytes(name));
     fs::write(invalid(b"\xe9"), "older").unwrap();
     fs::create_dir(invalid(b"\xe8")).unwrap();
     fs::write(invalid(b"\xe8/file"), "oldest").unwrap();
-    assert_eq!(f.counts("sync in shoal://b/p --delete", 2), [0, 0, 3, 3, 1]);
-    assert_eq!(f.keys("DELETE"), ["p/unrelated"]);
+    assert_eq!(f.counts("sync in shoal://b/p --delete", 2), [0, 0, 4, 3, 0]);
+    assert!(f.keys("DELETE").is_empty());
 
     let f = Fixture::new();
     f.remote(&["link/a", "../b"]);
-    f.local(&["folder", "file", "unrelated"]);
+    f.local(&["folder", "file", "renamed-and-edited"]);
     symlink("nowhere", f.path("in/link")).unwrap();
-    assert_eq!(f.counts("sync shoal://b/p in --delete", 4)[4], 1);
+    assert_eq!(f.counts("sync shoal://b/p in --delete", 4)[4], 0);
     assert_eq!([f.read("in/file"), f.read("in/folder")], ["file", "folder"]);
 }

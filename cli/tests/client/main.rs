@@ -21,6 +21,7 @@ mod monitor;
 mod names;
 mod preserve;
 mod share;
+mod sync_safety;
 mod sync_watch;
 mod usage;
 mod visibility;

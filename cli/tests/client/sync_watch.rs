@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::fake::{LOST, SILENT, object, refused};
 use crate::folders::Fixture;
+use crate::sync_safety::set_recoveries;
 use crate::{MIB, assert_exit, bytes_of, command, names_in};
 
 const PUSH: &str = "in shoal://b/p --delete --settle 20ms";
@@ -117,7 +118,11 @@ fn uploads_and_deletes_only_what_changed() {
     watch.terminate();
     assert!(f.keys("PUT").iter().all(|key| key.starts_with("p/e/f/new")), "{:?}", f.keys("PUT"));
     assert_eq!(f.keys("DELETE"), ["p/d/old"]);
-    assert_eq!(f.peer.requests_with("?prefix=p%2F&"), 1, "the whole folder was listed again");
+    assert_eq!(
+        f.peer.requests_with("objects/b?prefix=p%2F&"),
+        1,
+        "the whole folder was listed again"
+    );
 }
 
 #[test]
@@ -179,6 +184,37 @@ fn a_renamed_file_that_keeps_changing_is_stored_before_its_old_name_is_deleted()
         !f.keys("DELETE").is_empty()
     });
     assert!(f.keys("PUT").iter().any(|key| key.starts_with("p/new")), "{}", watch.log());
+}
+
+#[test]
+fn a_deletion_waits_for_a_file_that_failed_in_another_pass() {
+    let f = identical(&["old", "kept"]);
+    let watch = Watch::synced(&f, PUSH);
+    f.peer.script("PUT /api/v1/objects/b/p/new", &[(403, &refused(403, "denied", "no").1)]);
+    f.write("in/new", "old, and edited");
+    watch.wait_for("1 failed");
+    fs::remove_file(f.path("in/old")).unwrap();
+    watch.until(|| f.peer.requests_with("objects/b?prefix=p%2Fold&") > 0);
+    let attempts = f.keys("PUT").len();
+    watch.until(|| f.keys("PUT").len() > attempts);
+    assert_eq!(f.keys("DELETE"), NONE);
+    fs::rename(f.path("in/new"), f.path("in/allowed")).unwrap();
+    watch.until(|| f.keys("DELETE") == ["p/old"]);
+}
+
+#[test]
+fn a_recovered_source_deletes_nothing_until_it_is_trusted() {
+    let f = identical(&["a", "newer"]);
+    bucket(&f, "first", &[]);
+    Watch::synced(&f, PULL).terminate();
+    f.remote(&["a"]);
+    set_recoveries(&f, 1);
+    bucket(&f, "first", &["p/newer"]);
+    let watch = Watch::start(&f, PULL);
+    watch.until(|| watch.log().matches("was recovered from a disaster").count() > 1);
+    assert_eq!(f.read("in/newer"), "newer");
+    assert_exit(&f.run("sync shoal://b/p in --trust-source"), 0, "");
+    watch.wait_for("1 deleted");
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub(crate) struct Daemon {
     directory: TempDir,
     client: Client,
     pub(crate) scheme: &'static str,
-    url: String,
+    pub(crate) url: String,
     pub(crate) token: String,
 }
 

@@ -18,6 +18,7 @@ mod isolation;
 mod monitoring;
 mod notifications;
 mod objects;
+mod open_files;
 mod permission_table;
 mod permissions;
 mod policies;

@@ -7,7 +7,7 @@ mod failover;
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use protocol::{Fault, Kind};
@@ -59,6 +59,8 @@ pub(crate) struct Endpoint {
     /// Whether it has responded to a probe, and so needs no further one.
     is_probed: AtomicBool,
     has_failed: AtomicBool,
+    /// The number of responses that it served without a quorum.
+    pub(super) stale_reads: AtomicU64,
 }
 
 /// The configured endpoints and their shared HTTP client.
@@ -124,6 +126,11 @@ impl Endpoints {
         &self.peers
     }
 
+    /// Returns the number of responses so far that a peer served without a quorum.
+    pub(crate) fn stale_reads(&self) -> u64 {
+        self.peers.iter().map(|peer| peer.stale_reads.load(Ordering::Relaxed)).sum()
+    }
+
     /// Returns the endpoint of the latest successful request.
     pub(crate) fn last_used(&self) -> &Endpoint {
         &self.peers[self.last.load(Ordering::Relaxed)]
@@ -160,6 +167,7 @@ impl Endpoint {
             url,
             is_probed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            stale_reads: AtomicU64::new(0),
         }
     }
 

@@ -73,11 +73,11 @@ impl Baseline {
     }
 
     pub(super) fn save(&self, sync: SyncContext<'_>) {
-        if !sync.dry_run
+        if !sync.options.dry_run
             && let Err(error) = self.write(sync)
-            && sync.delete
+            && sync.options.delete
         {
-            sync.report.warn(&format!(
+            sync.options.report.warn(&format!(
                 "cannot record this sync, so the next one may mistake an emptied source for a missing one: {error}; set XDG_CACHE_HOME to a writable directory"
             ));
         }

@@ -7,33 +7,85 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protocol::dag::{Leaf, LeafStep, Leaves};
-use protocol::{Fault, Kind};
+use protocol::limits::BLOCK_BYTES_MAX;
+use protocol::{Cid, Codec, Fault, Kind};
 
 use super::SyncContext;
 use super::index::Observation;
+use super::plan::Difference;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
+use crate::output::Progress;
 use crate::transfer::blocking;
-use crate::transfer::remote::RemoteFile;
+use crate::transfer::remote::{RemoteFile, RemoteFiles};
 use crate::transfer::upload::source::open_regular;
 
-/// Like [`is_identical`] for a file of a sync, but uses and updates the index if there is one.
-pub(super) async fn is_synced(
+/// Compares files of a sync with their objects, and uses and updates the index if there is one.
+/// `has_other_labels` is called for each file with equal content.
+pub(super) async fn files(
     sync: SyncContext<'_>,
-    relative: &str,
-    name: &Name,
-    remote: &RemoteFile,
-) -> Result<bool, Fault> {
-    let path = sync.directory.join(relative);
-    let indexed = sync.index().and_then(|index| Some((index, Observation::of(&path)?)));
-    if indexed.is_some_and(|(index, seen)| index.confirms(relative, &seen, remote.cid)) {
-        return Ok(true);
+    remote: &RemoteFiles,
+    paths: &[&str],
+    progress: &Progress,
+    has_other_labels: impl Fn(&str) -> Result<bool, Fault>,
+) -> Vec<Result<Difference, Fault>> {
+    let mut files = Vec::new();
+    let mut single_blocks = Vec::new();
+    for relative in paths {
+        let object = &remote[*relative];
+        let path = sync.directory.join(relative);
+        let indexed = sync.options.index().and_then(|it| Some((it, Observation::of(&path)?)));
+        let is_known = indexed.is_some_and(|(it, seen)| it.confirms(relative, &seen, object.cid));
+        let is_single_block =
+            object.cid.codec() == Codec::Raw && object.size <= u64::from(BLOCK_BYTES_MAX);
+        single_blocks.push((is_single_block && !is_known).then_some((
+            path,
+            object.size,
+            object.cid,
+        )));
+        files.push((*relative, object, indexed, is_known));
     }
-    let is_same = is_identical(sync.endpoints, &path, name, remote).await?;
-    if let Some((index, seen)) = indexed.filter(|_| is_same) {
-        index.record(relative, &path, &seen, remote.cid);
+    let hashed = blocking(move || {
+        let files = single_blocks.into_iter();
+        Ok(files.map(|file| file.map(|(path, size, cid)| is_block(&path, size, cid))).collect())
+    });
+    let hashed: Vec<Option<bool>> = match hashed.await {
+        Ok(hashed) => hashed,
+        Err(fault) => return vec![Err(fault); paths.len()],
+    };
+    let mut results = Vec::new();
+    for ((relative, object, indexed, is_known), hashed) in files.into_iter().zip(hashed) {
+        let path = || sync.directory.join(relative);
+        let is_same = match hashed {
+            Some(is_same) => Ok(is_same),
+            None if is_known => Ok(true),
+            None => {
+                let name = sync.folder.listed_name(relative);
+                sync.retrying(async |_| is_identical(sync.endpoints, &path(), &name, object).await)
+                    .await
+            }
+        };
+        results.push(is_same.and_then(|is_same| {
+            if !is_same {
+                return Ok(Difference::Content);
+            }
+            if let Some((index, seen)) = indexed.filter(|_| !is_known) {
+                index.record(relative, &path(), &seen, object.cid);
+            }
+            progress.add(object.size);
+            Ok(if has_other_labels(relative)? { Difference::Labels } else { Difference::None })
+        }));
     }
-    Ok(is_same)
+    results
+}
+
+/// Whether the whole file is the block `cid`.
+fn is_block(path: &Path, size: u64, cid: Cid) -> bool {
+    let (Ok((file, metadata)), Ok(length)) = (open_regular(path), usize::try_from(size)) else {
+        return false;
+    };
+    let mut bytes = vec![0; length];
+    metadata.len() == size && file.read_exact_at(&mut bytes, 0).is_ok() && cid.matches(&bytes)
 }
 
 /// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
@@ -45,8 +97,19 @@ pub(super) async fn is_identical(
     name: &Name,
     remote: &RemoteFile,
 ) -> Result<bool, Fault> {
+    let has_size = path.metadata().is_ok_and(|metadata| metadata.len() == remote.size);
+    Ok(has_size && starts_with(endpoints, path, name, remote).await?)
+}
+
+/// Like [`is_identical`], but the file may be longer.
+pub(super) async fn starts_with(
+    endpoints: &Endpoints,
+    path: &Path,
+    name: &Name,
+    remote: &RemoteFile,
+) -> Result<bool, Fault> {
     let file = match open_regular(path) {
-        Ok((file, metadata)) if metadata.len() == remote.size => Arc::new(file),
+        Ok((file, metadata)) if metadata.len() >= remote.size => Arc::new(file),
         Ok(_) | Err(_) => return Ok(false),
     };
     let mut leaves = Leaves::new(remote.cid, remote.size);

@@ -1,6 +1,6 @@
-//! The last check before a pass of `sync --watch` deletes.
+//! Gathers what the planner must know just before a pass of `sync --watch` deletes.
 //!
-//! A single sync trusts any source that has files. A watch runs while a replaced source is being
+//! A single sync trusts any local source that has files. A watch runs while a replaced source is being
 //! refilled, so it also requires the identity that it recorded. It applies `--max-delete` across
 //! passes, because a mass deletion reaches it in small batches.
 
@@ -8,10 +8,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use protocol::{Fault, Kind};
+use protocol::Fault;
 
 use super::identity::{Identity, Locations};
-use crate::transfer::report::Report;
 
 /// The period to which `--max-delete` applies.
 const WINDOW: Duration = Duration::from_secs(3600);
@@ -39,57 +38,65 @@ impl Budget {
         Self { limit, recent: RefCell::default() }
     }
 
-    /// Takes all `count` deletions or none. The error is the reason.
-    fn take(&self, count: usize, now: Instant) -> Result<(), String> {
-        let Some(limit) = self.limit else { return Ok(()) };
+    /// Returns the number of deletions in the last hour.
+    fn used(&self, now: Instant) -> usize {
         let mut recent = self.recent.borrow_mut();
         recent.retain(|(at, _)| now.duration_since(*at) < WINDOW);
-        let used: usize = recent.iter().map(|(_, count)| count).sum();
-        if used + count > limit {
-            return Err(format!(
-                "the limit is --max-delete {limit} an hour (already deleted: {used}, waiting: {count}); to delete them now, run the same sync once with a higher limit and without --watch"
-            ));
+        recent.iter().map(|(_, count)| count).sum()
+    }
+
+    fn charge(&self, count: usize, now: Instant) {
+        if self.limit.is_some() && count > 0 {
+            self.recent.borrow_mut().push_back((now, count));
         }
-        recent.push_back((now, count));
-        Ok(())
     }
 }
 
-/// Decides whether one pass may delete.
+/// The identity and the deletion budget of one pass.
 #[derive(Debug)]
-pub(crate) struct Gate<'a> {
+pub(super) struct Gate<'a> {
     pub(super) locations: Locations<'a>,
     /// The identity when the pass began.
     pub(super) identity: &'a Identity,
-    /// Why that identity is not trusted, if it is not.
-    pub(super) distrust: Option<String>,
+    /// Why the sides are not trusted, if they are not.
+    pub(super) distrust: RefCell<Option<String>>,
     pub(super) budget: &'a Budget,
-    pub(super) has_refused: Cell<bool>,
+    /// The deletions of this pass so far.
+    pub(super) charged: Cell<usize>,
 }
 
+#[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 impl Gate<'_> {
-    /// Returns whether the pass may delete `count` files now, and reports a failure if not.
-    pub(crate) async fn allows(&self, report: &Report, count: usize) -> bool {
-        if count == 0 {
-            return true;
+    pub(super) async fn is_side_replaced(&self) -> Result<bool, Fault> {
+        let now = self.locations.identify().await?;
+        let mut distrust = self.distrust.borrow_mut();
+        if now != *self.identity {
+            distrust.get_or_insert_with(|| self.locations.describe_change(self.identity, &now));
         }
-        let Err(fault) = self.check(count).await else { return true };
-        report.fail(Fault::new(fault.kind, format!("nothing was deleted: {}", fault.detail)));
-        self.has_refused.set(true);
-        false
+        Ok(distrust.is_some())
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
-    async fn check(&self, count: usize) -> Result<(), Fault> {
-        let conflict = |reason: String| Fault::new(Kind::Conflict, reason);
-        if let Some(reason) = &self.distrust {
-            return Err(conflict(format!("{reason}; files kept: {count}; {}", remedy(true))));
-        }
-        let now = self.locations.identify().await?;
-        if now != *self.identity {
-            return Err(conflict(self.locations.describe_change(self.identity, &now)));
-        }
-        self.budget.take(count, Instant::now()).map_err(conflict)
+    pub(super) fn describe_replacement(&self) -> String {
+        self.distrust.borrow().clone().unwrap_or_default()
+    }
+
+    /// Returns how many files the whole pass may delete.
+    pub(super) fn deletions_max(&self) -> Option<usize> {
+        let by_others = self.budget.used(Instant::now()).saturating_sub(self.charged.get());
+        Some(self.budget.limit?.saturating_sub(by_others))
+    }
+
+    pub(super) fn charge(&self, count: usize) {
+        self.charged.update(|charged| charged + count);
+        self.budget.charge(count, Instant::now());
+    }
+
+    pub(super) fn describe_limit(&self, waiting: usize) -> String {
+        let limit = self.budget.limit.unwrap_or_default();
+        let used = self.budget.used(Instant::now());
+        format!(
+            "the limit is --max-delete {limit} an hour (already deleted: {used}, waiting: {waiting}); to delete them now, run the same sync once with a higher limit and without --watch"
+        )
     }
 }
 
@@ -103,11 +110,10 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "an `Instant` has no other constructor")]
     fn the_limit_spans_passes_for_an_hour() {
         let (budget, start) = (Budget::new(Some(3)), Instant::now());
-        assert!(budget.take(4, start).is_err());
-        assert!(budget.take(2, start).is_ok());
-        assert!(budget.take(2, start + WINDOW / 2).is_err());
-        assert!(budget.take(1, start + WINDOW / 2).is_ok());
-        assert!(budget.take(3, start + WINDOW).is_err());
-        assert!(budget.take(2, start + WINDOW).is_ok());
+        budget.charge(2, start);
+        budget.charge(1, start + WINDOW / 2);
+        assert_eq!(budget.used(start + WINDOW / 2), 3);
+        assert_eq!(budget.used(start + WINDOW), 1);
+        assert_eq!(budget.used(start + WINDOW * 2), 0);
     }
 }

@@ -25,54 +25,49 @@ pub(crate) enum Route<'a> {
 
 impl<'a> Route<'a> {
     /// Runs one pass. Fails only if a side cannot be listed. Other failures go to the report.
-    pub(crate) async fn run(self, pass: Option<&Pass<'_>>) -> Result<(), Fault> {
+    pub(crate) async fn run(self) -> Result<(), Fault> {
         match self {
             Self::Push { sync, follow_symlinks } => {
-                Box::pin(push::run(SyncContext { pass, ..sync }, follow_symlinks)).await
+                Box::pin(push::run(sync, follow_symlinks)).await
             }
-            Self::Pull(sync) => Box::pin(pull::run(SyncContext { pass, ..sync })).await,
-            Self::Mirror { mirror, .. } => {
-                let mirror = Mirror { gate: pass.map(|pass| pass.gate), ..mirror };
-                let unfinished = match pass.and_then(|pass| pass.scope) {
-                    Some(scope) => Box::pin(mirror.run_keys(&scope.paths)).await?,
-                    None => Box::pin(mirror.run()).await?,
-                };
-                if let Some(pass) = pass {
-                    pass.is_unfinished.set(!unfinished.is_empty());
-                }
-                Ok(())
-            }
+            Self::Pull(sync) => Box::pin(pull::run(sync)).await,
+            Self::Mirror { mirror, .. } => Box::pin(mirror.run()).await,
         }
     }
 
-    /// Returns the route for one pass of a watch, whose gate applies `--max-delete`.
-    pub(super) fn for_pass(mut self, report: &'a Report, jobs_max: usize) -> Self {
-        match &mut self {
-            Self::Push { sync, .. } | Self::Pull(sync) => {
-                (sync.report, sync.max_delete, sync.jobs) = (report, None, sync.jobs.min(jobs_max));
-            }
-            Self::Mirror { mirror, .. } => {
-                (mirror.report, mirror.max_delete) = (report, None);
-                mirror.jobs = mirror.jobs.min(jobs_max);
-            }
-        }
+    /// Returns the route for one pass of a watch.
+    pub(super) fn for_pass(
+        mut self,
+        pass: &'a Pass<'a>,
+        report: &'a Report,
+        jobs_max: usize,
+    ) -> Self {
+        let options = match &mut self {
+            Self::Push { sync, .. } | Self::Pull(sync) => &mut sync.options,
+            Self::Mirror { mirror, .. } => &mut mirror.options,
+        };
+        options.pass = Some(pass);
+        options.report = report;
+        options.jobs = options.jobs.min(jobs_max);
         self
     }
 
     pub(super) fn locations(self) -> Locations<'a> {
         match self {
-            Self::Push { sync, .. } => {
-                Locations { directory: Some(sync.directory), source: None, filter: sync.filter }
-            }
+            Self::Push { sync, .. } => Locations {
+                directory: Some(sync.directory),
+                source: None,
+                filter: sync.options.filter,
+            },
             Self::Pull(sync) => Locations {
                 directory: Some(sync.directory),
                 source: Some((sync.endpoints, sync.folder)),
-                filter: sync.filter,
+                filter: sync.options.filter,
             },
             Self::Mirror { mirror, .. } => Locations {
                 directory: None,
                 source: Some((mirror.source.endpoints, mirror.source.folder)),
-                filter: mirror.filter,
+                filter: mirror.options.filter,
             },
         }
     }

@@ -43,10 +43,12 @@ impl Scope {
     /// Lists the objects in the scope that the filter does not exclude.
     pub(super) async fn list(&self, sync: SyncContext<'_>) -> Result<RemoteFiles, Fault> {
         let lists = self.roots().map(|path| list_path(sync, path));
-        let mut lists = std::pin::pin!(stream::iter(lists).buffer_unordered(sync.jobs));
+        let mut lists = std::pin::pin!(stream::iter(lists).buffer_unordered(sync.options.jobs));
         let mut files = RemoteFiles::new();
         while let Some(listed) = lists.try_next().await? {
-            files.extend(listed.into_iter().filter(|(key, _)| !sync.filter.excludes_key(key)));
+            files.extend(
+                listed.into_iter().filter(|(key, _)| !sync.options.filter.excludes_key(key)),
+            );
             if files.len() > LISTING_ENTRIES_MAX {
                 return Err(too_large(sync.folder));
             }

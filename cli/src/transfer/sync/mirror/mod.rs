@@ -5,188 +5,122 @@
 //! object can reuse the blocks of its old name.
 
 mod blocks;
-mod guard;
 mod object;
 mod side;
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::fs;
 
 use futures::stream::{self, StreamExt};
+use protocol::api::Cluster;
 use protocol::{Fault, Kind};
-use reqwest::Method;
 
-use self::guard::{Guard, Scope};
 use self::object::Copier;
 pub(crate) use self::side::Side;
-use self::side::{Entries, Entry, is_file};
-use super::gate::Gate;
-use super::renames::FailedSizes;
-use crate::args::Match;
+pub(super) use self::side::is_file;
+use self::side::{Entries, Entry};
+use super::SyncOptions;
+use super::destination::{self, Listings};
+use super::execute::{Direction, Execution};
+use super::lineage::{Lineage, Place};
+use super::plan::{Difference, Listed, PathOutcome, PathState, SyncState, Uncopyable};
+use crate::client::metadata::customer_key_fault;
 use crate::client::request::ApiRequest;
-use crate::transfer::filter::Filter;
-use crate::transfer::report::Report;
-use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient};
+use crate::transfer::{FILE_ATTEMPTS_MAX, cache, is_transient};
 
 /// One pass of a sync between two remote folders.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mirror<'a> {
     pub(crate) source: Side<'a>,
     pub(crate) destination: Side<'a>,
-    pub(crate) filter: &'a Filter,
-    pub(crate) report: &'a Report,
-    pub(crate) jobs: usize,
-    pub(crate) delete: bool,
-    pub(crate) max_delete: Option<usize>,
-    pub(crate) trust_source: bool,
-    pub(crate) dry_run: bool,
-    /// Limits deletions across the passes of `--watch`.
-    pub(crate) gate: Option<&'a Gate<'a>>,
+    pub(crate) options: SyncOptions<'a>,
 }
 
 impl Mirror<'_> {
-    /// Syncs the whole folder. Returns the relative keys that another pass may settle.
+    /// Syncs the whole folder, or exactly the keys of a partial pass.
     ///
     /// # Errors
     /// Fails if the folders overlap or cannot be listed. Other failures go to the report.
-    pub(crate) async fn run(self) -> Result<Vec<String>, Fault> {
-        let guard = Guard::open(self).await?;
-        // List the destination first. Otherwise an object that is created on both sides between the
-        // listings would look extraneous.
-        let destination = match self.destination.list(self.filter).await {
-            Err(fault) if fault.kind == Kind::NotFound => {
-                self.destination.folder.warn_of_missing_bucket(self.report);
-                None
-            }
-            listed => listed?,
-        };
-        let destination = destination.unwrap_or_default();
-        let source = match self.source.list(self.filter).await? {
-            Some(source) => source,
+    pub(crate) async fn run(self) -> Result<(), Fault> {
+        let Self { source, destination, options } = self;
+        // One cluster has many addresses, so only the ids show whether both sides are in the same.
+        let from = cluster_id(source, "source").await?;
+        let to = cluster_id(destination, "destination").await?;
+        if from == to
+            && (source.folder.contains(destination.folder)
+                || destination.folder.contains(source.folder))
+        {
+            let detail = format!(
+                "cannot sync: {} and {} overlap in the same cluster; choose another folder, or name the other cluster with --from-profile or --to-profile",
+                source.folder, destination.folder
+            );
+            return Err(Fault::new(Kind::Invalid, detail));
+        }
+        let mut lineage = Lineage::new(
+            Place::Remote { side: source, cluster: Some(&from) },
+            Place::Remote { side: destination, cluster: Some(&to) },
+            options,
+        );
+        if !lineage.has_record() {
+            lineage.known_bucket = self.bucket_in_old_record(&to);
+        }
+        let listings = destination::list(
+            destination,
+            options,
+            self.list(destination),
+            self.list_source(&lineage),
+        );
+        let listings = &Box::pin(listings).await?;
+        let mut state = SyncState::new(paths(listings));
+        let changed = state.paths.iter().filter(|path| path.is_unstored());
+        let changed = changed.filter_map(|path| path.source.file());
+        let bytes = changed.clone().map(|file| file.size).fold(0, u64::saturating_add);
+        let progress = &options.report.start_progress(&destination.folder.to_string(), Some(bytes));
+        let wanted = changed.filter_map(|file| file.cid.copied()).collect();
+        let copier = Copier::new(self, progress, &wanted, listings);
+        Execution { direction: &copier, options, lineage: &lineage }.run(&mut state).await
+    }
+
+    /// Returns the source bucket that an earlier release recorded for these folders.
+    fn bucket_in_old_record(self, destination_cluster: &str) -> Option<String> {
+        let key =
+            format!("{}\0{destination_cluster}\0{}", self.source.folder, self.destination.folder);
+        let text = cache::path("syncs", key.as_bytes()).and_then(fs::read_to_string).ok()?;
+        Some(text.trim_end().to_owned())
+    }
+
+    async fn list_source(self, lineage: &Lineage<'_>) -> Result<Entries, Fault> {
+        let folder = self.source.folder;
+        match self.list(self.source).await? {
+            Some(source) => Ok(source),
             // A watcher must survive the deletion of the last object.
-            None if self.source.folder.is_bucket()
-                || (self.gate.is_some() && guard.has_record()) =>
-            {
-                Entries::new()
+            None if folder.is_bucket() || (self.options.pass.is_some() && lineage.has_record()) => {
+                Ok(Entries::new())
             }
             // A mistyped prefix must not empty the destination.
             None => {
-                let detail =
-                    format!("cannot sync {}: no object has this prefix", self.source.folder);
-                return Err(Fault::new(Kind::NotFound, detail));
-            }
-        };
-        let has_files = source.keys().any(|key| is_file(key));
-        let extraneous = extraneous(&source, &destination);
-        let may_delete = guard.allows(Scope::Folder, has_files, extraneous.len()).await?;
-        let deletions = if may_delete { extraneous } else { Vec::new() };
-        Ok(Box::pin(self.apply(&source, &destination, deletions)).await)
-    }
-
-    /// Like [`Self::run`], for the given relative keys only.
-    pub(crate) async fn run_keys(self, keys: &BTreeSet<String>) -> Result<Vec<String>, Fault> {
-        let guard = Guard::open(self).await?;
-        let (source, destination) = Box::pin(self.read_keys(keys)).await?;
-        if destination.is_empty() {
-            // Only a full pass can refill a bucket that was removed.
-            self.destination.folder.probe(self.destination.endpoints).await?;
-        }
-        let extraneous = extraneous(&source, &destination);
-        let mut has_files = source.keys().any(|key| is_file(key));
-        if !has_files && self.delete && !extraneous.is_empty() {
-            has_files = self.source.has_files().await?;
-        }
-        let may_delete = guard.allows(Scope::Keys, has_files, extraneous.len()).await?;
-        let deletions = if may_delete { extraneous } else { Vec::new() };
-        Ok(Box::pin(self.apply(&source, &destination, deletions)).await)
-    }
-
-    /// Returns the entries of `keys` in the source and in the destination. A key that cannot be read
-    /// on either side is reported and left out of both.
-    async fn read_keys(self, keys: &BTreeSet<String>) -> Result<(Entries, Entries), Fault> {
-        let keys = keys.iter().filter(|key| !self.filter.excludes_key(key));
-        let reads = stream::iter(keys).map(|key| async move {
-            let destination = self.destination.read(key).await?;
-            Ok::<_, Fault>((key, self.source.read(key).await?, destination))
-        });
-        let mut reads = reads.buffer_unordered(self.jobs);
-        let (mut source, mut destination) = (Entries::new(), Entries::new());
-        while let Some(read) = reads.next().await {
-            match read {
-                Ok((key, from, to)) => {
-                    source.extend(from.map(|object| (key.clone(), Entry::of(&object))));
-                    destination.extend(to.map(|object| (key.clone(), Entry::of(&object))));
-                }
-                Err(fault) if is_transient(&fault) => return Err(fault),
-                Err(fault) => self.report.fail(fault),
+                let detail = format!("cannot sync {folder}: no object has this prefix");
+                Err(Fault::new(Kind::NotFound, detail))
             }
         }
-        Ok((source, destination))
     }
 
-    /// Copies what differs, then deletes. Returns the keys that another pass may settle.
-    async fn apply(
-        self,
-        source: &Entries,
-        destination: &Entries,
-        mut deletions: Vec<&str>,
-    ) -> Vec<String> {
-        let Self { report, jobs, .. } = self;
-        let mut changed = Vec::new();
-        // The marker of the folder itself has no counterpart if the destination is a whole bucket.
-        for (key, entry) in source.iter().filter(|(key, entry)| !key.is_empty() || entry.size > 0) {
-            if destination.get(key).is_some_and(|copy| copy.is_copy_of(entry)) {
-                report.unchanged();
-            } else {
-                changed.push(key.as_str());
-            }
+    /// Returns the objects of the pass on one side, or `None` if the whole folder is empty.
+    async fn list(self, side: Side<'_>) -> Result<Option<Entries>, Fault> {
+        let SyncOptions { filter, jobs, .. } = self.options;
+        let Some(scope) = self.options.scope() else { return Box::pin(side.list(filter)).await };
+        let keys = scope.paths.iter().filter(|key| !filter.excludes_key(key));
+        let reads = stream::iter(keys).map(|key| async move { (key, side.read(key).await) });
+        let mut reads = reads.buffer_unordered(jobs);
+        let mut entries = Entries::new();
+        while let Some((key, object)) = reads.next().await {
+            entries.extend(object?.map(|object| (key.clone(), Entry::of(&object))));
         }
-        let unsettled: RefCell<BTreeSet<&str>> =
-            RefCell::new(changed.iter().chain(&deletions).copied().collect());
-        let settle = |key: &str, outcome: Result<(), Fault>| {
-            let may_pass = |fault: &Fault| is_transient(fault) || fault.kind == Kind::Precondition;
-            if !outcome.as_ref().is_err_and(may_pass) {
-                unsettled.borrow_mut().remove(key);
-            }
-            outcome
-        };
-
-        let bytes = changed.iter().map(|key| source[*key].size).fold(0, u64::saturating_add);
-        let progress = &report.start_progress(&self.destination.folder.to_string(), Some(bytes));
-        let wanted: BTreeSet<_> = changed.iter().map(|key| source[*key].cid).collect();
-        let copier = Copier::new(self, progress, &wanted, destination);
-        let failed = FailedSizes::default();
-        let copy = async |key: &str| {
-            let is_listed = destination.contains_key(key);
-            let attempt = async |is_retry: bool| copier.copy(key, is_listed, is_retry).await;
-            settle(key, failed.record(source[key].size, self.retrying(attempt).await))
-        };
-        report.for_each(changed, jobs, copy).await;
-
-        deletions.retain(|key| failed.allows_deleting(report, key, destination[*key].size));
-        if let Some(gate) = self.gate
-            && !deletions.is_empty()
-            && !report.is_stopped()
-            && !gate.allows(report, deletions.len()).await
-        {
-            deletions.drain(..).for_each(|key| _ = unsettled.borrow_mut().remove(key));
+        if entries.is_empty() {
+            // A read does not tell a missing object from a missing bucket.
+            Box::pin(side.folder.probe(side.endpoints)).await?;
         }
-        let delete =
-            async |key: &str| settle(key, self.delete_object(key, &destination[key]).await);
-        report.for_each(deletions, jobs, delete).await;
-        unsettled.take().into_iter().map(str::to_owned).collect()
-    }
-
-    async fn delete_object(self, key: &str, entry: &Entry) -> Result<(), Fault> {
-        let name = self.destination.folder.name(key)?;
-        if !self.dry_run {
-            let request =
-                ApiRequest::write(Method::DELETE, name.path("objects"), format!("delete {name}"))
-                    .if_match(Some(&Match::version(&entry.version)));
-            self.retrying(async |_| request.execute(self.destination.endpoints).await).await?;
-        }
-        self.report.deleted(key);
-        Ok(())
+        Ok(Some(entries))
     }
 
     /// Runs `work` and retries it after a transient failure. The argument of `work` is true on a
@@ -202,7 +136,7 @@ impl Mirror<'_> {
             for (side, role) in [(self.source, "source"), (self.destination, "destination")] {
                 if side.folder.probe(side.endpoints).await.is_err_and(|fault| is_transient(&fault))
                 {
-                    self.report.stop(&format!(
+                    self.options.report.stop(&format!(
                         "stopping: the {role} cluster is unavailable; run the same command to resume"
                     ));
                     return outcome;
@@ -213,8 +147,60 @@ impl Mirror<'_> {
     }
 }
 
-/// Returns the destination's keys that the source lacks, except the marker of the folder itself.
-fn extraneous<'a>(source: &Entries, destination: &'a Entries) -> Vec<&'a str> {
-    let keys = destination.keys().map(String::as_str);
-    keys.filter(|key| !key.is_empty() && !source.contains_key(*key)).collect()
+impl Direction for Copier<'_> {
+    async fn compare(&self, keys: &[&str]) -> Vec<Result<Difference, Fault>> {
+        let Listings { source, destination, .. } = self.listings;
+        keys.iter().map(|key| Ok(source[*key].difference(&destination[*key]))).collect()
+    }
+
+    async fn copy(&self, path: &PathState<'_>) -> Result<PathOutcome, Fault> {
+        self.mirror.retrying(async |is_retry| self.sync_key(path.path, is_retry).await).await?;
+        Ok(PathOutcome::Done)
+    }
+
+    async fn relabel(&self, path: &PathState<'_>) -> Result<(), Fault> {
+        self.copy(path).await.map(drop)
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), Fault> {
+        let Mirror { destination, options, .. } = self.mirror;
+        let request =
+            destination::deletion(destination, key, &self.listings.destination[key].version)?;
+        if !options.dry_run {
+            self.mirror.retrying(async |_| request.execute(destination.endpoints).await).await?;
+        }
+        options.report.deleted(key);
+        Ok(())
+    }
+
+    fn report_uncopyable(&self, key: &str, _: Uncopyable) {
+        let Mirror { source, destination, options } = self.mirror;
+        let side = if self.listings.source[key].customer_key { source } else { destination };
+        options.report.fail(customer_key_fault("sync", &side.folder.listed_name(key)));
+    }
+
+    fn includes_descendants(&self) -> bool {
+        false
+    }
+}
+
+/// Leaves out the marker of the folder itself, which has no counterpart in a whole bucket.
+fn paths(listings: &Listings<Entries, Entry>) -> Vec<PathState<'_>> {
+    let Listings { source, destination, lost } = listings;
+    let mut paths = Vec::with_capacity(source.len());
+    for (key, entry) in source.iter().filter(|(key, entry)| !key.is_empty() || entry.size > 0) {
+        let copy = destination.get(key);
+        let listed = copy.map_or(Listed::Absent, |copy| copy.listed(lost));
+        let path = PathState::new(key, entry.listed(&BTreeMap::new()), listed);
+        paths.push(PathState { difference: copy.map(|copy| entry.difference(copy)), ..path });
+    }
+    let extraneous =
+        destination.iter().filter(|(key, _)| !key.is_empty() && !source.contains_key(*key));
+    paths.extend(extraneous.map(|(key, it)| PathState::new(key, Listed::Absent, it.listed(lost))));
+    paths
+}
+
+async fn cluster_id(side: Side<'_>, role: &str) -> Result<String, Fault> {
+    let request = ApiRequest::get("cluster", format!("reach the {role} cluster"));
+    Ok(request.send::<Cluster>(side.endpoints).await?.id)
 }

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::Mirror;
 use super::blocks::{BlockCopy, Dag, held};
-use super::side::{Entries, ObjectLabels, StoredObject};
+use super::side::{Entries, Entry, ObjectLabels, StoredObject};
 use crate::args::target::Name;
 use crate::args::{Match, Preconditions, Storage};
 use crate::client::endpoint::BLOCK_REQUESTS_MAX;
@@ -20,9 +20,11 @@ use crate::client::metadata::{cid_of, customer_key_fault};
 use crate::client::origin::Origin;
 use crate::client::request::ApiRequest;
 use crate::output::Progress;
+use crate::transfer::sync::SyncOptions;
+use crate::transfer::sync::destination::{Listings, replacing};
 use crate::transfer::upload::journal::RESUME_WINDOW;
 use crate::transfer::upload::lease::{BLOCK_TIMEOUT, Lease, commit_timeout};
-use crate::transfer::upload::resumable::RESUMABLE_BYTES_MIN;
+use crate::transfer::upload::resumable::{RESUMABLE_BYTES_MIN, is_missing_block};
 use crate::transfer::upload::store::Uploader;
 use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient};
 
@@ -35,7 +37,8 @@ const QUERY_LABEL_BYTES_MAX: usize = 1024;
 /// Copies the objects of one pass.
 #[derive(Debug)]
 pub(super) struct Copier<'a> {
-    mirror: Mirror<'a>,
+    pub(super) mirror: Mirror<'a>,
+    pub(super) listings: &'a Listings<Entries, Entry>,
     progress: &'a Progress,
     /// One permit for each block in memory.
     slots: Semaphore,
@@ -67,24 +70,22 @@ impl<'a> Copier<'a> {
         mirror: Mirror<'a>,
         progress: &'a Progress,
         wanted: &BTreeSet<Cid>,
-        destination: &Entries,
+        listings: &'a Listings<Entries, Entry>,
     ) -> Self {
-        let holders = destination
+        let holders = listings
+            .destination
             .iter()
             .filter(|(_, entry)| wanted.contains(&entry.cid) && !entry.customer_key)
+            .filter(|(_, entry)| !listings.lost.contains_key(&entry.cid))
             .map(|(key, entry)| (entry.cid, key.clone()));
         let holders = RefCell::new(holders.collect());
-        Self { mirror, progress, slots: Semaphore::new(BLOCK_REQUESTS_MAX), holders }
+        Self { mirror, listings, progress, slots: Semaphore::new(BLOCK_REQUESTS_MAX), holders }
     }
 
-    /// Syncs one key. `is_listed` says whether the destination had it when the pass began.
-    pub(super) async fn copy(
-        &self,
-        key: &str,
-        is_listed: bool,
-        is_retry: bool,
-    ) -> Result<(), Fault> {
-        let Mirror { source: side, report, .. } = self.mirror;
+    /// Brings the latest version of one key to the destination.
+    pub(super) async fn sync_key(&self, key: &str, is_retry: bool) -> Result<(), Fault> {
+        let Mirror { source: side, options: SyncOptions { report, .. }, .. } = self.mirror;
+        let number = |version: &str| version.parse::<u64>().ok();
         // A listing hides the labels of an object that the user may not read, but this read fails.
         let mut latest = side.read(key).await?;
         for _ in 0..FILE_ATTEMPTS_MAX {
@@ -92,7 +93,15 @@ impl<'a> Copier<'a> {
                 report.skip(&format!("{}{key}", side.folder), "it was deleted during the sync");
                 return Ok(());
             };
-            let fault = match Box::pin(self.update(key, &source, is_listed, is_retry)).await {
+            // The planner judged the listing. A stale read or a recovery since then shows only here.
+            if number(&source.version) < number(&self.listings.source[key].version) {
+                let detail = format!(
+                    "cannot copy {}: it went back to an older version during the sync; run the command again",
+                    source.name
+                );
+                return Err(Fault::new(Kind::Precondition, detail));
+            }
+            let fault = match Box::pin(self.update(key, &source, is_retry)).await {
                 // A replaced version may lose its blocks, and the user may lose access to them.
                 Err(fault) if fault.kind == Kind::NotFound => fault,
                 outcome => return outcome,
@@ -107,14 +116,9 @@ impl<'a> Copier<'a> {
         Err(Fault::new(Kind::Precondition, detail))
     }
 
-    async fn update(
-        &self,
-        key: &str,
-        source: &StoredObject,
-        is_listed: bool,
-        is_retry: bool,
-    ) -> Result<(), Fault> {
-        let Mirror { destination, report, dry_run, .. } = self.mirror;
+    async fn update(&self, key: &str, source: &StoredObject, is_retry: bool) -> Result<(), Fault> {
+        let Mirror { destination, options: SyncOptions { report, dry_run, .. }, .. } = self.mirror;
+        let is_listed = self.listings.destination.contains_key(key);
         let name = &destination.folder.name(key)?;
         // A failed attempt may have been committed.
         let mut current = if is_listed || is_retry { destination.read(key).await? } else { None };
@@ -123,11 +127,12 @@ impl<'a> Copier<'a> {
         if let Some(sealed) = [source].into_iter().chain(&current).find(|it| it.customer_key) {
             return Err(customer_key_fault("sync", &sealed.name));
         }
-        let has_content = current.as_ref().is_some_and(|current| current.cid == source.cid);
+        let has_content = current.as_ref().is_some_and(|current| current.cid == source.cid)
+            && !self.listings.lost.contains_key(&source.cid);
         let is_equal = has_content && current.as_ref().is_some_and(|it| it.labels == source.labels);
         if !is_equal && !dry_run {
             let is_relabelled = match &mut current {
-                Some(current) if has_content => self.relabel(current, &source.labels).await?,
+                Some(current) if has_content => self.set_labels(current, &source.labels).await?,
                 Some(_) | None => false,
             };
             if !is_relabelled {
@@ -145,7 +150,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Changes the labels in place. Returns false if that is denied, as it is for a locked version.
-    async fn relabel(
+    async fn set_labels(
         &self,
         current: &mut StoredObject,
         labels: &ObjectLabels,
@@ -186,13 +191,7 @@ impl<'a> Copier<'a> {
         name: &Name,
         current: Option<&StoredObject>,
     ) -> Result<(), Fault> {
-        let conditions = match current {
-            Some(current) => Preconditions {
-                if_match: Some(Match::version(&current.version)),
-                if_none_match: None,
-            },
-            None => Preconditions { if_match: None, if_none_match: "*".parse().ok() },
-        };
+        let conditions = replacing(current.map(|current| current.version.as_str()));
         let public = current.is_some_and(|current| current.public);
         let operation = format!("copy {} to {name}", source.name);
         let new = NewVersion { source, name, public, conditions, operation };
@@ -223,7 +222,11 @@ impl<'a> Copier<'a> {
         let holder = self.holders.borrow().get(&source.cid).map(|key| folder.listed_name(key));
         let equal = holder.map(|name| Base { name, root: source.cid, size: source.size });
         equal.or_else(|| {
-            current.map(|it| Base { name: it.name.clone(), root: it.cid, size: it.size })
+            current.filter(|it| !self.listings.lost.contains_key(&it.cid)).map(|it| Base {
+                name: it.name.clone(),
+                root: it.cid,
+                size: it.size,
+            })
         })
     }
 
@@ -303,7 +306,7 @@ impl<'a> Copier<'a> {
             // A quota is charged for the whole base until the commit.
             let is_base_too_large =
                 fault.kind == Kind::Full && base.is_some_and(|base| base.size > new.source.size);
-            if !copied.has_skipped || !(fault.kind == Kind::Conflict || is_base_too_large) {
+            if !copied.has_skipped || !(is_missing_block(&fault) || is_base_too_large) {
                 return Err(fault);
             }
             (base, attempt) = (None, attempt + 1);

@@ -12,6 +12,7 @@ use crate::client::metadata::cid_of;
 use crate::client::request::ApiRequest;
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
+use crate::transfer::sync::plan::{Condition, Difference, Listed};
 
 /// A folder and the cluster that holds it.
 #[derive(Clone, Copy, Debug)]
@@ -83,11 +84,17 @@ impl Entry {
         }
     }
 
-    /// Whether nothing is left to copy. Ciphertext never counts, because its key row is not compared.
-    pub(super) fn is_copy_of(&self, source: &Self) -> bool {
-        (self.cid, self.labels) == (source.cid, source.labels)
-            && !self.customer_key
-            && !source.customer_key
+    pub(super) fn difference(&self, other: &Self) -> Difference {
+        match (self.cid == other.cid, self.labels == other.labels) {
+            (true, true) => Difference::None,
+            (true, false) => Difference::Labels,
+            (false, _) => Difference::Content,
+        }
+    }
+
+    pub(super) fn listed(&self, lost: &BTreeMap<Cid, u64>) -> Listed<'_> {
+        let condition = Condition::of_object(self.customer_key, lost.contains_key(&self.cid));
+        Listed::object(self.size, &self.cid, condition)
     }
 }
 
@@ -113,7 +120,7 @@ impl Side<'_> {
     }
 
     /// Returns whether the first page of the folder has anything but folder markers.
-    pub(super) async fn has_files(self) -> Result<bool, Fault> {
+    pub(crate) async fn has_files(self) -> Result<bool, Fault> {
         let request = list_request(self.folder.location(), false);
         let page: ObjectInfoList = request.send(self.endpoints).await?;
         Ok(page.objects.iter().any(|info| info.details.object.key.as_deref().is_some_and(is_file)))
@@ -121,6 +128,6 @@ impl Side<'_> {
 }
 
 /// Whether a key is not a folder marker.
-pub(super) fn is_file(key: &str) -> bool {
+pub(crate) fn is_file(key: &str) -> bool {
     !key.is_empty() && !key.ends_with('/')
 }

@@ -32,8 +32,14 @@ pub(super) async fn follow(endpoints: &Endpoints, folder: &Folder, filter: &Filt
         match feed.next().await {
             Ok(FeedEvent::Changes(changes)) => {
                 let prefix = folder.location().prefix.as_str();
-                let keys = changes.iter().filter_map(|change| change.key.strip_prefix(prefix));
-                keys.filter(|key| !filter.excludes_key(key)).for_each(|key| queue.change(key));
+                let [gone, present] = [false, true].map(|exists| {
+                    let changes = changes.iter().filter(|change| change.object.is_some() == exists);
+                    let keys = changes.filter_map(|change| change.key.strip_prefix(prefix));
+                    keys.filter(|key| !filter.excludes_key(key)).collect::<Vec<_>>()
+                });
+                // The feed does not say which keys belong to one rename.
+                queue.backlog().moves(&gone, &present);
+                gone.iter().chain(&present).for_each(|key| queue.change(key));
             }
             Ok(FeedEvent::ListAgain(reset)) => {
                 output::warning(&format!("rescanning {folder}: {}", reset.detail));

@@ -1,12 +1,13 @@
 //! Observes a local directory: its files through inotify, and its identity by polling.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use notify::event::{ModifyKind, RenameMode};
+use notify::event::{AccessKind, ModifyKind, RenameMode};
 use notify::{
     Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher,
 };
@@ -14,10 +15,12 @@ use protocol::Fault;
 use rustix::io::Errno;
 
 use super::queue::Queue;
+use super::writers::{descriptors, written_path};
 use crate::output;
 use crate::transfer::download::partial;
 use crate::transfer::filter::Filter;
 use crate::transfer::sync::identity::Locations;
+use crate::transfer::sync::scope::Scope;
 use crate::transfer::{blocking, cache};
 
 /// How often to check whether the directory was mounted or replaced. No event reports that.
@@ -34,6 +37,35 @@ pub(super) async fn follow_identity(locations: Locations<'_>, queue: &Queue) {
             last = now;
         }
     }
+}
+
+/// Before a pass over a directory, finds the files that were opened while it had no inotify watch.
+pub(super) async fn find_writers(
+    directory: &Path,
+    scope: Option<Arc<Scope>>,
+    queue: &Arc<Queue>,
+) -> Result<(), Fault> {
+    let Ok(root) = fs::canonicalize(directory) else { return Ok(()) };
+    let queue = Arc::clone(queue);
+    blocking(move || {
+        match scope {
+            Some(scope) if !scope.paths.iter().any(|path| root.join(path).is_dir()) => {
+                return Ok(());
+            }
+            Some(_) => {}
+            // No event reports the closing of a file that was moved out of the directory.
+            None => queue.writers().retain(|path| root.join(path).exists()),
+        }
+        for descriptor in descriptors().filter(|it| written_path(it, &root).is_some()) {
+            // Look again under the lock, so that an event for closing the file comes afterwards.
+            let mut writers = queue.writers();
+            if let Some(path) = written_path(&descriptor, &root) {
+                writers.open(&path, Instant::now());
+            }
+        }
+        Ok(())
+    })
+    .await
 }
 
 /// The inotify watches on a source directory.
@@ -108,6 +140,7 @@ impl Handler {
         match event {
             Ok(event) if event.need_rescan() => {
                 output::warning("the kernel's queue of file events overflowed; rescanning");
+                self.queue.writers().retain(|_| false);
                 self.queue.rescan();
             }
             Ok(event) => self.change(&event),
@@ -138,7 +171,35 @@ impl Handler {
         {
             self.queue.rename(from, to);
         } else {
-            paths.iter().for_each(|path| self.queue.change(path));
+            for path in &paths {
+                self.track_writer(event.kind, path);
+                self.queue.change(path);
+            }
+        }
+    }
+
+    fn track_writer(&self, kind: EventKind, path: &str) {
+        let file = || self.root.join(path).symlink_metadata().ok().filter(fs::Metadata::is_file);
+        let is_opened = if matches!(kind, EventKind::Create(_)) {
+            // A new hard link has no writer.
+            file().is_some_and(|file| file.len() == 0 && file.nlink() == 1)
+        } else if matches!(kind, EventKind::Modify(ModifyKind::Data(_))) {
+            // Setting the modification time causes the same event as a write, but no closing.
+            let is_written =
+                |it: fs::Metadata| (it.mtime(), it.mtime_nsec()) == (it.ctime(), it.ctime_nsec());
+            !self.queue.is_open(path) && file().is_some_and(is_written)
+        } else {
+            false
+        };
+        if is_opened {
+            self.queue.writers().open(path, Instant::now());
+        } else if matches!(
+            kind,
+            EventKind::Access(AccessKind::Close(_))
+                | EventKind::Remove(_)
+                | EventKind::Modify(ModifyKind::Name(RenameMode::To))
+        ) {
+            self.queue.writers().close(path);
         }
     }
 

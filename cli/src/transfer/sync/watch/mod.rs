@@ -13,6 +13,7 @@ mod feed;
 mod local;
 mod queue;
 mod schedule;
+mod writers;
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -25,13 +26,15 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::anchor::{Anchor, AnchorStore};
 use self::local::Watches;
-use self::queue::Queue;
+pub(super) use self::queue::Queue;
 use self::schedule::{Job, Outcome, PASSES_MAX};
+pub(super) use self::writers::OpenFile;
 use super::gate::{Budget, Gate, remedy};
 use super::identity::Identity;
 use super::index::Index;
+use super::interim::Interims;
 use super::route::Route;
-use super::{Pass, guard};
+use super::{Pass, missing};
 use crate::failure::io_fault;
 use crate::output;
 use crate::transfer::report::Report;
@@ -72,6 +75,7 @@ pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault>
         anchors: AnchorStore::of(route),
         budget: Budget::new(options.max_delete),
         index: has_index.then(|| Index::load(cache::path("indexes", &route.cache_key()).ok())),
+        interims: Interims::load(cache::path("interims", &route.cache_key()).ok()),
         outage: RefCell::default(),
         is_first: Cell::new(true),
     };
@@ -94,6 +98,7 @@ struct Watch<'a> {
     anchors: AnchorStore,
     budget: Budget,
     index: Option<Index>,
+    interims: Interims,
     /// The error that was last printed for the current outage.
     outage: RefCell<Option<String>>,
     is_first: Cell<bool>,
@@ -180,6 +185,9 @@ impl Watch<'_> {
         {
             preserve::check_supported(sync.endpoints).await?;
         }
+        if let Route::Push { sync, .. } = self.route {
+            local::find_writers(sync.directory, job.scope.clone(), &self.queue).await?;
+        }
         let identity = locations.identify().await?;
         if anchor.is_none() && self.is_replaced_since_last_sync(&identity).await? {
             let distrusted = Anchor { identity: identity.clone(), is_trusted: false };
@@ -192,22 +200,24 @@ impl Watch<'_> {
         let gate = Gate {
             locations,
             identity: &identity,
-            distrust,
+            distrust: RefCell::new(distrust),
             budget: &self.budget,
-            has_refused: Cell::new(false),
+            charged: Cell::new(0),
         };
         let pass = Pass {
             gate: &gate,
             scope: job.scope.as_deref(),
             index: self.index.as_ref(),
             needs_rescan: Cell::new(false),
-            is_unfinished: Cell::new(false),
+            queue: &self.queue,
+            interims: &self.interims,
+            started: self.queue.tick(),
         };
         let swept = pass.index.filter(|_| is_full);
         swept.into_iter().for_each(Index::start_sweep);
         let report = Report::for_watch();
         let jobs_max = if is_full { JOBS_MAX } else { JOBS_MAX / PASSES_MAX };
-        let ran = self.route.for_pass(&report, jobs_max).run(Some(&pass)).await;
+        let ran = self.route.for_pass(&pass, &report, jobs_max).run().await;
         if is_full && !report.is_stopped() {
             self.update_anchor(anchor.as_ref(), &identity, &report, &ran);
         }
@@ -219,12 +229,10 @@ impl Watch<'_> {
         report.log_pass(is_full, self.json);
         Ok(match report.first_failure() {
             _ if report.is_stopped() => Outcome::Outage,
-            // A full pass sees all held deletions at once, so they cannot slip through in batches.
-            _ if !is_full && (pass.needs_rescan.get() || gate.has_refused.get()) => {
-                Outcome::NeedsRescan
-            }
+            _ if !is_full && pass.needs_rescan.get() => Outcome::NeedsRescan,
             Some(fault) => Outcome::Failed { is_transient: is_transient(fault) },
-            None if pass.is_unfinished.get() => Outcome::Failed { is_transient: true },
+            // An omitted object holds back deletions, and a change of another key may unblock it.
+            None if report.status().is_err() => Outcome::Failed { is_transient: false },
             None => Outcome::Done,
         })
     }
@@ -232,9 +240,9 @@ impl Watch<'_> {
     /// Whether a sync without `--watch` recorded another source. Between clusters, each pass checks that.
     async fn is_replaced_since_last_sync(&self, identity: &Identity) -> Result<bool, Fault> {
         Ok(match self.route {
-            Route::Push { sync, .. } => guard::is_directory_replaced(sync).await?,
+            Route::Push { sync, .. } => missing::is_directory_replaced(sync).await?,
             Route::Pull(sync) => {
-                guard::is_bucket_replaced(sync, identity.bucket_created.as_deref())
+                missing::is_bucket_replaced(sync, identity.bucket_created.as_deref())
             }
             Route::Mirror { .. } => false,
         })
@@ -248,7 +256,9 @@ impl Watch<'_> {
                 let directory = sync.directory;
                 fs::read_dir(directory)
                     .map_err(|error| io_fault("cannot list", directory, &error))?;
-                self.watches.renew(directory, sync.filter, follow_symlinks, &self.queue).await
+                self.watches
+                    .renew(directory, sync.options.filter, follow_symlinks, &self.queue)
+                    .await
             }
             Route::Pull(sync) => {
                 let (directory, locations) = (sync.directory, self.route.locations());

@@ -1,25 +1,37 @@
-//! Shares the schedule between the observers of changes and the loop that runs the passes.
+//! Shares the schedule, the backlog and the open files between the observers of changes and the passes.
 
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
 use super::schedule::{POLL_INTERVAL, Schedule};
+use super::writers::{OpenFile, Writers};
 use crate::output;
+use crate::transfer::scan::{EntryKind, Scan};
+use crate::transfer::sync::backlog::{Backlog, Tick};
+use crate::transfer::sync::plan::SyncState;
 
 /// How long to collect changes after the first, so that a burst wakes the loop once.
 const GATHER_TIME: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(in crate::transfer::sync) struct Queue {
+    backlog: Mutex<Backlog>,
+    writers: Mutex<Writers>,
     schedule: Mutex<Schedule>,
     changed: Notify,
 }
 
 impl Queue {
     pub(super) fn new(settle: Duration) -> Self {
-        Self { schedule: Mutex::new(Schedule::new(settle, Instant::now())), changed: Notify::new() }
+        Self {
+            backlog: Mutex::default(),
+            writers: Mutex::new(Writers::new(settle)),
+            schedule: Mutex::new(Schedule::new(settle, Instant::now())),
+            changed: Notify::new(),
+        }
     }
 
     /// Calls `act` with the schedule and the current time.
@@ -28,18 +40,70 @@ impl Queue {
     }
 
     pub(super) fn change(&self, path: &str) {
+        self.backlog().change(path);
         self.with(|schedule, now| schedule.change(path, now));
         self.changed.notify_one();
     }
 
     pub(super) fn rename(&self, from: &str, to: &str) {
+        self.backlog().moves(&[from], &[to]);
+        self.writers().rename(from, to);
         self.with(|schedule, now| schedule.rename(from, to, now));
         self.changed.notify_one();
     }
 
     pub(super) fn rescan(&self) {
+        self.backlog().lose_track();
         self.with(|schedule, now| schedule.rescan(now));
         self.changed.notify_one();
+    }
+
+    pub(crate) fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn writers(&self) -> MutexGuard<'_, Writers> {
+        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn tick(&self) -> Tick {
+        self.backlog().tick()
+    }
+
+    /// Calls [`Backlog::settle`], and schedules the deletions that it releases.
+    pub(crate) fn settle<'a>(
+        &self,
+        state: &SyncState<'a>,
+        covers: Option<&dyn Fn(&str) -> bool>,
+        started: Tick,
+    ) -> Vec<&'a str> {
+        let (waiting, released) = self.backlog().settle(state, covers, started);
+        self.with(|schedule, now| {
+            released.paths.iter().for_each(|path| schedule.revisit(path, now, now));
+            if released.needs_rescan {
+                schedule.rescan(now);
+            }
+        });
+        waiting
+    }
+
+    pub(crate) fn is_open(&self, path: &str) -> bool {
+        self.writers().next_upload(path).is_some()
+    }
+
+    /// Returns the open files of a pass, and schedules another pass for those that must wait.
+    pub(crate) fn open_files(&self, scan: &Scan) -> BTreeMap<String, OpenFile> {
+        let is_file = |path: &str| matches!(scan.entries.get(path), Some(EntryKind::File { .. }));
+        let files = self.writers().take(is_file, Instant::now());
+        let waiting = files.iter().filter(|(_, state)| **state == OpenFile::Waiting);
+        waiting.for_each(|(path, _)| self.postpone(path));
+        files
+    }
+
+    /// Schedules a pass for the next upload of an open file.
+    pub(crate) fn postpone(&self, path: &str) {
+        let at = self.writers().next_upload(path);
+        self.with(|schedule, now| schedule.revisit(path, at.unwrap_or(now), now));
     }
 
     /// Falls back to frequent full passes. Prints `reason` unless the watch already polls.

@@ -21,7 +21,7 @@ pub(super) const PASSES_MAX: usize = 4;
 /// How many of them may serve paths that keep changing or failing.
 const RESTLESS_PASSES_MAX: usize = 2;
 /// A path that keeps changing is synced after this many settle times.
-const SETTLE_TIMES_MAX: u32 = 60;
+pub(super) const SETTLE_TIMES_MAX: u32 = 60;
 /// The time between full passes. They find what no event reports, such as a changed destination.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// The same while changes cannot be observed.
@@ -154,6 +154,14 @@ impl Schedule {
             Some(pending) if pending.failures == 0 => pending.settled = settled,
             Some(failed) => *failed = change,
             None => self.insert(path, change, now),
+        }
+    }
+
+    /// Schedules a path for `at`, unless it is scheduled earlier.
+    pub(super) fn revisit(&mut self, path: &str, at: Instant, now: Instant) {
+        match self.pending.get_mut(path) {
+            Some(pending) => pending.deadline = pending.deadline.min(at),
+            None => self.insert(path, Change { settled: at, deadline: at, failures: 0 }, now),
         }
     }
 

@@ -1,5 +1,4 @@
-//! Decides which deletions a sync may make. A sync deletes nothing under a source directory that
-//! looks missing, and nothing at all if the number of deletions exceeds `--max-delete`.
+//! Detects local source directories that look unmounted or replaced, by comparing them with the baseline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,42 +7,6 @@ use protocol::{Fault, Kind};
 use super::SyncContext;
 use super::baseline::{Baseline, Layout, ROOT, enclosing};
 use crate::transfer::scan::Scan;
-
-/// Returns whether `--max-delete`, or the gate of a watch, allows `count` deletions. Reports a
-/// failure if not.
-pub(super) async fn allows_deletions(sync: SyncContext<'_>, count: usize) -> bool {
-    if let Some(pass) = sync.pass {
-        return pass.gate.allows(sync.report, count).await;
-    }
-    let Some(limit) = sync.max_delete.filter(|limit| count > *limit) else { return true };
-    sync.report.fail(Fault::new(
-        Kind::Conflict,
-        format!(
-            "nothing was deleted: the number of deletions, {count}, exceeds --max-delete {limit}; list them with --dry-run and a higher limit"
-        ),
-    ));
-    false
-}
-
-/// Returns whether an empty remote folder can be trusted to have been emptied on purpose. Reports a
-/// failure if the user may have named the wrong cluster or bucket instead.
-pub(super) async fn is_remote_emptied(sync: SyncContext<'_>) -> bool {
-    let recorded = Baseline::load(sync).bucket_created;
-    if sync.trust_source
-        || (recorded.is_some() && recorded == sync.folder.bucket_created(sync.endpoints).await)
-    {
-        return true;
-    }
-    let (folder, directory) = (sync.folder, sync.directory.display());
-    let remedy = sync.remedy();
-    sync.report.fail(Fault::new(
-        Kind::Conflict,
-        format!(
-            "nothing was deleted: {folder} is empty and is not the folder that was last synced with {directory}; check the cluster and bucket; {remedy}"
-        ),
-    ));
-    false
-}
 
 /// Returns whether the last sync of this directory and folder had another source directory.
 pub(super) async fn is_directory_replaced(sync: SyncContext<'_>) -> Result<bool, Fault> {
@@ -79,7 +42,7 @@ pub(super) struct SourceCheck {
 impl SourceCheck {
     pub(super) async fn start(sync: SyncContext<'_>) -> Result<Self, Fault> {
         let mut baseline = Baseline::load(sync);
-        if let Some(scope) = sync.scope() {
+        if let Some(scope) = sync.options.scope() {
             let is_relevant =
                 |path: &str| path == ROOT || path.starts_with('/') || scope.touches(path);
             baseline.layout.directories.retain(|path, _| is_relevant(path));
@@ -90,40 +53,41 @@ impl SourceCheck {
     }
 
     /// Reports the directories that look missing and saves the new baseline. `extraneous` holds the
-    /// remote keys that are absent from `scan`, which must be complete. Returns the keys whose
-    /// local files were really deleted, omitting those under a directory that looks missing.
+    /// remote keys that are absent from `scan`, which must be complete. Returns those of them that
+    /// are under a directory that looks missing.
     pub(super) async fn finish<'k>(
-        self,
+        &self,
         sync: SyncContext<'_>,
         scan: &Scan,
-        mut extraneous: Vec<&'k str>,
-    ) -> Result<Vec<&'k str>, Fault> {
+        mut extraneous: BTreeSet<&'k str>,
+    ) -> Result<BTreeSet<&'k str>, Fault> {
         let mut after = Layout::of(sync.directory, scan.directories()).await?;
         if self.before.directories.get(ROOT) != after.directories.get(ROOT) {
             let directory = sync.directory.display();
             let detail = format!(
                 "{directory} was replaced or unmounted during the sync, so the copy may be incomplete; run the command again"
             );
-            sync.report.fail(Fault::new(Kind::Conflict, detail));
-            return Ok(Vec::new());
+            sync.options.report.fail(Fault::new(Kind::Conflict, detail));
+            return Ok(extraneous);
         }
         let suspects = self.suspects(sync, scan, &after);
         let mut missing: BTreeMap<&str, (Suspicion<'_>, usize)> = BTreeMap::new();
+        let all = extraneous.clone();
         extraneous.retain(|key| {
             let Some((directory, suspicion)) =
                 enclosing(key).find_map(|at| suspects.get_key_value(at))
             else {
-                return true;
+                return false;
             };
             missing.entry(directory).or_insert((*suspicion, 0)).1 += 1;
-            false
+            true
         });
-        if sync.scope().is_some() {
+        if sync.options.scope().is_some() {
             // A partial pass has not seen the other files of a directory, so it cannot tell whether
             // the directory is empty. It only adds to the baseline.
             if !missing.is_empty() {
-                sync.request_rescan();
-                return Ok(Vec::new());
+                sync.options.request_rescan();
+                return Ok(all);
             }
             let is_suspect = |path: &str| {
                 matches!(suspects.get(path), Some(Suspicion::Empty))
@@ -153,7 +117,7 @@ impl SourceCheck {
         after.directories.extend(kept.map(|(path, id)| (path.clone(), *id)));
         after.mounts.extend(old.mounts.iter().filter(|path| is_missing(path)).cloned());
         let mut bucket_created = self.baseline.bucket_created.clone();
-        if scan.files().next().is_some() && sync.report.first_failure().is_none() {
+        if scan.files().next().is_some() && sync.options.report.first_failure().is_none() {
             bucket_created = sync.folder.bucket_created(sync.endpoints).await.or(bucket_created);
         }
         Baseline { bucket_created, layout: after }.save(sync);
@@ -167,7 +131,7 @@ impl SourceCheck {
         after: &Layout,
     ) -> BTreeMap<String, Suspicion<'_>> {
         let mut suspects = BTreeMap::new();
-        if sync.trust_source {
+        if sync.options.trust_source {
             return suspects;
         }
         let (old, now) = (&self.baseline.layout, [&self.before, after]);
@@ -207,11 +171,11 @@ fn report_missing(
     let detail = format!(
         "{reason}; objects kept in {}{directory}: {objects}; {}",
         sync.folder,
-        sync.remedy()
+        sync.options.remedy()
     );
-    if sync.delete || matches!(suspicion, Suspicion::Unmounted(_)) {
-        sync.report.fail(Fault::new(Kind::Conflict, detail));
+    if sync.options.delete || matches!(suspicion, Suspicion::Unmounted(_)) {
+        sync.options.report.fail(Fault::new(Kind::Conflict, detail));
     } else {
-        sync.report.warn(&detail);
+        sync.options.report.warn(&detail);
     }
 }

@@ -1,0 +1,80 @@
+//! Asks a cluster which of its objects it cannot read. An equal CID does not show that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol::api::Listing;
+use protocol::{Cid, Fault, Kind};
+
+use super::mirror::Side;
+use super::{SyncOptions, lineage};
+use crate::args::target::segment;
+use crate::client::listing::Pages;
+use crate::client::request::ApiRequest;
+
+/// The timeout for one page, for which the peer looks up every block on every member.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The most keys to check with one request each, instead of checking the whole folder.
+const SINGLE_CHECKS_MAX: usize = 1000;
+
+/// Returns the CIDs and sizes of the unreadable objects in the folder.
+pub(super) async fn in_folder(
+    side: Side<'_>,
+    options: SyncOptions<'_>,
+) -> Result<BTreeMap<Cid, u64>, Fault> {
+    let mut pages = Pages::new(side.endpoints, request(side, ""), None, None);
+    let mut lost = BTreeMap::new();
+    loop {
+        match Box::pin(pages.next::<Listing>()).await {
+            Ok(Some(page)) => lost.extend(cids(&page)),
+            Ok(None) => return Ok(lost),
+            // The bucket is missing, or the peer is older than the route.
+            Err(fault) if fault.kind == Kind::NotFound => break,
+            Err(fault) => return Err(fault),
+        }
+    }
+    if lineage::settings(side.endpoints).await?.is_some_and(|it| it.recoveries > 0)
+        && side.folder.probe(side.endpoints).await.is_ok()
+    {
+        options.report.warn(&format!(
+            "the peers of {} are too old to report lost objects, so those count as unchanged; upgrade them, or run `shoal fsck`",
+            side.folder
+        ));
+    }
+    Ok(lost)
+}
+
+/// Returns the CIDs and sizes of at least those unreadable objects that have one of these relative keys.
+pub(super) async fn among(
+    side: Side<'_>,
+    keys: &[&str],
+    options: SyncOptions<'_>,
+) -> Result<BTreeMap<Cid, u64>, Fault> {
+    if keys.len() > SINGLE_CHECKS_MAX {
+        return in_folder(side, options).await;
+    }
+    let checks = stream::iter(keys).map(|key| async move {
+        // A key is the first of the keys that start with it.
+        match request(side, key).parameter("limit", 1).send(side.endpoints).await {
+            Err(fault) if fault.kind == Kind::NotFound => Ok(BTreeMap::new()),
+            page => page.map(|page| cids(&page)),
+        }
+    });
+    checks.buffer_unordered(options.jobs).try_concat().await
+}
+
+fn request(side: Side<'_>, relative: &str) -> ApiRequest {
+    let name = side.folder.listed_name(relative);
+    let path = format!("unreadable/{}", segment(&name.bucket));
+    let request = ApiRequest::get(path, format!("check {name} for lost objects"));
+    request.parameter("prefix", name.key).timeout(PAGE_TIMEOUT)
+}
+
+fn cids(page: &Listing) -> BTreeMap<Cid, u64> {
+    page.objects
+        .iter()
+        .filter_map(|object| Some((object.cid.as_ref()?.parse().ok()?, object.size)))
+        .collect()
+}
