@@ -40,7 +40,17 @@ pub(super) async fn run_with_cache(
     arguments: &[&str],
     cache: Option<&Path>,
 ) -> anyhow::Result<Run> {
-    let mut command = Command::new(program("shoal")?);
+    run_program(&program("shoal")?, url, arguments, cache).await
+}
+
+/// Like [`run_with_cache`], for any build of the CLI.
+pub(super) async fn run_program(
+    program: &Path,
+    url: &str,
+    arguments: &[&str],
+    cache: Option<&Path>,
+) -> anyhow::Result<Run> {
+    let mut command = Command::new(program);
     if let Some(cache) = cache {
         command.env("XDG_CACHE_HOME", std::path::absolute(cache)?);
     }

@@ -13,7 +13,7 @@ use super::scratch::Scratch;
 use super::{client, dataset};
 use crate::chaos::wait::Stopwatch;
 use crate::content::Content;
-use crate::harness::{Testnet, UpOptions};
+use crate::harness::{Testnet, UpOptions, program};
 use crate::http::Http;
 
 pub(super) const FILES_DEFAULT: u32 = 100_000;
@@ -25,6 +25,8 @@ const FILES_PER_SUBFOLDER: u32 = 100;
 
 /// `LISTING_ROWS_MAX` in the console.
 const PAGE_ROWS: u32 = 1000;
+/// Syncs of the unchanged files by each client. The median one is reported.
+const UNCHANGED_RUNS: usize = 5;
 const PAGE_LOADS: usize = 51;
 
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -47,6 +49,9 @@ pub(super) struct Folders {
     files: u32,
     first_sync: SyncCost,
     second_sync: SyncCost,
+    /// The same with the client that `SHOAL_RELEASED_CLIENT` names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    released_second_sync: Option<SyncCost>,
     pages: Vec<Page>,
 }
 
@@ -55,7 +60,9 @@ impl Folders {
         let title = format!("sync: {} files of {FILE_BYTES} bytes, {PEERS} peers", self.files);
         let mut syncs =
             Table::new(title, &["run", "seconds", "files/s", "client CPU s", "client peak MiB"]);
-        for (name, cost) in [("new, 64 jobs", self.first_sync), ("unchanged", self.second_sync)] {
+        let runs = [("new, 64 jobs", self.first_sync), ("unchanged", self.second_sync)];
+        let released = self.released_second_sync.map(|cost| ("unchanged, released client", cost));
+        for (name, cost) in runs.into_iter().chain(released) {
             syncs.row([
                 name.to_owned(),
                 format!("{:.1}", cost.seconds),
@@ -106,9 +113,9 @@ async fn measure(urls: &[String], dir: &Path, files: u32) -> anyhow::Result<Fold
     let source = dir.join("source");
     let source = source.to_str().context("the scratch directory is not Unicode")?;
     let destination = format!("shoal://{BUCKET}");
-    let sync = async |options: &[&str], outcome: &str| {
+    let sync = async |shoal: &Path, options: &[&str], outcome: &str| {
         let arguments = [&["sync", source, destination.as_str(), "--json"][..], options].concat();
-        let run = client::run_with_cache(url, &arguments, Some(&dir.join("cache"))).await?;
+        let run = client::run_program(shoal, url, &arguments, Some(&dir.join("cache"))).await?;
         let summary: Value = serde_json::from_slice(&run.stdout)?;
         ensure!(summary[outcome] == files, "expected {files} files to be {outcome}: {summary}");
         progress(&format!("{files} files {outcome} in {:.1} s", run.elapsed_s));
@@ -118,8 +125,23 @@ async fn measure(urls: &[String], dir: &Path, files: u32) -> anyhow::Result<Fold
             client_peak_bytes: run.peak_bytes,
         })
     };
-    let first_sync = sync(&["--jobs", "64"], "transferred").await?;
-    let second_sync = sync(&[], "unchanged").await?;
+    let current = program("shoal")?;
+    let released = std::env::var_os("SHOAL_RELEASED_CLIENT");
+    let first_sync = sync(&current, &["--jobs", "64"], "transferred").await?;
+    let mut current_runs = Vec::new();
+    let mut released_runs = Vec::new();
+    for _ in 0..UNCHANGED_RUNS {
+        current_runs.push(sync(&current, &[], "unchanged").await?);
+        if let Some(released) = &released {
+            released_runs.push(sync(Path::new(released), &[], "unchanged").await?);
+        }
+    }
+    let middle = |mut runs: Vec<SyncCost>| {
+        runs.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
+        runs.get(UNCHANGED_RUNS / 2).copied()
+    };
+    let second_sync = middle(current_runs).context("no sync was run")?;
+    let released_second_sync = middle(released_runs);
 
     let (http, mut pages) = (Http::new()?, Vec::new());
     for (prefix, entries, kind) in [
@@ -137,7 +159,7 @@ async fn measure(urls: &[String], dir: &Path, files: u32) -> anyhow::Result<Fold
             median_ms: median(times_ms),
         });
     }
-    Ok(Folders { files, first_sync, second_sync, pages })
+    Ok(Folders { files, first_sync, second_sync, released_second_sync, pages })
 }
 
 /// Makes the requests of `node/console/pages/files/listing.js`.
