@@ -268,6 +268,16 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::drills::disaster::survivor(ctx).boxed_local(),
     },
     Scenario {
+        name: "resync-folder",
+        shows: "a 2+1 bucket loses two of three peers and is restored from its folder",
+        run: |ctx| super::drills::resync::from_folder(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "resync-cluster",
+        shows: "a 2+1 bucket loses two of three peers and is restored from a second cluster",
+        run: |ctx| super::drills::resync::from_cluster(ctx).boxed_local(),
+    },
+    Scenario {
         name: "minority",
         shows: "two of five peers are recovered, and fsck names exactly the unreadable objects",
         run: |ctx| super::drills::disaster::minority(ctx).boxed_local(),

@@ -4,4 +4,5 @@ pub(super) mod disaster;
 pub(super) mod encryption;
 pub(super) mod lost_objects;
 pub(super) mod reconfigure;
+pub(super) mod resync;
 mod site;

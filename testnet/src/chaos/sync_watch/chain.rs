@@ -28,7 +28,7 @@ pub(super) const SUMMARY: &str = " unchanged, ";
 /// File contents by relative path.
 pub(super) type Tree = BTreeMap<String, Vec<u8>>;
 
-pub(super) fn read_tree(root: &Path) -> anyhow::Result<Tree> {
+pub(in crate::chaos) fn read_tree(root: &Path) -> anyhow::Result<Tree> {
     let (mut tree, mut directories) = (Tree::new(), vec![root.to_owned()]);
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory)? {
@@ -44,7 +44,7 @@ pub(super) fn read_tree(root: &Path) -> anyhow::Result<Tree> {
 }
 
 /// Fails with the first paths at which two maps differ.
-pub(super) fn ensure_equal<T: PartialEq>(
+pub(in crate::chaos) fn ensure_equal<T: PartialEq>(
     found: &BTreeMap<String, T>,
     expected: &BTreeMap<String, T>,
 ) -> anyhow::Result<()> {

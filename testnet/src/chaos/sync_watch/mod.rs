@@ -1,7 +1,7 @@
 //! Keeps two clusters and two directories in step with `sync --watch`, through crashes, overflows
 //! and an unmounted source.
 
-mod chain;
+pub(super) mod chain;
 pub(crate) mod client;
 
 use std::fs::{self, File};
