@@ -106,6 +106,16 @@ test("the pages of a folder share one request", async ({ ui, page, cluster }) =>
   await expect(rows).toHaveCount(10);
 });
 
+test("the name filter ignores case and Unicode form", async ({ ui, page, cluster }) => {
+  const keys = ["Letter.docx", "letter.txt", "LETTERS/a", "lever", "\u00c9t\u00e9", "e\u0301tude"];
+  for (const key of keys) await cluster.put("spelled", key, "x");
+  await ui.signIn("folder", { bucket: "spelled" });
+  for (const [name, rows] of Object.entries({ letter: 3, "\u00e9T": 2, "LETTER.D": 1 })) {
+    await page.getByLabel("Name starts with").fill(name);
+    await expect(page.locator("tbody tr")).toHaveCount(rows);
+  }
+});
+
 test("rename and delete ask first and touch only what was chosen", async ({
   ui,
   page,

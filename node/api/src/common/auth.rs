@@ -55,10 +55,15 @@ impl Caller {
         let name = UserName::new(user).ok();
         let read = move |state: &dyn Source| {
             let Some(name) = &name else { return Ok(None) };
+            let Some(name) = &query::user_ignoring_case(state, name)? else { return Ok(None) };
             Ok(Principal::named(state, name)?.zip(accounts::query::password(state, name)?))
         };
         let found = api.node.meta().read(freshness, read).await?;
-        let subject = format!("user:{user}");
+        // All spellings of a name share one allowance of guesses, whether or not the user exists.
+        let subject = match &found {
+            Some((principal, _)) => format!("user:{}", principal.user().name),
+            None => format!("user:{}", user.to_ascii_lowercase()),
+        };
         let attempt = Attempt { subject: &subject, address: context.source, password };
         let stored = found.as_ref().map(|(_, password)| &password.hash);
         let is_right = services.passwords.verify(api.node.env(), attempt, stored).await?;

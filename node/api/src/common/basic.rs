@@ -45,7 +45,7 @@ pub(crate) async fn caller(
     if is_like_token(secret.trim()) {
         let token = Credential::Token(token::hash_of(secret.trim()));
         let caller = token.caller(api, services, attempts).await?;
-        let caller = caller.filter(|caller| caller.user().name.as_str() == user);
+        let caller = caller.filter(|caller| caller.user().name.as_str().eq_ignore_ascii_case(user));
         return Ok(caller.map(|caller| caller.with_context(context)));
     }
     // A second attempt would count a wrong password twice.

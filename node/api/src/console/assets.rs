@@ -98,6 +98,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/files/pins.js",
     "pages/files/preferences.js",
     "pages/files/selection.js",
+    "pages/files/spellings.js",
     "pages/files/thumbnail.js",
     "pages/files/transfer.js",
     "pages/invitation.js",

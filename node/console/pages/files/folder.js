@@ -234,7 +234,7 @@ export function folderPage(params, signal) {
       return emptyState(
         "search",
         "No matching files",
-        "Filters are case-sensitive, and the owner must match in full.",
+        "A name must start with the text, and the owner must match exactly.",
       );
     }
     const hint = canUpload()

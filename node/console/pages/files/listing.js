@@ -4,6 +4,7 @@ import { LISTING_ROWS_MAX, fileDate, isFolderMarker, listObjects } from "../../a
 import { sessionEvents } from "../../api/session.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { preferences } from "./preferences.js";
+import { compareKeys, storedSpellings } from "./spellings.js";
 
 /** @import { ObjectName, StoredObject } from "../../api/types.js" */
 /** @import { Order } from "./preferences.js" */
@@ -94,22 +95,22 @@ function sorted(entries, order) {
  * @returns {Promise<FolderListing>}
  */
 async function listPart(query, after, signal) {
-  const { bucket, prefix, name, owner } = query;
-  const { prefixes, objects, next } = await listObjects(
-    bucket,
-    {
-      prefix: prefix + name,
-      delimiter: "/",
-      owner,
-      after,
-      limit: LISTING_ROWS_MAX,
-      metadata: true,
-    },
-    signal,
-  );
-  const folders = prefixes.map((prefix) => ({ bucket, prefix, owner }));
-  const entries = [...folders, ...objects.filter((object) => !isFolderMarker(object))];
-  return { query, entries, isWhole: false, next };
+  const { bucket, owner } = query;
+  /** @type {Entry[]} */
+  const entries = [];
+  for (const prefix of await storedSpellings(query, signal)) {
+    const start = after.startsWith(prefix) ? after : "";
+    if (!start && compareKeys(prefix, after) < 0) continue;
+    const { prefixes, objects, next } = await listObjects(
+      bucket,
+      { prefix, delimiter: "/", owner, after: start, limit: LISTING_ROWS_MAX, metadata: true },
+      signal,
+    );
+    entries.push(...prefixes.map((prefix) => ({ bucket, prefix, owner })));
+    entries.push(...objects.filter((object) => !isFolderMarker(object)));
+    if (next) return { query, entries, isWhole: false, next };
+  }
+  return { query, entries, isWhole: false, next: null };
 }
 
 /**

@@ -19,8 +19,8 @@ const RETRY_MS = 5000;
  * @param {AbortSignal} signal
  * @returns {Promise<ChangeList>}
  */
-function getChanges({ bucket, prefix, name }, parameters, signal) {
-  const url = apiUrl(["changes", bucket], { prefix: prefix + name, ...parameters });
+function getChanges({ bucket, prefix }, parameters, signal) {
+  const url = apiUrl(["changes", bucket], { prefix, ...parameters });
   return request("GET", url, { signal });
 }
 

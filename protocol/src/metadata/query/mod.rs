@@ -50,7 +50,7 @@ pub use public_bucket::{
 pub use quota::{check_size, is_counting_usage, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
-pub use user::{is_valid, tokens, user, user_of_token, users};
+pub use user::{is_valid, tokens, user, user_ignoring_case, user_of_token, users};
 
 pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use class::all_members;

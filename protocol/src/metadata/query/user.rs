@@ -17,6 +17,44 @@ pub fn user(source: &dyn Source, name: &UserName) -> Result<Option<User>, Source
     Ok(table::get(source, &keys::user(name))?)
 }
 
+/// Returns the name of the user who is called exactly `name`, or else of the only one whose name
+/// differs from it in case. Cost: at most 16 reads for each character.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn user_ignoring_case(
+    source: &dyn Source,
+    name: &UserName,
+) -> Result<Option<UserName>, SourceError> {
+    /// Stored spellings of one prefix, beyond which a name counts as ambiguous.
+    const SPELLINGS_MAX: usize = 8;
+
+    if source.get(&keys::user(name))?.is_some() {
+        return Ok(Some(name.clone()));
+    }
+    let mut prefixes = vec![vec![keys::table::USER]];
+    for byte in name.as_str().bytes() {
+        let mut cases = vec![byte.to_ascii_lowercase(), byte.to_ascii_uppercase()];
+        cases.dedup();
+        for start in core::mem::take(&mut prefixes) {
+            for case in &cases {
+                let prefix = [&start[..], &[*case]].concat();
+                if !table::rows(source, &prefix, None, 1)?.is_empty() {
+                    prefixes.push(prefix);
+                }
+            }
+        }
+        if prefixes.len() > SPELLINGS_MAX {
+            return Ok(None);
+        }
+    }
+    let mut found = Vec::new();
+    for row in prefixes {
+        found.extend(table::get::<User>(source, &row)?);
+    }
+    Ok(found.pop().filter(|_| found.is_empty()).map(|user| user.name))
+}
+
 /// Returns a page of users, sorted by name.
 ///
 /// # Errors
