@@ -6,6 +6,7 @@ mod accounts;
 mod class;
 mod cluster;
 mod decoders;
+mod files;
 mod notification;
 mod policy;
 mod quota;

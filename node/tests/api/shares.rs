@@ -35,7 +35,7 @@ async fn first_link(daemon: &Daemon) -> Value {
 }
 
 #[tokio::test]
-async fn a_file_link_follows_its_name_on_every_peer_and_leaves_no_secret_behind() {
+async fn a_file_link_serves_only_its_file_on_every_peer_and_leaves_no_secret_behind() {
     let daemon = Daemon::start(&[]).await;
     let other = daemon.add_peer("other").await;
     let cid = daemon.put("hidden/above/%3Cb%3E.txt", "0123456789").await;
@@ -62,7 +62,8 @@ async fn a_file_link_follows_its_name_on_every_peer_and_leaves_no_secret_behind(
     let missing = get(&other, &path, "").expect(404).await.body;
     assert_eq!(first_link(&daemon).await["state"], "missing");
     daemon.admin(&format!("PUT {object}")).body("new").expect(201).await;
-    assert_eq!(get(&other, &path, "?download").expect(200).await.body, "new");
+    assert_eq!(get(&other, &path, "?download").expect(404).await.body, missing);
+    assert_eq!(first_link(&daemon).await["state"], "ended");
 
     let link = first_link(&other).await;
     assert_eq!(link["path"], path);

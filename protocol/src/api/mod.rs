@@ -90,7 +90,9 @@ pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
-pub use share::{CreateShare, DropLimits, DropUsage, ShareInfo, ShareList, ZipSummary};
+pub use share::{
+    CreateShare, DropLimits, DropUsage, MovedFolder, ShareInfo, ShareList, ZipSummary,
+};
 pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{
     RestoreCheck, RestoreForecast, RestorePlan, RestoreStep, StepForecast, TrashEntry, TrashList,

@@ -34,6 +34,19 @@ impl fmt::Debug for CreateShare {
     }
 }
 
+/// Body of `POST shares/follow`: a folder whose files have all been moved.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MovedFolder {
+    /// The bucket that held the folder.
+    pub bucket: String,
+    /// The folder's old prefix, which ends in a slash.
+    pub from: String,
+    /// The folder's new prefix, or null if it is now in another bucket.
+    pub to: Option<String>,
+}
+
 /// What a new drop box accepts over its lifetime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -83,7 +96,8 @@ pub struct ShareInfo {
     /// Whether it has a password.
     pub password: bool,
     /// `active`, `expired`, `denied` (its creator lacks access), `blocked` (by a public access
-    /// block), `missing` (nothing has its name now) or `full`.
+    /// block), `missing` (nothing has its name now), `ended` (something else took its name) or
+    /// `full`.
     pub state: String,
     /// Null unless it is a drop box.
     pub upload: Option<DropUsage>,

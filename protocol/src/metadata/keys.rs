@@ -92,6 +92,7 @@ pub(super) mod table {
     pub(crate) const QUOTA: u8 = b'8';
     pub(crate) const CLASS: u8 = b'%';
     pub(crate) const SHARE: u8 = b'~';
+    pub(crate) const FILE: u8 = b'*';
     pub(crate) const ENCRYPTION: u8 = b'&';
     pub(crate) const IDENTITY: u8 = b'$';
     pub(crate) const TRASH: u8 = b'^';

@@ -90,6 +90,7 @@ impl Op {
                 NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
             ) => FeatureLevel::FILES,
             Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
+            Self::Share(ShareOp::Follow { .. }) => FeatureLevel::FILES,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

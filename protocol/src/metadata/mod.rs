@@ -20,6 +20,7 @@ mod control;
 mod desired;
 mod effect;
 pub mod feed;
+pub mod files;
 mod keys;
 mod lease;
 mod level;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::limits::{CLOCK_TICK_MS, PURGE_ENTRIES_MAX};
 use protocol::metadata::share;
 use protocol::metadata::trash::{self, TrashOp};
-use protocol::metadata::{Actor, ClockReading, DueEntry, Op, Source, SourceError, query};
+use protocol::metadata::{Actor, ClockReading, DueEntry, Op, Source, SourceError, files, query};
 use protocol::{Fault, WallTime};
 use tracing::debug;
 
@@ -44,7 +44,7 @@ async fn purge_once<E: Env>(meta: &Meta<E>) -> Result<bool, Fault> {
 }
 
 /// Returns the entries of the purge to propose, if any. An empty purge records the time, and
-/// removes expired share links as every purge does.
+/// removes expired share links and binds older ones as every purge does.
 fn plan(
     state: &dyn Source,
     wall: WallTime,
@@ -59,5 +59,6 @@ fn plan(
     }
     let entries = query::due(state, now, PURGE_ENTRIES_MAX)?;
     needs_tick |= !share::query::due(state, now, 1)?.is_empty();
+    needs_tick |= files::has_unbound_links(state)?;
     Ok((needs_tick || !entries.is_empty()).then_some(entries))
 }

@@ -9,7 +9,7 @@ use crate::metadata::policy::{Action, Operation};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::share::query::Index;
 use crate::metadata::value::{Bucket, User};
-use crate::metadata::{keys, query};
+use crate::metadata::{FeatureLevel, files, keys, query};
 
 impl Step<'_> {
     pub(super) fn create_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
@@ -44,6 +44,10 @@ impl Step<'_> {
             bytes: 0,
         };
         self.set_bucket_value(&bucket)?;
+        if self.level()? >= FeatureLevel::FILES {
+            let created = self.index;
+            self.set(files::rows::bucket_created(name), &created)?;
+        }
         self.audit(Op::CreateBucket { name: name.clone() })
     }
 
@@ -82,6 +86,7 @@ impl Step<'_> {
         self.delete_notification_rules(name)?;
         self.delete(keys::public_bucket(name));
         self.delete(keys::bucket_scan(name));
+        self.delete(files::rows::bucket_created(name));
         self.delete(keys::bucket(name));
         Ok(Outcome::Done)
     }

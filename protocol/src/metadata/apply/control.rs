@@ -53,6 +53,7 @@ impl Step<'_> {
         if level > self.level()? {
             self.set(keys::LEVEL.to_vec(), &level)?;
             self.start_history()?;
+            self.start_binding_links()?;
         }
         Ok(())
     }

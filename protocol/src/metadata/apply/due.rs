@@ -49,13 +49,14 @@ impl Step<'_> {
             return Err(invalid(format!("a purge may name {PURGE_ENTRIES_MAX} entries at most")));
         }
         self.purge_shares()?;
+        self.bind_older_links()?;
         let (mut done, mut removed, mut more) = (0, 0, false);
         for DueEntry { at, due } in entries {
             // The entry may have been removed or rescheduled since the proposer read it.
             if *at > self.cluster_time() || self.due_at(due)? != Some(*at) {
                 continue;
             }
-            if self.postpone_purge(due)? {
+            if self.postpone_purge(due)? || self.postpone_held(due)? {
                 continue;
             }
             let budget = PURGE_STEP - removed;

@@ -94,7 +94,7 @@ impl Step<'_> {
         self.add_record(bucket, rows::forward(old.version, self.index), &forward)
     }
 
-    fn add_record(
+    pub(super) fn add_record(
         &mut self,
         bucket: &BucketName,
         row: Vec<u8>,

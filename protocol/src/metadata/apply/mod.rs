@@ -16,6 +16,7 @@ mod cluster;
 mod control;
 mod due;
 mod events;
+mod follow;
 mod grant;
 mod group;
 mod history;
@@ -31,6 +32,7 @@ mod quota;
 mod rename;
 mod s3;
 mod s3_key;
+mod save;
 mod setting;
 mod share;
 mod step;
@@ -208,7 +210,8 @@ impl Step<'_> {
         self.is_s3 = is_s3_write(&command.op);
         self.cause = Cause::of(&command.op);
         self.authenticate(&command.actor)?;
-        let outcome = self.dispatch(command)?;
+        let outcome = self.dispatch_saving(command)?;
+        self.settle_names(&command.op)?;
         self.settle_quotas(&command.op)?;
         if is_audited(&command.op) {
             self.audit(command.op.clone())?;

@@ -58,7 +58,7 @@ impl Step<'_> {
         to: &ObjectName,
         target: &Bucket,
     ) -> Result<Option<Vec<ObjectVersion>>, Stop> {
-        if self.level()? < FeatureLevel::DATA_SAFETY {
+        if self.level()? < FeatureLevel::DATA_SAFETY || self.save.leaves_history {
             return Ok(None);
         }
         let ObjectName { bucket, key } = from;

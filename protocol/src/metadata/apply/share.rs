@@ -45,6 +45,7 @@ impl Step<'_> {
                 let attributes = Attributes { metadata: metadata.clone(), ..Attributes::default() };
                 self.receive_file(*id, name, content, attributes)
             }
+            ShareOp::Follow { id, from, to } => self.follow_folder(*id, from, to.as_deref()),
         }
     }
 
@@ -86,6 +87,7 @@ impl Step<'_> {
         for key in index_keys(&share) {
             self.set_flag(key);
         }
+        self.bind_link(&share, None)?;
         self.audit(Op::Share(ShareOp::Create(Box::new(new.redacted()))))?;
         Ok(Outcome::TokenCreated { id: share.id })
     }
@@ -218,6 +220,7 @@ impl Step<'_> {
     fn delete_share(&mut self, share: &Share) -> Result<(), Stop> {
         self.delete(keys::share(share.id));
         self.delete(keys::by_secret(&share.secret.expose()));
+        self.unbind_link(share)?;
         for key in index_keys(share) {
             self.delete(key);
         }
@@ -243,6 +246,10 @@ fn validate(NewShare { scope, ttl_ms, .. }: &NewShare) -> Result<(), Stop> {
         let days = SHARE_TTL_MS_MAX / 86_400_000;
         return Err(invalid(format!("a link's lifetime must be between 1 ms and {days} days")));
     }
+    validate_scope(scope)
+}
+
+pub(super) fn validate_scope(scope: &Scope) -> Result<(), Stop> {
     let key = scope.key();
     let is_folder = key.is_empty() || key.ends_with('/');
     if is_folder == matches!(scope, Scope::File(_)) {

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::ApplyError;
 use super::events::Cause;
+use super::save::SaveEffects;
 use crate::WallTime;
 use crate::metadata::access::Access;
 use crate::metadata::accounts::{self, AccountRefusal};
@@ -79,6 +80,7 @@ pub(super) struct Step<'a> {
     pub(super) client: Arc<RequestContext>,
     /// Whether the command is an S3 request on an object.
     pub(super) is_s3: bool,
+    pub(super) save: SaveEffects,
     pub(super) cause: Cause,
     /// Whether new versions leave the older ones alone, whatever the bucket's version limit.
     pub(super) spares_history: bool,
@@ -98,6 +100,7 @@ impl<'a> Step<'a> {
             client: Arc::default(),
             is_s3: false,
             spares_history: false,
+            save: SaveEffects::default(),
             cause: Cause::Upload,
         }
     }

@@ -65,7 +65,7 @@ impl Step<'_> {
             && !self.spares_history
             && (after.is_some() || self.purges_deleted(bucket)?)
         {
-            self.trim(&mut record, key, keep as usize)?;
+            self.trim(&mut record, key, keep as usize + self.save.uncounted_versions)?;
         }
         self.schedule_purge(bucket, key, after.is_none())?;
         Ok(self.set_bucket_value(&record)?)

@@ -16,6 +16,8 @@ pub enum Header {
     StorageClass,
     Encryption,
     CustomerAlgorithm,
+    /// Set only by the WebDAV gateway. See [`RequestContext::mark_from_drive`].
+    Drive,
 }
 
 impl Header {
@@ -38,6 +40,7 @@ impl Header {
             Self::StorageClass => "x-amz-storage-class",
             Self::Encryption => "x-amz-server-side-encryption",
             Self::CustomerAlgorithm => "x-amz-server-side-encryption-customer-algorithm",
+            Self::Drive => "x-shoal-drive",
         }
     }
 }
@@ -60,6 +63,18 @@ impl RequestContext {
         let kept =
             |value: &str| value[..value.floor_char_boundary(POLICY_HEADER_BYTES_MAX)].to_owned();
         self.headers.extend(value.map(|value| (header, kept(value))));
+    }
+
+    /// Marks a request from a mounted drive, whose commands may be steps of an editor's save. The
+    /// mark reaches the log from feature level 4.
+    pub fn mark_from_drive(&mut self) {
+        self.set_header(Header::Drive, Some(""));
+    }
+
+    /// Returns whether the request has the mark of [`Self::mark_from_drive`].
+    #[must_use]
+    pub fn is_from_drive(&self) -> bool {
+        self.header(Header::Drive).is_some()
     }
 
     pub(super) fn header(&self, header: Header) -> Option<&str> {

@@ -8,12 +8,13 @@ use super::{Scope, Share, ShareRefusal, Volume};
 use crate::WallTime;
 use crate::invite::secret_hash;
 use crate::limits::DROP_NAME_BYTES_MAX;
+use crate::metadata::files::rows::{self, LinkBinding, LinkTarget};
 use crate::metadata::policy::{Action, Operation, PublicAccessBlock, RequestContext, Rights};
 use crate::metadata::principal::Principal;
-use crate::metadata::query;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::hex;
 use crate::metadata::source::{Source, SourceError};
+use crate::metadata::{query, table};
 
 /// Why a link that exists does not work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum Inactive {
     Blocked,
     /// Its creator lacks the access that it needs.
     Denied,
+    /// Another file or folder has taken its name, or it could not follow its folder.
+    Ended,
 }
 
 impl Inactive {
@@ -34,6 +37,7 @@ impl Inactive {
             Self::Expired => "expired",
             Self::Blocked => "blocked",
             Self::Denied => "denied",
+            Self::Ended => "ended",
         }
     }
 }
@@ -69,7 +73,7 @@ impl Scope {
 
 impl Share {
     /// Returns the rights that apply to a visitor's request, unless the link is inactive. The caller
-    /// must keep within the link's scope and check its password. Cost: at most eight reads.
+    /// must keep within the link's scope and check its password. Cost: at most ten reads.
     ///
     /// # Errors
     /// [`SourceError`] if the state cannot be read.
@@ -90,7 +94,36 @@ impl Share {
         if self.scope.check(source, &rights)?.is_err() {
             return Ok(Err(Inactive::Denied));
         }
+        if self.has_ended(source)? {
+            return Ok(Err(Inactive::Ended));
+        }
         Ok(if is_blocked(&rights) { Err(Inactive::Blocked) } else { Ok(rights) })
+    }
+
+    /// Returns whether the link has lost its file or folder for good. Cost: two reads.
+    ///
+    /// # Errors
+    /// [`SourceError`] if the state cannot be read.
+    pub fn has_ended(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
+        let Some(group) = binding.and_then(|binding| binding.group) else { return Ok(false) };
+        let row = rows::target(&self.bucket, self.scope.key());
+        Ok(table::get::<LinkTarget>(source, &row)?.is_none_or(|target| target.group != group))
+    }
+
+    /// Returns the key or prefix to show to a user. If the link has followed a move to a name that
+    /// is closed to them, that is the one that it was created with.
+    ///
+    /// # Errors
+    /// [`SourceError`] if the state cannot be read.
+    pub fn key_for(&self, source: &dyn Source, viewer: &Principal) -> Result<String, SourceError> {
+        let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
+        let key = self.scope.key().to_owned();
+        let Some(first_key) = binding.and_then(|binding| binding.first_key) else { return Ok(key) };
+        Ok(match viewer.rights(source, &self.bucket)? {
+            Some(rights) if self.scope.check(source, &rights)?.is_ok() => key,
+            Some(_) | None => first_key,
+        })
     }
 
     /// Returns what the link still accepts, or `None` if it is not a drop box.

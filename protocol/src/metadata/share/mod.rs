@@ -147,6 +147,10 @@ pub enum ShareOp {
     Receive { id: u64, name: String, content: Content },
     /// Like `Receive`, with the user metadata that holds the file's date. From feature level 4.
     ReceiveWithMetadata { id: u64, name: String, content: Content, metadata: UserMetadata },
+    /// Reports that the folder `from` of a link or drop box was moved to `to`, or else out of its
+    /// bucket. The link follows if it safely can, and otherwise ends if its folder is gone. For
+    /// users who may move the folder, from feature level 4.
+    Follow { id: u64, from: String, to: Option<String> },
 }
 
 impl ShareOp {
@@ -173,6 +177,12 @@ impl ShareOp {
             Self::Revoke { id } => ("share.revoke", format!("revoke link {id}")),
             Self::Receive { id, .. } | Self::ReceiveWithMetadata { id, .. } => {
                 ("share.upload", format!("upload through link {id}"))
+            }
+            Self::Follow { id, from, to: Some(to) } => {
+                ("share.move", format!("move link {id} from {from} to {to}"))
+            }
+            Self::Follow { id, from, to: None } => {
+                ("share.move", format!("end link {id}, because {from} was moved"))
             }
         }
     }

@@ -83,6 +83,8 @@ pub(super) struct View {
     /// The versions of each key, newest first.
     pub(super) objects: BTreeMap<ObjectName, Vec<Version>>,
     pub(super) shares: BTreeMap<u64, Share>,
+    /// The ids of the links that have lost their file or folder.
+    pub(super) ended_shares: BTreeSet<u64>,
     /// The id of each webhook.
     pub(super) webhooks: BTreeMap<WebhookName, u64>,
     /// The notification rules of the buckets that have any.
@@ -118,6 +120,7 @@ impl View {
             ..Self::default()
         };
         for share in share::query::shares(state, share::query::Index::All, None, LIST_ROWS_MAX)? {
+            view.ended_shares.extend(share.has_ended(state)?.then_some(share.id));
             view.shares.insert(share.id, share);
         }
         for outbox in notification::query::outboxes(state)? {
@@ -180,6 +183,15 @@ impl View {
     /// Returns the content of an object, unless it is missing or deleted.
     pub(super) fn root(&self, name: &ObjectName) -> Option<Cid> {
         Some(self.versions(name).first()?.object.content.as_ref()?.root)
+    }
+
+    /// Returns whether an object is an empty version that `later` lacks. If a save removed it, a
+    /// restore gives the state before that save.
+    pub(super) fn is_placeholder(&self, name: &ObjectName, later: &Self) -> bool {
+        self.versions(name).first().is_some_and(|Version { object, .. }| {
+            object.content.as_ref().is_some_and(|content| content.size == 0)
+                && later.version(name, object.version).is_none()
+        })
     }
 
     /// Returns the period that was set for a bucket's trash.

@@ -90,11 +90,11 @@ impl Receiver {
     }
 }
 
-/// The keys of a run need no percent-decoding, except for the numbered names that a drop box gives.
+/// The keys of a run need no percent-decoding, except for backups and a drop box's numbered names.
 fn notice(webhook: &WebhookName, s3: &Value) -> Option<Notice> {
     let index = u64::from_str_radix(s3["object"]["sequencer"].as_str()?, 16).ok()?;
     let key = s3["object"]["key"].as_str()?;
-    let key = key.replace('+', " ").replace("%28", "(").replace("%29", ")");
+    let key = key.replace('+', " ").replace("%28", "(").replace("%29", ")").replace("%7E", "~");
     let object = format!("{}/{key}", s3["bucket"]["name"].as_str()?);
     Some(Notice { index, webhook: webhook.clone(), object })
 }

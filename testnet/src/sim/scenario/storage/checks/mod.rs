@@ -3,6 +3,7 @@
 pub(super) mod classes;
 mod deadlines;
 pub(super) mod feed;
+mod files;
 mod locks;
 pub(super) mod notifications;
 mod permissions;
@@ -43,6 +44,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, notifications::settings),
     (Property::Permitted, shares::links),
     (Property::Permitted, shares::drop_boxes),
+    (Property::Permitted, files::links),
     (Property::Quota, quotas::buckets),
     (Property::Quota, quotas::users),
 ];

@@ -4,7 +4,7 @@ use protocol::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning
 use protocol::metadata::trash::TrashOp;
 use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op};
 
-use super::Change;
+use super::{Change, files};
 use crate::sim::scenario::storage::view::upload_of;
 
 /// Every removed version has a cause, and no other version changes its content.
@@ -36,7 +36,7 @@ fn has_cause(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
     let is_renumbered = || change.added(name).any(|new| upload_of(new) == upload_of(old));
     let is_named =
         |bucket: &BucketName, key: &ObjectKey| name.bucket == *bucket && name.key == *key;
-    let is_replaced = || is_displaced(change, name, old);
+    let is_replaced = || is_displaced(change, name, old) || files::is_redundant(change, name, old);
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other command removes versions")]
     match &change.command.op {
         Op::DeleteVersion { bucket, key, version } => {
@@ -96,7 +96,12 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
         // A version that replaces a marker with its own number does not count as added.
         let mut candidates = change.added(to).chain(change.after.version(to, number));
         let has_moved = candidates.any(|new| upload_of(new) == upload_of(old));
-        let stays = change.after.version(from, number).is_some() && !change.after.is_deleted(from);
+        // A save leaves the document's history, or a temporary file's drafts, under a delete marker.
+        let is_save = change.context.is_from_drive();
+        let stays = match change.after.version(from, number) {
+            Some(_) => is_save || !change.after.is_deleted(from),
+            None => is_save && is_displaced(change, from, old),
+        };
         let is_surplus = fill_history(change, to, change.after.versions(to).iter());
         let is_safe = has_moved || (rank > 0 && (stays || is_surplus));
         if !old.object.is_delete_marker() && !is_safe {

@@ -4,7 +4,7 @@ use protocol::metadata::policy::PublicAccessBlock;
 use protocol::metadata::share::{Scope, Share, ShareOp, Volume};
 use protocol::metadata::{ObjectName, Op};
 
-use super::Change;
+use super::{Change, files};
 use crate::sim::scenario::storage::policy::Sender;
 
 pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
@@ -21,7 +21,9 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
         let is_upload = matches!(change.command.op, Op::Share(ShareOp::Receive { id: target, .. } | ShareOp::ReceiveWithMetadata { id: target, .. }) if target == *id);
         match before.shares.get(id) {
             None if !may_begin(change, new) => return Err(format!("{new:?} is not permitted")),
-            Some(old) if old != new && !is_upload => return Err(format!("{old:?} changed")),
+            Some(old) if old != new && !is_upload && !files::has_followed(change, old, new) => {
+                return Err(format!("{old:?} changed"));
+            }
             Some(_) | None => {}
         }
     }

@@ -21,6 +21,7 @@ pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
         (name, contents.next().map(|content| content.root))
     } else if let Op::Trash(TrashOp::Revert { name, to, .. }) = &command.op
         && let Some(then) = times.timeline.at(*to)
+        && !then.is_placeholder(name, before)
     {
         (name, then.root(name))
     } else {

@@ -3,6 +3,7 @@
 mod accounts;
 mod buckets;
 mod classes;
+mod drives;
 mod multipart;
 mod notifications;
 pub(super) mod reads;
@@ -84,6 +85,8 @@ operations! {
     1 shares::revoke_share,
     3 shares::drop_file,
     2 shares::open_share,
+    3 drives::save,
+    2 drives::rename_shared,
     1 notifications::change_webhook,
     2 notifications::set_notifications,
     8 reads::read_object,

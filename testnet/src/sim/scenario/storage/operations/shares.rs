@@ -77,14 +77,17 @@ pub(super) async fn open_share(mut client: Client) -> Result<(), Fault> {
     let (context, now) = (Arc::clone(&client.context), client.node.env().wall());
     let secret = share.secret.expose();
     let read = move |state: &dyn Source| match query::by_secret(state, &secret)? {
-        Some(share) => Ok(share.rights(state, &context, now)?.is_ok()),
-        None => Ok(false),
+        Some(share) => Ok((share.rights(state, &context, now)?.is_ok(), Some(share.scope))),
+        None => Ok((false, None)),
     };
-    let is_active = client.node.meta().read(Freshness::Latest, read).await?;
+    let (is_active, scope) = client.node.meta().read(Freshness::Latest, read).await?;
+    // The link may have followed its file since the request began.
+    let key = if let Some(Scope::File(moved)) = scope { moved } else { key };
     let (creator, name) =
         (Actor::User(share.creator.clone()), ObjectName { bucket: share.bucket.clone(), key });
     let may_work = |view: &View| {
         view.shares.contains_key(&share.id)
+            && !view.ended_shares.contains(&share.id)
             && share.expires.is_none_or(|expires| now < expires)
             && view.buckets[&name.bucket].access.block == PublicAccessBlock::default()
             && view.may_read(client.sender(&creator), &name)

@@ -86,14 +86,14 @@ pub(super) async fn restore_to_time(mut client: Client) -> Result<(), Fault> {
     {
         client.expect(Property::Named, &format!("{steps:?} returns {bucket} to {to:?}"), |view| {
             let names = view.objects.keys().chain(then.objects.keys());
-            names.filter(|name| name.bucket == bucket).all(|name| {
-                match steps.iter().find(|(key, _)| *key == name.key) {
+            names.filter(|name| name.bucket == bucket && !then.is_placeholder(name, view)).all(
+                |name| match steps.iter().find(|(key, _)| *key == name.key) {
                     Some((_, step)) => {
                         (step.action == RevertAction::Delete) == then.root(name).is_none()
                     }
                     None => view.root(name) == then.root(name),
-                }
-            })
+                },
+            )
         });
     }
     steps.retain(|(_, step)| step.action != RevertAction::Lost);

@@ -1,0 +1,28 @@
+//! Golden vectors for the file table, the mark of a drive and `Follow`. They must never change.
+
+use protocol::WallTime;
+use protocol::metadata::s3::{Versioning, hex};
+use protocol::metadata::share::Scope;
+use protocol::metadata::{Actor, Command, Op, RequestId, StampedCommand};
+
+use super::{Drive, follow};
+use crate::cluster::name;
+
+#[test]
+fn encodings_are_unchanged() {
+    let mut drive = Drive::new(Versioning::Native);
+    drive.script("put old/a 1");
+    drive.share_file("old/a");
+    let op = follow(drive.share(Scope::Folder("old/".into())), "old/", Some("new/"));
+    drive.script("mv old/a new/a; mv new/a new/a~");
+    drive.cluster.admin(Op::CreateBucket { name: name("new") });
+    let at = WallTime::from_unix_millis(300);
+    let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
+    let cluster = drive.cluster;
+    let entry = StampedCommand { command, reading: cluster.reading, client: cluster.client };
+    let mut lines = vec![format!("entry {}", hex(&entry.encode().unwrap()))];
+    let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'*');
+    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    let found = lines.join("\n") + "\n";
+    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+}

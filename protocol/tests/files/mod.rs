@@ -1,0 +1,196 @@
+//! Tests of editors' saves and of links that follow their files, in the state machine.
+
+mod golden;
+mod links;
+mod saves;
+
+use std::sync::Arc;
+
+use protocol::metadata::policy::{self, RequestContext};
+use protocol::metadata::s3::{BucketChange, S3Op, Versioning};
+use protocol::metadata::share::{self, NewShare, Scope, ShareOp, ShareSecret};
+use protocol::metadata::{
+    BucketSetting, Content, ContentType, ControlOp, FeatureLevel, Label, ObjectName, Op,
+    Precondition, SettingOp, Tags, query,
+};
+use protocol::{Cid, WallTime};
+use serde_json::json;
+
+use crate::cluster::{Cluster, name, object, root};
+
+const MODES: [Versioning; 4] =
+    [Versioning::Native, Versioning::Enabled, Versioning::Suspended, Versioning::Unversioned];
+
+/// The bucket `box`, which `bob` owns and uses through a drive.
+struct Drive {
+    cluster: Cluster,
+    user: &'static str,
+}
+
+impl Drive {
+    fn new(mode: Versioning) -> Self {
+        let mut drive = Self::at_level_3(mode);
+        drive.upgrade();
+        drive
+    }
+
+    fn at_level_3(mode: Versioning) -> Self {
+        let mut cluster = Cluster::new();
+        cluster.start_cluster_time();
+        let mut drive = Self { cluster, user: "bob" };
+        drive.run(if mode == Versioning::Native {
+            Op::CreateBucket { name: name("box") }
+        } else {
+            let location = Label::default();
+            Op::S3(S3Op::CreateBucket {
+                name: name("box"),
+                object_lock: false,
+                public_read: false,
+                location,
+            })
+        });
+        if mode.is_configured() {
+            let change = BucketChange::Versioning { enabled: mode == Versioning::Enabled };
+            drive.run(Op::S3(S3Op::ConfigureBucket { name: name("box"), change }));
+        }
+        drive
+    }
+
+    fn upgrade(&mut self) {
+        let raise = ControlOp::RaiseLevel { level: FeatureLevel::FILES, members: [1].into() };
+        self.cluster.admin(Op::Control(raise));
+        let mut context = RequestContext::default();
+        context.mark_from_drive();
+        self.cluster.client = Some(context);
+    }
+
+    /// Applies a command a millisecond after the previous one, and returns its log index.
+    #[track_caller]
+    fn run(&mut self, op: Op) -> u64 {
+        self.pass(1);
+        self.cluster.run(self.user, op).unwrap();
+        self.cluster.index
+    }
+
+    /// Runs steps such as `mv a a~; put a TEXT; rm a~`. A `put` without text writes an empty file.
+    #[track_caller]
+    fn script(&mut self, steps: &str) {
+        for step in steps.split(';') {
+            let words: Vec<&str> = step.split_whitespace().collect();
+            let from = in_box(words[1]);
+            let ObjectName { bucket, key } = from.clone();
+            let text = words.get(2).copied().unwrap_or_default();
+            let precondition = Precondition::default();
+            self.run(match words[0] {
+                "put" => {
+                    let content = Content {
+                        root: root(text),
+                        size: text.len() as u64,
+                        content_type: ContentType::default(),
+                        upload: self.cluster.upload(),
+                    };
+                    let tags = Tags::default();
+                    Op::Put {
+                        bucket,
+                        key,
+                        content,
+                        tags,
+                        public: false,
+                        precondition,
+                        create_bucket: false,
+                    }
+                }
+                "rm" => Op::Delete { bucket, key, precondition },
+                "mv" => Op::Move {
+                    from,
+                    to: in_box(text),
+                    from_precondition: precondition,
+                    to_precondition: Precondition::default(),
+                },
+                other => panic!("unknown step {other}"),
+            });
+        }
+    }
+
+    fn pass(&mut self, millis: u64) {
+        self.cluster.now = self.cluster.now.after_millis(millis);
+        self.cluster.reading.as_mut().unwrap().millis += millis;
+    }
+
+    fn purge_after(&mut self, millis: u64) {
+        self.pass(millis);
+        let far = WallTime::from_unix_millis(1 << 50);
+        let entries = query::due(&self.cluster.state, far, 100).unwrap();
+        self.cluster.admin(Op::Purge { entries });
+    }
+
+    /// Returns a key's contents, newest first. A delete marker is `None`.
+    fn history(&self, key: &str) -> Vec<Option<Cid>> {
+        let all =
+            query::versions(&self.cluster.state, &name("box"), &name(key), None, 100).unwrap();
+        all.into_iter().map(|version| version.content.map(|it| it.root)).collect()
+    }
+
+    fn keep_versions(&mut self, keep: Option<u32>) {
+        self.run(Op::SetBucket {
+            name: name("box"),
+            owner: None,
+            keep_versions: Some(keep),
+            quota_bytes: None,
+            quota_objects: None,
+        });
+    }
+
+    fn deny(&mut self, user: &str, action: &str, keys: &str) {
+        let statement = json!({
+            "Effect": "Deny", "Principal": { "AWS": format!("arn:aws:iam:::user/{user}") },
+            "Action": action, "Resource": format!("arn:aws:s3:::box/{keys}"),
+        });
+        let document = json!({ "Statement": statement }).to_string();
+        let policy = policy::parse(&document, &name("box")).unwrap();
+        let setting = BucketSetting::Policy(Some((policy, document)));
+        self.cluster.admin(Op::Setting(SettingOp::Bucket { name: name("box"), setting }));
+    }
+
+    fn share(&mut self, scope: Scope) -> u64 {
+        self.run(Op::Share(ShareOp::Create(Box::new(NewShare {
+            secret: ShareSecret(u128::from(self.cluster.index).to_be_bytes()),
+            bucket: name("box"),
+            scope,
+            label: Label::default(),
+            ttl_ms: None,
+            password: None,
+        }))))
+    }
+
+    fn share_file(&mut self, key: &str) -> u64 {
+        self.share(Scope::File(name(key)))
+    }
+
+    /// Returns the key or prefix that a link leads to, or else why it is inactive.
+    fn destination(&self, id: u64) -> String {
+        let link = share::query::share(&self.cluster.state, id).unwrap().unwrap();
+        match link.rights(&self.cluster.state, &Arc::default(), self.cluster.now).unwrap() {
+            Ok(_) => link.scope.key().to_owned(),
+            Err(inactive) => inactive.name().to_owned(),
+        }
+    }
+
+    /// Counts the rows of the file table.
+    fn side_rows(&self) -> usize {
+        self.cluster.state.keys().filter(|key| key[0] == b'*').count()
+    }
+}
+
+fn in_box(key: &str) -> ObjectName {
+    object(&format!("box/{key}"))
+}
+
+/// Returns the history with these texts. `-` stands for a delete marker.
+fn contents(texts: &[&str]) -> Vec<Option<Cid>> {
+    texts.iter().map(|text| (*text != "-").then(|| root(text))).collect()
+}
+
+fn follow(id: u64, from: &str, to: Option<&str>) -> Op {
+    Op::Share(ShareOp::Follow { id, from: from.to_owned(), to: to.map(str::to_owned) })
+}
