@@ -3,6 +3,8 @@
 use futures::stream::{self, StreamExt};
 use protocol::api::{Object, ObjectOp};
 use protocol::{Fault, Kind};
+use reqwest::Method;
+use serde_json::json;
 
 use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{Copy, Move, Preconditions};
@@ -68,7 +70,30 @@ impl Operation<'_> {
                 Err(fault) => report.fail(fault),
             }
         }
-        report.status().and(if json { output::json(&rows) } else { Ok(()) })
+        let status = report.status();
+        if status.is_ok() && self.verb == "move" {
+            self.move_links(folder.location()).await;
+        }
+        status.and(if json { output::json(&rows) } else { Ok(()) })
+    }
+
+    /// Makes the share links of a moved folder follow it. Those of a whole bucket stay.
+    async fn move_links(&self, to: &BucketPrefix) {
+        let Ok(source) = self.from.parse().map(Folder::new) else { return };
+        let from = source.location();
+        if from.prefix.is_empty() {
+            return;
+        }
+        let prefix = (from.bucket == to.bucket).then_some(&to.prefix);
+        let body = json!({ "bucket": from.bucket, "from": from.prefix, "to": prefix });
+        let operation = format!("move the share links of {}", self.from);
+        let request = ApiRequest::write(Method::POST, "shares/follow", operation).json(&body);
+        // Earlier versions lack the route.
+        if let Err(fault) = request.execute(self.endpoints).await
+            && !matches!(fault.kind, Kind::Invalid | Kind::NotFound)
+        {
+            output::warning(&fault.detail);
+        }
     }
 
     fn request(&self, from: &Name, to: &Name) -> ApiRequest {

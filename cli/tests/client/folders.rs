@@ -246,6 +246,7 @@ fn folders_are_copied_and_moved_unless_they_overlap() {
         assert_exit(&f.run(line), 0, "");
     }
     assert_eq!(f.keys("POST"), ["pp/p/x", "pp/x", "q/p/p/x", "q/p/x", "r/p/x", "r/x"]);
+    assert_eq!(f.peer.recorded("POST /api/v1/shares/follow").len(), 1);
 }
 
 #[test]

@@ -14,7 +14,7 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string} created
  * @property {string | null} expires
  * @property {boolean} password
- * @property {"active" | "expired" | "denied" | "blocked" | "missing" | "full"} state
+ * @property {"active" | "expired" | "denied" | "blocked" | "missing" | "ended" | "full"} state
  * @property {{ bytes: number, files: number, max_bytes: number, max_files: number } | null} upload
  */
 
@@ -40,4 +40,14 @@ export function createShare(body) {
 /** @param {string} id */
 export function revokeShare(id) {
   return request("DELETE", apiUrl(["shares", id]));
+}
+
+/**
+ * Makes the links and drop boxes of a folder follow it, after all its files have been moved.
+ * @param {{ bucket: string, prefix: string }} from
+ * @param {{ bucket: string, prefix: string }} to
+ */
+export function followFolder({ bucket, prefix }, to) {
+  const body = { bucket, from: prefix, to: to.bucket === bucket ? to.prefix : null };
+  return request("POST", apiUrl(["shares", "follow"]), { body });
 }

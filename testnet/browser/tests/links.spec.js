@@ -162,3 +162,13 @@ test("a short and a long selection both download as a ZIP", async ({
   await start(["gone.txt"]);
   await expect(page.getByText('cannot archive "gone.txt"')).toBeVisible();
 });
+
+test("a drop box follows its renamed folder", async ({ ui, cluster }) => {
+  await cluster.put("renamed", "inbox/a", "a");
+  await share(cluster, { bucket: "renamed", key: "inbox/", upload: {} });
+  await ui.signIn("folder", { bucket: "renamed" });
+  await ui.act("Rename", "inbox/");
+  await ui.complete("Rename", { "New path": "wedding" });
+  const { shares } = await cluster.api("GET", "shares?bucket=renamed");
+  expect(shares).toMatchObject([{ key: "wedding/", state: "active" }]);
+});

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
-use protocol::Kind;
 use protocol::api::dav::{DavPath, IfHeader};
+use protocol::metadata::policy::RequestContext;
 use protocol::metadata::{Op, Outcome, Source};
+use protocol::{Kind, WallTime};
 
 use super::error::{DavError, Result};
-use crate::common::auth::Caller;
+use crate::common::auth::{Caller, GUARDED};
 use crate::common::{Api, Services};
 use node_peer::meta::Freshness;
 use node_peer::objects::{new_request, propose};
@@ -22,16 +23,25 @@ pub(super) enum Depth {
     Infinity,
 }
 
+#[derive(Clone)]
 pub(super) struct DavRequest {
     pub(super) caller: Caller,
     pub(super) method: Method,
+    /// The path in its stored spelling, once the call is [prepared](Call::prepared).
     pub(super) path: DavPath,
+    /// The path in the client's spelling.
+    sent_path: DavPath,
+    pub(super) received: WallTime,
     pub(super) headers: HeaderMap,
     pub(super) if_header: IfHeader,
 }
 
 impl DavRequest {
-    pub(super) fn new(Parts { method, uri, headers, .. }: Parts, caller: Caller) -> Result<Self> {
+    pub(super) fn new(
+        Parts { method, uri, headers, .. }: Parts,
+        caller: Caller,
+        received: WallTime,
+    ) -> Result<Self> {
         // A write with an unescaped question mark would go to another file than the client means.
         let url = match uri.path_and_query() {
             Some(url) if !method.is_safe() => url.as_str(),
@@ -43,7 +53,15 @@ impl DavRequest {
             }
             _ => DavError::Fault(fault),
         })?;
-        let mut request = Self { caller, method, path, headers, if_header: IfHeader::default() };
+        let mut request = Self {
+            caller,
+            method,
+            sent_path: path.clone(),
+            path,
+            received,
+            headers,
+            if_header: IfHeader::default(),
+        };
         request.if_header =
             request.header("if")?.map(IfHeader::parse).transpose()?.unwrap_or_default();
         Ok(request)
@@ -58,6 +76,14 @@ impl DavRequest {
             Ok(_) | Err(_) => {
                 Err(DavError::new(Kind::Invalid, format!("header {name} is repeated or not UTF-8")))
             }
+        }
+    }
+
+    /// Returns the request's path, or that of a member, in the spelling that the client expects.
+    pub(super) fn as_sent(&self, path: &DavPath) -> DavPath {
+        match path.key().strip_prefix(self.path.key()) {
+            Some(rest) => path.with_key(format!("{}{rest}", self.sent_path.key())),
+            None => path.clone(),
         }
     }
 
@@ -85,6 +111,25 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// Finds the stored spelling of the path, and marks a request that may be a step of a save.
+    pub(super) async fn prepared(mut self) -> Result<Self> {
+        let method = self.request.method.clone();
+        if !self.request.path.key().is_ascii() {
+            // Only PUT has not caught up yet.
+            let freshness = if method == Method::PUT { Freshness::Latest } else { GUARDED };
+            let path = self.read(freshness, |view| view.stored_path(&view.request.path)).await?;
+            Arc::make_mut(&mut self.request).path = path;
+        }
+        // MKCOL is left out, so that a new folder does not get the links of a deleted one.
+        if ["PUT", "LOCK", "COPY", "MOVE", "DELETE"].contains(&method.as_str()) {
+            let caller = &mut Arc::make_mut(&mut self.request).caller;
+            let mut context = RequestContext::clone(caller.principal.context());
+            context.mark_from_drive();
+            *caller = caller.clone().with_context(Arc::new(context));
+        }
+        Ok(self)
+    }
+
     pub(super) async fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,

@@ -47,11 +47,12 @@ impl View<'_> {
                 let mut state = self.state_of(&request.path, entry)?;
                 // Some clients send the token of a MOVE's destination without its URL.
                 if let Some(Ok(target)) = request.header("destination")?.map(DavPath::parse) {
-                    state.tokens.extend(self.state_of(&target, None)?.tokens);
+                    state.tokens.extend(self.state_of(&self.stored_path(&target)?, None)?.tokens);
                 }
                 return Ok(state);
             };
             let Ok(path) = DavPath::parse(url) else { return Ok(ResourceState::default()) };
+            let path = self.stored_path(&path)?;
             let found = match self.tree(&path) {
                 Ok(tree) => tree.find(&path)?,
                 Err(error @ DavError::Unreadable(_)) => return Err(error),

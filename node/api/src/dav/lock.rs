@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use protocol::Kind;
 use protocol::api::dav::{DavPath, Holder, LockRequest, Properties, lock_name, lock_seconds};
-use protocol::metadata::{Actor, LockName, Op, Outcome, Precondition, query};
+use protocol::metadata::{Actor, LockName, Op, Outcome, Precondition, files, query};
 use tracing::debug;
 
 use super::call::{Call, Depth, View};
@@ -60,7 +60,16 @@ impl FileLock {
 }
 
 impl View<'_> {
+    /// Returns a file's lock, unless the user who took it or its bucket has been removed since.
     pub(super) fn lock(&self, path: &DavPath) -> Result<Option<FileLock>> {
+        let Some((lock, bucket)) = self.stored_lock(path)?.zip(path.bucket()) else {
+            return Ok(None);
+        };
+        let binds = files::have_existed_since(self.state, lock.holder.user(), bucket, lock.fence)?;
+        Ok(binds.then_some(lock))
+    }
+
+    fn stored_lock(&self, path: &DavPath) -> Result<Option<FileLock>> {
         if path.is_folder() {
             return Ok(None);
         }
@@ -71,11 +80,18 @@ impl View<'_> {
         Ok(Holder::decode(&owner).map(|holder| FileLock { holder, name, owner, fence }))
     }
 
+    fn lock_token(&self) -> Result<Option<&str>> {
+        Ok(self.request.header(TOKEN_HEADER)?.map(|text| text.trim_matches(['(', '<', '>', ')'])))
+    }
+
     /// Checks that the request may change a file. Returns the lock if the request holds one.
     pub(super) fn check_unlocked(&self, path: &DavPath) -> Result<Option<FileLock>> {
         let Some(lock) = self.lock(path)? else { return Ok(None) };
-        let is_held = *lock.holder.user() == self.request.caller.user().name
-            && self.request.if_header.submits(&lock.holder.token());
+        let token = lock.holder.token();
+        // Word sends its token in the header that is meant for UNLOCK.
+        let is_submitted =
+            self.request.if_header.submits(&token) || self.lock_token()? == Some(token.as_str());
+        let is_held = *lock.holder.user() == self.request.caller.user().name && is_submitted;
         if is_held { Ok(Some(lock)) } else { Err(DavError::Locked(path.clone())) }
     }
 }
@@ -108,7 +124,8 @@ pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
     if !wanted.is_exclusive {
         return Err(DavError::new(Kind::Denied, "shared locks are not supported"));
     }
-    let exists = call.read(GUARDED, check_lockable).await?;
+    let Lockable { exists, orphaned } = call.read(GUARDED, check_lockable).await?;
+    discard(&call, orphaned).await;
     let mut random = [0; 16];
     call.api.node.env().fill_secret(&mut random);
     let holder = Holder::new(random, request.caller.user().name.clone(), &wanted);
@@ -125,7 +142,7 @@ pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
             }
         }
     }
-    let mut response = lock.response(status, path, seconds);
+    let mut response = lock.response(status, &request.as_sent(path), seconds);
     insert(
         &mut response,
         HeaderName::from_static(TOKEN_HEADER),
@@ -134,8 +151,14 @@ pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
     Ok(response)
 }
 
-/// Returns whether the file exists.
-fn check_lockable(view: &View<'_>) -> Result<bool> {
+/// A name that can be locked.
+struct Lockable {
+    exists: bool,
+    /// A lock whose lease has outlasted its user or bucket.
+    orphaned: Option<FileLock>,
+}
+
+fn check_lockable(view: &View<'_>) -> Result<Lockable> {
     let path = &view.request.path;
     let found = view.tree_for_write(path)?.occupant(path)?;
     if path.is_folder() || found.as_ref().is_some_and(|found| found.path.is_folder()) {
@@ -144,7 +167,7 @@ fn check_lockable(view: &View<'_>) -> Result<bool> {
     view.check_conditions(found.as_ref())?;
     match view.lock(path)? {
         Some(_) => Err(DavError::Locked(path.clone())),
-        None => Ok(found.is_some()),
+        None => Ok(Lockable { exists: found.is_some(), orphaned: view.stored_lock(path)? }),
     }
 }
 
@@ -181,7 +204,7 @@ async fn refresh(call: &Call, seconds: u64) -> Result<Response> {
     let (name, owner, fence) = (lock.name.clone(), lock.owner.clone(), lock.fence);
     let renewed = as_peer(call, Op::LockRenew { name, owner, fence, ttl_ms: seconds * 1000 }).await;
     renewed.map_err(|error| error.with_kind(Kind::Conflict, Kind::Precondition))?;
-    Ok(lock.response(StatusCode::OK, path, seconds))
+    Ok(lock.response(StatusCode::OK, &call.request.as_sent(path), seconds))
 }
 
 pub(super) async fn unlock(call: &Call) -> Result<Response> {
@@ -192,11 +215,11 @@ pub(super) async fn unlock(call: &Call) -> Result<Response> {
 /// Returns the lock that `Lock-Token` names. An administrator may end any user's lock.
 fn find_own(view: &View<'_>) -> Result<FileLock> {
     let (caller, path) = (&view.request.caller, &view.request.path);
-    let token = view.request.header(TOKEN_HEADER)?;
+    let token = view.lock_token()?;
     let token =
         token.ok_or_else(|| DavError::new(Kind::Invalid, "UNLOCK needs a Lock-Token header"))?;
     let tree = view.tree(path)?;
-    match view.lock(path)?.filter(|lock| lock.holder.token() == token.trim_matches(['<', '>'])) {
+    match view.lock(path)?.filter(|lock| lock.holder.token() == token) {
         Some(lock) if *lock.holder.user() == caller.user().name || caller.is_admin() => Ok(lock),
         Some(_) => Err(DavError::new(Kind::Denied, format!("another user has locked {path}"))),
         None => {

@@ -5,6 +5,7 @@
 
 mod call;
 mod conditions;
+mod cross_origin;
 mod delete;
 mod error;
 mod folder;
@@ -16,6 +17,7 @@ mod propfind;
 mod proppatch;
 mod put;
 mod quota;
+mod spelling;
 mod transfer;
 mod tree;
 
@@ -25,7 +27,7 @@ use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, options};
 use axum::{Extension, Router};
@@ -101,8 +103,14 @@ async fn serve(
     // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(api.node.env().clone(), body);
     let may_withhold_body = parts.headers.contains_key(header::EXPECT);
-    let result = Box::pin(dispatch(api, services, slots, parts, pieces)).await;
-    let mut response = result.unwrap_or_else(IntoResponse::into_response);
+    let mut response = match cross_origin::response_headers(&api, &parts).await {
+        Ok(headers) => {
+            let result = Box::pin(dispatch(api, services, slots, parts, pieces)).await;
+            (headers, result.unwrap_or_else(IntoResponse::into_response)).into_response()
+        }
+        Err(error) => error.into_response(),
+    };
+    response.headers_mut().append(header::VARY, HeaderValue::from_static("Origin"));
     if response.status() == StatusCode::METHOD_NOT_ALLOWED {
         response = with_allow(response);
     } else if response.status() == StatusCode::UNAUTHORIZED {
@@ -128,6 +136,11 @@ async fn dispatch(
         let detail = format!("WebDAV does not support {:.20}", parts.method.as_str());
         return Err(DavError::Status(StatusCode::METHOD_NOT_ALLOWED, detail));
     };
+    // Office and browsers ask before they sign in, and Office sends an empty bearer token. The
+    // answer is the same for every path. Other clients use this request to test a password.
+    if method == "OPTIONS" && basic::credentials(&parts.headers).is_none() {
+        return Ok(capabilities());
+    }
     // Later reads are local, and so see every write that was acknowledged before this request.
     // PUT catches up while it stores the body instead.
     let attempts = if method == "PUT" { auth::LOCAL_FIRST } else { &[Freshness::Latest] };
@@ -137,8 +150,8 @@ async fn dispatch(
         let detail = "sign in with your user name, and your password or a token";
         return Err(DavError::Status(StatusCode::UNAUTHORIZED, detail.to_owned()));
     };
-    let request = Arc::new(DavRequest::new(parts, caller)?);
-    let call = Call { api, services, request };
+    let request = Arc::new(DavRequest::new(parts, caller, api.node.env().wall())?);
+    let call = Call { api, services, request }.prepared().await?;
     if method == "PUT" {
         return Box::pin(put::file(&call, pieces)).await;
     }

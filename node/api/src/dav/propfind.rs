@@ -184,7 +184,7 @@ impl Selection {
         }
         // rclone judges a resource by its first group.
         let groups = [(StatusCode::OK, found), (StatusCode::NOT_FOUND, missing)];
-        Ok(multistatus::properties(&entry.path, &groups))
+        Ok(multistatus::properties(&view.request.as_sent(&entry.path), &groups))
     }
 }
 
@@ -196,9 +196,11 @@ fn live(view: &View<'_>, entry: &Entry, space: Space, name: &str) -> Result<Opti
         ("getlastmodified", _) => entry.validators().last_modified().map(httpdate::fmt_http_date),
         // Nothing records when a name was first used, but Windows expects a date.
         ("creationdate", _) => rfc_3339(entry.modified),
-        ("lockdiscovery", _) => {
-            Some(view.lock(path)?.map(|lock| lock.describe(path, None)).unwrap_or_default())
-        }
+        ("lockdiscovery", _) => Some(
+            view.lock(path)?
+                .map(|lock| lock.describe(&view.request.as_sent(path), None))
+                .unwrap_or_default(),
+        ),
         ("resourcetype", Some(_)) | ("supportedlock", None) => Some(String::new()),
         ("resourcetype", None) => Some("<D:collection/>".to_owned()),
         ("supportedlock", Some(_)) => Some(EXCLUSIVE_WRITE.to_owned()),

@@ -50,7 +50,10 @@ pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
             groups.entry(status).or_default().push_str(&name.to_element());
         }
         let groups = Vec::from_iter(groups);
-        return Ok(multistatus::whole(&multistatus::properties(&entry.path, &groups)));
+        return Ok(multistatus::whole(&multistatus::properties(
+            &call.request.as_sent(&entry.path),
+            &groups,
+        )));
     }
     let detail = format!("{} keeps changing; set its properties again", call.request.path);
     Err(DavError::new(Kind::Conflict, detail))

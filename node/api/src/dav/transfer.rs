@@ -7,8 +7,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol::Kind;
 use protocol::api::dav::{DavPath, Properties};
-use protocol::metadata::Precondition;
 use protocol::metadata::policy::Action;
+use protocol::metadata::{FeatureLevel, Precondition, query};
 
 use super::call::{Call, DavRequest, Depth, View};
 use super::conditions::unchanged;
@@ -16,6 +16,7 @@ use super::error::{DavError, Result};
 use super::members::{self, Job, Report, Step};
 use super::{folder, put};
 use crate::common::auth::GUARDED;
+use crate::common::folder_links;
 
 /// What is written.
 enum Work {
@@ -51,6 +52,12 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
         Work::Members(job) => {
             members::check(&call, &source, &job).await?;
             members::run(&call, &source, &job, &mut report).await;
+            if call.request.method == "MOVE"
+                && !report.has_failed()
+                && let Err(error) = move_links(&call, &source, &target).await
+            {
+                report.record(source, Err(error));
+            }
         }
         Work::Marker => {}
     }
@@ -69,6 +76,15 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
     report.respond(if replaced.is_some() { StatusCode::NO_CONTENT } else { StatusCode::CREATED })
 }
 
+async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<()> {
+    if call.api.node.meta().read(GUARDED, query::level).await? < FeatureLevel::FILES {
+        return Ok(());
+    }
+    let bucket = source.object()?.bucket;
+    let to = (source.bucket() == target.bucket()).then(|| target.key());
+    Ok(folder_links::follow(&call.api, &call.request.caller, &bucket, source.key(), to).await?)
+}
+
 fn plan(view: &View<'_>) -> Result<Plan> {
     let request = view.request;
     let (destination, may_overwrite) = destination(request)?;
@@ -82,7 +98,12 @@ fn plan(view: &View<'_>) -> Result<Plan> {
         from.check(Action::DeleteObject, &source)?;
     }
     let is_folder = source.path.is_folder();
-    let target = if is_folder { destination.as_folder() } else { destination.as_file() };
+    let mut target = view.stored_path(&destination.as_file())?;
+    if is_move && target == source.path.as_file() {
+        // The rename changes only the name's Unicode form.
+        target = target.with_key(format!("{}{}", target.parent().key(), destination.name()));
+    }
+    let target = if is_folder { target.as_folder() } else { target };
     let to = view.tree_for_write(&target)?;
     if target.overlaps(&source.path) {
         let detail = "the source and the destination are the same, or one contains the other";

@@ -128,9 +128,13 @@ impl Tree<'_> {
         if is_on_the_way || !(self.is_listed(folder) || self.may_list(folder)) {
             return Ok(is_on_the_way);
         }
+        Ok(self.object(folder)?.is_some() || self.has_prefix(prefix)?)
+    }
+
+    /// Returns whether any key starts with `prefix`, whether or not the user may see it.
+    pub(super) fn has_prefix(&self, prefix: &str) -> Result<bool> {
         let first = ListQuery { prefix: prefix.to_owned(), limit: 1, ..ListQuery::default() };
-        Ok(self.object(folder)?.is_some()
-            || !query::list(self.state, self.bucket(), &first)?.objects.is_empty())
+        Ok(!query::list(self.state, self.bucket(), &first)?.objects.is_empty())
     }
 
     /// Returns what the user sees at a path. Without a trailing slash, a file hides a folder.

@@ -7,7 +7,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
 use protocol::limits::{DROP_BYTES_DEFAULT, DROP_FILES_DEFAULT, LIST_ROWS_MAX};
-use protocol::metadata::policy::Action;
+use protocol::metadata::policy::{Action, Operation};
 use protocol::metadata::share::query::{self as share_query, Index};
 use protocol::metadata::share::{
     NewShare, Scope, Share, ShareOp, ShareRefusal, ShareSecret, Volume,
@@ -24,7 +24,7 @@ use super::{documents, id_of, limit_of, named, proposed, request_id, visitor};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use crate::common::{Api, Services, passwords};
+use crate::common::{Api, Services, folder_links, passwords};
 use node_peer::env::Env;
 use node_peer::meta::Freshness;
 
@@ -32,7 +32,10 @@ use node_peer::meta::Freshness;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
-    OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(revoke))
+    OpenApiRouter::new()
+        .routes(routes!(list, create))
+        .routes(routes!(revoke))
+        .routes(routes!(follow))
 }
 
 /// Creates a share link to a file or folder, or a drop box.
@@ -177,6 +180,34 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Makes the links and drop boxes of a moved folder follow it.
+///
+/// Send this after moving all of the folder's files. Requires permission to read and delete them.
+#[utoipa::path(post, path = "/api/v1/shares/follow", request_body = api::MovedFolder,
+    responses((status = 204)))]
+async fn follow(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Json(body): Json<api::MovedFolder>,
+) -> Result<StatusCode, Failure> {
+    let bucket = named(BucketName::new(&body.bucket))?;
+    for prefix in body.to.iter().filter(|to| !to.is_empty()).chain([&body.from]) {
+        if !named(ObjectKey::new(prefix))?.as_str().ends_with('/') {
+            return Err(Failure::invalid("the name of a folder must end in a slash"));
+        }
+    }
+    let principal = caller.principal.clone();
+    let name = bucket.clone();
+    let read = move |state: &dyn Source| principal.visible(state, &name);
+    let rights = api.node.meta().read(Freshness::Latest, read).await?;
+    let rights = rights.ok_or_else(|| Fault::from(Refusal::NoBucket { bucket: bucket.clone() }))?;
+    for action in [Action::DeleteObject, Action::GetObject] {
+        rights.check(&Operation::on_object(action, &body.from)).map_err(Fault::from)?;
+    }
+    folder_links::follow(&api, &caller, &bucket, &body.from, body.to.as_deref()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// The state is that for a visitor at the caller's address.
 fn describe(
     state: &dyn Source,
@@ -200,7 +231,7 @@ fn describe(
         id: share.id.to_string(),
         kind: share.scope.kind().to_owned(),
         bucket: share.bucket.to_string(),
-        key: share.scope.key().to_owned(),
+        key: share.key_for(state, &caller.principal)?,
         path: (share.creator == caller.user().name).then(|| visitor::path_of(&share)),
         creator: share.creator.to_string(),
         label: share.label.to_string(),

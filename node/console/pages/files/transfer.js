@@ -11,12 +11,14 @@ import {
   walkObjects,
 } from "../../api/objects.js";
 import { canWrite } from "../../api/session.js";
+import { followFolder } from "../../api/shares.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
+import { toastError } from "../../ui/toast.js";
 import { Batch } from "./batch.js";
 import { asPrefix, describe, dialogWithHistoryNote, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
@@ -170,6 +172,22 @@ function perform(operation, batch, bucket, steps, signal) {
 }
 
 /**
+ * Takes the share links of moved folders along. With an owner filter, only part of a folder moved.
+ * @param {string} bucket
+ * @param {Map<Entry, string>} paths The new path of each entry.
+ * @param {AbortSignal} signal
+ */
+async function moveLinks(bucket, paths, signal) {
+  if (signal.aborted) return;
+  for (const [entry, prefix] of paths) {
+    if ("key" in entry || entry.owner) continue;
+    await followFolder(entry, { bucket, prefix }).catch((error) =>
+      toastError(`Cannot move the links of ${entry.prefix}`, error),
+    );
+  }
+}
+
+/**
  * @param {Operation} operation
  * @param {Entry[]} entries They are in one folder.
  * @param {Bucket} source
@@ -211,6 +229,7 @@ export function transferDialog(operation, entries, source) {
       const steps = await plan(batch, bucket, paths, signal);
       await resolveConflicts(batch, bucket, steps, signal);
       await perform(operation, batch, bucket, steps, signal);
+      if (operation === "Move") await moveLinks(bucket, paths, signal);
     },
   };
   const dialog =
@@ -235,12 +254,14 @@ export function renameFolderDialog(folder, settings) {
       const target = asPrefix(value("path"));
       if (target === prefix) return;
       await new NameCheck().folder(bucket, target, signal);
-      const steps = await plan(batch, bucket, new Map([[folder, target]]), signal);
+      const paths = new Map([[folder, target]]);
+      const steps = await plan(batch, bucket, paths, signal);
       const taken = steps.find(isConflict);
       if (taken) {
         throw new Error(`${taken.key} already exists. Rename or delete it, then try again.`);
       }
       await perform("Move", batch, bucket, steps, signal);
+      await moveLinks(bucket, paths, signal);
     },
   });
 }

@@ -21,6 +21,7 @@ const STATES = {
   denied: ["Creator has no access", "bad"],
   blocked: ["Public access blocked", "bad"],
   missing: ["Moved or deleted", "warn"],
+  ended: ["Ended", "warn"],
   full: ["Full", "warn"],
 };
 

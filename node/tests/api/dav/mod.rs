@@ -1,8 +1,10 @@
 //! WebDAV on real daemons. `testnet/webdav-clients.py` covers conformance and real clients.
 
 mod access;
+mod clients;
 mod files;
 mod folders;
+mod lifetimes;
 mod locks;
 
 use reqwest::RequestBuilder;

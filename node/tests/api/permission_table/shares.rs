@@ -50,6 +50,10 @@ pub(super) fn request(row: &Row) -> Option<Template> {
             create(json!({ "bucket": "{bucket}", "key": "{new}/", "upload": {} }))
         }
         ("POST /api/v1/shares", _) => create(json!({ "bucket": "{bucket}", "key": "" })),
+        ("POST /api/v1/shares/follow", _) => {
+            let body = json!({ "bucket": "{bucket}", "from": "{new}/a/", "to": "{new}/b/" });
+            with_body(row.operation, "application/json", &body.to_string(), "")
+        }
         ("DELETE /api/v1/shares/{id}", _) => send("DELETE /api/v1/shares/{folder_link.id}", ""),
         ("GET /s/{secret}", "unknown") => send("GET /s/{new}?download", ""),
         ("GET /s/{secret}", "password") => send("GET {locked_link}?download", ""),

@@ -40,7 +40,12 @@ async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
     let key = ObjectKey::new(key).map_err(|_| unavailable())?;
     let name = ObjectName { bucket: visit.share.bucket.clone(), key };
     let wanted = name.clone();
-    let read = move |state: &dyn Source| s3::query::current(state, &wanted);
+    let share = visit.share.clone();
+    // Another file may have taken the name while the link's password was being checked.
+    let read = move |state: &dyn Source| match share.has_ended(state)? {
+        true => Ok(None),
+        false => s3::query::current(state, &wanted),
+    };
     let found = visit.api.node.meta().read(CAUGHT_UP, read).await?;
     let found = found.filter(|found| zip::obstacle(&visit.rights, &name.key, found).is_none());
     let version = found.ok_or_else(unavailable)?;

@@ -1,0 +1,51 @@
+//! Takes the links and drop boxes of a folder along after its files have been moved.
+//!
+//! The state machine sees only the moves of single files, and moving the last file out of a folder
+//! must not take the folder's links along. The client that moved the whole folder therefore says so.
+
+use protocol::limits::LIST_ROWS_MAX;
+use protocol::metadata::share::ShareOp;
+use protocol::metadata::share::query::{self, Index};
+use protocol::metadata::{BucketName, Op, Source};
+use protocol::{Fault, Kind};
+
+use super::Api;
+use super::auth::Caller;
+use node_peer::meta::Freshness;
+use node_peer::objects::{new_request, propose};
+
+/// Moves the links at or below the prefix `from`. `to` is `None` if the folder left the bucket.
+pub(crate) async fn follow(
+    api: &Api,
+    caller: &Caller,
+    bucket: &BucketName,
+    from: &str,
+    to: Option<&str>,
+) -> Result<(), Fault> {
+    let meta = caller.meta(api);
+    let mut after = None;
+    loop {
+        let bucket = bucket.clone();
+        let read = move |state: &dyn Source| {
+            query::shares(state, Index::Bucket(&bucket), after, LIST_ROWS_MAX)
+        };
+        let page = meta.read(Freshness::Latest, read).await?;
+        for share in page.iter().filter(|share| share.scope.key().ends_with('/')) {
+            let Some(relative) = share.scope.key().strip_prefix(from) else { continue };
+            let op = Op::Share(ShareOp::Follow {
+                id: share.id,
+                from: share.scope.key().to_owned(),
+                to: to.map(|to| format!("{to}{relative}")),
+            });
+            match propose(&meta, new_request(api.node.env()), op, caller.actor()).await {
+                // The link has just been revoked, or is to a subfolder that the caller cannot move.
+                Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => {}
+                result => _ = result?,
+            }
+        }
+        if page.len() < LIST_ROWS_MAX {
+            return Ok(());
+        }
+        after = page.last().map(|share| share.id);
+    }
+}
