@@ -1,11 +1,12 @@
 """Runs real WebDAV clients against a local cluster of three peers.
 
 Each client writes through one peer and reads through another. litmus and rclone must be on PATH.
-The davfs2 check mounts a file system, so it needs root and FUSE.
+The davfs2, vim and libreoffice checks mount a file system, so they need root and FUSE.
 """
 
 import argparse
 import hashlib
+import io
 import json
 import os
 import random
@@ -16,13 +17,16 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
+import zipfile
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 TIMEOUT_S = 600
 MIB = 1 << 20
+SAVES = 10
 NAMES = [
     "two  spaces", "plus+sign", "100%", "%2F%20", "a&b=c", "what?", "#hash", "semi;colon", "<xml>",
     "'single' \"double\"", "colon:at@", "größe", "日本語", "🐟", "e\u0301", ".hidden", "._finder", "x" * 200,
@@ -48,6 +52,17 @@ class Cluster(NamedTuple):
         settings["PASS"] = run("rclone", "obscure", "-", stdin=self.token).strip()
         variables = {f"RCLONE_WEBDAV_{name}": value for name, value in settings.items()}
         return run("rclone", "--retries=1", "--low-level-retries=1", *arguments, variables=variables)
+
+    def request(self, path: str, document: dict[str, str] | None = None) -> bytes:
+        """Sends a GET, or a POST of a document, to a peer that no editor has mounted."""
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        body = json.dumps(document).encode() if document else None
+        request = urllib.request.Request(self.urls[2].removesuffix("/dav/") + path, body, headers)
+        with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+            return response.read()
+
+    def api(self, route: str, document: dict[str, str] | None = None) -> Any:
+        return json.loads(self.request(f"/api/v1/{route}", document))
 
 
 def run(*command: str | Path, stdin: str = "", variables: dict[str, str] | None = None, may_fail: bool = False) -> str:
@@ -129,9 +144,9 @@ def check_rclone(cluster: Cluster, tree: Path) -> None:
 
 
 @contextmanager
-def mounted(cluster: Cluster, peer: int) -> Iterator[Path]:
+def mounted(cluster: Cluster, peer: int, bucket: str = "davfs", upload_delay_s: int = 0) -> Iterator[Path]:
     """Mounts a bucket with an empty cache."""
-    point, cache, config = (cluster.scratch / f"{name}{peer}" for name in ("mount", "cache", "davfs2.conf"))
+    point, cache, config = (cluster.scratch / f"{bucket}-{name}{peer}" for name in ("mount", "cache", "davfs2.conf"))
     point.mkdir()
     cache.mkdir()
     # mount.davfs checks these permissions as root, and then runs in this group.
@@ -139,9 +154,9 @@ def mounted(cluster: Cluster, peer: int) -> Iterator[Path]:
     cache.chmod(0o770)
     cluster.scratch.chmod(0o711)
     # With the default buffer, davfs2 1.6 rejects the larger directory reads of recent kernels.
-    config.write_text(f"cache_dir {cache}\ndelay_upload 0\nbuf_size 256\n")
+    config.write_text(f"cache_dir {cache}\ndelay_upload {upload_delay_s}\nbuf_size 256\n")
     options = f"conf={config},username=admin"
-    run("mount", "-t", "davfs", "-o", options, f"{cluster.urls[peer]}davfs/", point, stdin=f"{cluster.token}\n")
+    run("mount", "-t", "davfs", "-o", options, f"{cluster.urls[peer]}{bucket}/", point, stdin=f"{cluster.token}\n")
     try:
         yield point
     finally:
@@ -169,10 +184,63 @@ def check_davfs2(cluster: Cluster, tree: Path) -> None:
     assert cluster.rclone(2, "lsf", ":webdav:davfs") == "letter\n"
 
 
+@contextmanager
+def vim(path: Path) -> Iterator[Callable[[str], object]]:
+    # By default, vim makes no backup of a file in a temporary directory.
+    command = ["vim", "-u", "NONE", "-i", "NONE", "-N", "-es", "-c", "set backupskip="]
+    yield lambda text: run(*command, "-c", f"call setline(1, '{text}')", "-c", "wq", path)
+
+
+@contextmanager
+def libreoffice(path: Path) -> Iterator[Callable[[str], object]]:
+    command = ["/usr/bin/python3", Path(__file__).with_name("libreoffice-save.py"), path]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as writer:
+
+        def save(text: str) -> None:
+            print(text, file=writer.stdin, flush=True)
+            assert writer.stdout.readline() == "saved\n", "LibreOffice failed to save"
+
+        yield save
+
+
+def text_of(content: bytes) -> str:
+    """Returns the text of a plain file or an OpenDocument file."""
+    if content.startswith(b"PK"):
+        content = re.sub(rb"<[^>]*>", b"", zipfile.ZipFile(io.BytesIO(content)).read("content.xml"))
+    return content.decode().strip()
+
+
+def wait_for_text(cluster: Cluster, link: str, text: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while text_of(cluster.request(f"{link}?download")) != text:
+        assert time.monotonic() < deadline, f"the link never served {text!r}"
+        time.sleep(0.1)
+
+
+def check_saves(cluster: Cluster, editor: Callable[[Path], AbstractContextManager], name: str) -> None:
+    """Checks that each save adds one version and keeps the link. An upload delay reorders the requests."""
+    texts = [f"save {number}" for number in range(SAVES)]
+    for upload_delay_s in (0, 1):
+        bucket = f"{editor.__name__}-{upload_delay_s}"
+        cluster.rclone(0, "mkdir", f":webdav:{bucket}")
+        link = ""
+        with mounted(cluster, 0, bucket, upload_delay_s) as drive, editor(drive / name) as save:
+            for text in texts:
+                save(text)
+                link = link or cluster.api("shares", {"bucket": bucket, "key": name})["path"]
+                wait_for_text(cluster, link, text)
+        numbers = [version["version"] for version in cluster.api(f"versions/{bucket}/{name}")["versions"]]
+        history = [text_of(cluster.request(f"/api/v1/objects/{bucket}/{name}?version={it}")) for it in numbers]
+        assert history == texts[::-1], f"{bucket}/{name} has the versions {history}"
+        wait_for_text(cluster, link, texts[-1])
+
+
 CHECKS: dict[str, Callable[[Cluster, Path], None]] = {
     "litmus": check_litmus,
     "rclone": check_rclone,
     "davfs2": check_davfs2,
+    "vim": lambda cluster, _tree: check_saves(cluster, vim, "note.txt"),
+    "libreoffice": lambda cluster, _tree: check_saves(cluster, libreoffice, "letter.odt"),
 }
 
 
