@@ -67,6 +67,8 @@ pub enum Bug {
     TrustOlderSource,
     /// A sync deletes what could not be copied, and the old names of files that failed.
     DeleteUncopied,
+    /// The permission check ignores the Deny statements of a bucket policy.
+    IgnoreDeny,
 }
 
 /// A set of bugs, empty by default.

@@ -219,8 +219,14 @@ async fn conditions_on_headers_and_tags_bind_every_kind_of_upload() {
     fails(s3.with(&copy, &[("x-amz-copy-source", "box/plain")]), 403, "AccessDenied").await;
     complete(&s3, "box/m", id, &part(&s3, "box/m", id, 1, "part").await).expect(200).await;
 
+    // Another user's upload never met the condition.
+    let id = start_upload(&admin, "box/other").await;
+    let join = s3.request(&format!("PUT /box/other?partNumber=1&uploadId={id}"));
+    fails(join.body("part"), 403, "AccessDenied").await;
+
     // An upload does not outlive the right to write.
-    let id = start_upload(&admin, "box/late").await;
+    let created = s3.with("POST /box/late?uploads=", &[class]).expect(200).await;
+    let id = created.elements("UploadId")[0].to_owned();
     let parts = part(&s3, "box/late", &id, 1, "part").await;
     admin.put_policy("box", &statements[1..]).expect(204).await;
     fails(complete(&s3, "box/late", &id, &parts), 403, "AccessDenied").await;

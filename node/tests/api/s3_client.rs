@@ -86,6 +86,22 @@ impl S3 {
         signed.into_iter().fold(request, |request, (name, value)| request.header(name, value))
     }
 
+    /// Builds a request with a presigned URL from "METHOD /path".
+    pub(crate) fn presigned(&self, line: &str) -> RequestBuilder {
+        let (date, scope) = self.date_and_scope();
+        let credential = format!("{}/{scope}", self.access_key).replace('/', "%2F");
+        let query = format!(
+            "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential={credential}&X-Amz-Date={date}\
+             &X-Amz-Expires=86400&X-Amz-SignedHeaders=host"
+        );
+        let start = line.replace(' ', "\n");
+        let canonical =
+            format!("{start}\n{query}\nhost:{}\n\nhost\nUNSIGNED-PAYLOAD", self.address);
+        let text =
+            format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
+        self.anonymous(&format!("{line}?{query}&X-Amz-Signature={}", self.sign(&scope, &text)))
+    }
+
     /// Builds a browser upload of `file` whose policy allows exactly `fields`.
     pub(crate) fn form(&self, bucket: &str, fields: &[(&str, &str)], file: &str) -> RequestBuilder {
         use base64::Engine as _;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Op;
 use super::control::ControlOp;
 use super::notification::NotificationOp;
+use super::setting::{BucketSetting, SettingOp};
 use super::share::ShareOp;
 use crate::error::{Fault, Kind};
 
@@ -83,6 +84,10 @@ impl Op {
             }
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::Setting(SettingOp::Bucket {
+                setting: BucketSetting::Policy(Some((policy, _))),
+                ..
+            }) => policy.required_level(),
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,

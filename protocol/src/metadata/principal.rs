@@ -54,7 +54,7 @@ impl Principal {
     }
 
     /// Returns the user's rights in a bucket, even a hidden one, or `None` if it does not exist.
-    /// Cost: at most five reads.
+    /// Cost: at most six reads.
     pub fn rights(
         &self,
         source: &dyn Source,

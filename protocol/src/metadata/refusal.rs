@@ -462,7 +462,8 @@ const fn quota_advice(quota: Quota) -> &'static str {
 
 fn state(current: Option<&(u64, Cid)>) -> String {
     match current {
-        Some((version, root)) => format!("the object is at version {version} with content {root}"),
+        // The CID is left out, because the requester may be allowed only to write.
+        Some((version, _)) => format!("the object is at version {version}"),
         None => "the object does not exist".to_owned(),
     }
 }

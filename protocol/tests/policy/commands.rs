@@ -41,12 +41,16 @@ fn put_with(cluster: &Cluster, edit: impl FnOnce(&mut NewObject)) -> Op {
     s3_put(put)
 }
 
-fn begin_upload(cluster: &mut Cluster, user: &str, object: NewObject) -> Result<u64, Refusal> {
+pub(super) fn begin_upload(
+    cluster: &mut Cluster,
+    user: &str,
+    object: NewObject,
+) -> Result<u64, Refusal> {
     let op = S3Op::CreateMultipart { name: key("p/m"), object: Box::new(object), checksum: None };
     cluster.send(user, Op::S3(op)).map(|_| cluster.index)
 }
 
-fn put_part(cluster: &Cluster, id: u64) -> Op {
+pub(super) fn put_part(cluster: &Cluster, id: u64) -> Op {
     let (upload, modified) = (cluster.upload(), WallTime::default());
     let part = Part {
         number: 1,
@@ -60,7 +64,7 @@ fn put_part(cluster: &Cluster, id: u64) -> Op {
     Op::S3(S3Op::PutPart { name: key("p/m"), id, part })
 }
 
-fn complete(cluster: &Cluster, id: u64) -> Op {
+pub(super) fn complete(cluster: &Cluster, id: u64) -> Op {
     s3_put(PutObject { origin: Origin::Multipart(id), ..cluster.new_put("p/m", 1) })
 }
 

@@ -224,6 +224,7 @@ fn find_own(view: &View<'_>) -> Result<FileLock> {
         Some(_) => Err(DavError::new(Kind::Denied, format!("another user has locked {path}"))),
         None => {
             tree.check_write(path)?;
+            view.check_write_conditions(&tree, path)?;
             Err(DavError::new(Kind::Conflict, format!("{path} has no lock with this token")))
         }
     }

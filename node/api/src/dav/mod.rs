@@ -20,6 +20,7 @@ mod quota;
 mod spelling;
 mod transfer;
 mod tree;
+mod write_access;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;

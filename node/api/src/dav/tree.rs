@@ -71,6 +71,7 @@ impl View<'_> {
         let tree =
             self.tree(path).map_err(|error| error.with_kind(Kind::NotFound, Kind::Conflict))?;
         tree.check_write(path)?;
+        self.check_write_conditions(&tree, path)?;
         Ok(tree)
     }
 }

@@ -124,8 +124,15 @@ pub(super) fn bucket(
         true => (trash::own_period(state, name)?, Some(trash::period(state, name)?)),
         false => (None, None),
     };
+    let mut details = documents::bucket(state, &(record, rights.highest_access()))?;
+    // A public policy opens the bucket's objects, and says nothing about its owner.
+    if !rights.is_listed() {
+        details.bucket.owner.clear();
+        details.bucket.quota_bytes = None;
+        details.bucket.quota_objects = None;
+    }
     Ok(api::BucketInfo {
-        details: documents::bucket(state, &(record, rights.highest_access()))?,
+        details,
         class: stored.class.to_string(),
         conversion: (conversion.pending_versions > 0 || conversion.scanning).then_some(conversion),
         versioning: versioning.to_owned(),

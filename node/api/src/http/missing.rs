@@ -30,6 +30,12 @@ pub(super) async fn object(
             return Ok(bucket(&name.bucket));
         };
         let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
+        let key = name.key.as_str();
+        // The right to list current objects does not cover their history.
+        let may_see_history = version.is_some()
+            || rights.allows(&Operation::on_object(Action::GetObject, key))
+            || rights.allows(&Operation::listing(Action::ListBucketVersions, key, None));
+        let newest = newest.filter(|_| may_see_history);
         let reason = match (newest, version) {
             (Some(_), Some(version)) => format!("has no version {version}"),
             (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),

@@ -16,6 +16,7 @@ mod classes;
 mod cluster;
 mod content;
 mod digest;
+mod disclosure;
 mod documents;
 mod encryption;
 mod fsck;

@@ -17,8 +17,8 @@ use protocol::metadata::{
 use protocol::{Fault, Kind};
 
 use super::{
-    access, acl, block_reuse, content, documents, info, missing, named, proposed, request_id,
-    user_metadata,
+    access, acl, block_reuse, content, disclosure, documents, info, missing, named, proposed,
+    request_id, user_metadata,
 };
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::conditions::Validators;
@@ -91,6 +91,7 @@ pub(super) async fn put(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
+    disclosure::check_precondition(&api, &caller, &name, &change.precondition).await?;
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let metadata = user_metadata::of_upload(&api, &headers, &mut params).await?;
     let written = put_object_with_metadata(
@@ -140,7 +141,7 @@ pub(super) async fn patch(
     let written = edit_object(&caller.objects(&api), change, at, pieces, options).await;
     let written =
         missing::check_bucket(&api, &caller, &name.bucket, written.map_err(Failure)).await?;
-    object_at(&api, &caller, name, written, &Description::default()).await
+    object_at(&api, &caller, name, written, &Description::default(), true).await
 }
 
 /// Downloads an object, or returns its metadata if `meta` is set.
@@ -213,6 +214,7 @@ pub(super) async fn delete(
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
     let precondition = params::precondition(&headers)?;
+    disclosure::check_precondition(&api, &caller, &name, &precondition).await?;
     let op = match version {
         None => Op::Delete { bucket: name.bucket, key: name.key, precondition },
         // Earlier builds know only this variant, so use it if there is no precondition.
@@ -250,6 +252,8 @@ pub(super) async fn act(
 ) -> Result<Response, Failure> {
     let name = name_of(&bucket, &key)?;
     let precondition = params::precondition(&headers)?;
+    disclosure::check_precondition(&api, &caller, &name, &precondition).await?;
+    let knows_content = !matches!(op, ObjectOp::Set { .. });
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;
     let requested = description_of(&op);
@@ -288,7 +292,7 @@ pub(super) async fn act(
         // A locked version is published in place, so its number does not identify the change.
         api.node.meta().read(Freshness::Latest, |_| Ok(())).await?;
     }
-    object_at(&api, &caller, name, written, &requested).await
+    object_at(&api, &caller, name, written, &requested, knows_content).await
 }
 
 fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<Op, Failure> {
@@ -384,13 +388,14 @@ pub(super) async fn find_version(
 
 /// Responds with a version that was just written. Its number is a log index, so the read waits for
 /// that entry. If later writes have already trimmed the version, it is described from `requested`,
-/// the metadata in the request.
+/// the metadata in the request. `knows_content` says whether the request supplied or read the content.
 async fn object_at(
     api: &Api,
     caller: &Caller,
     name: ObjectName,
     written: Written,
     requested: &Description,
+    knows_content: bool,
 ) -> Result<Response, Failure> {
     let version = written.version;
     let object = match find_version(api, caller, &name, Some(version), Freshness::Since(version))
@@ -402,7 +407,11 @@ async fn object_at(
         }
         // The user may be allowed to write but not to read.
         unreadable => {
-            let object = documents::written(&name, &written, requested, caller.user());
+            let mut object = documents::written(&name, &written, requested, caller.user());
+            if !knows_content {
+                object.cid = None;
+                object.size = 0;
+            }
             let current = matches!(unreadable, Err(Failure(fault)) if fault.kind == Kind::Denied);
             info::without_status(api::Object { current, ..object })
         }

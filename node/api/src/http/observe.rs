@@ -1,5 +1,6 @@
 //! The outermost middleware: request ids, request logs and request metrics.
 
+use std::borrow::Cow;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,6 +18,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use protocol::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
+use super::disclosure::without_secrets;
 use super::{headers, visitor};
 use crate::common::headers::insert;
 use crate::common::{Api, Services};
@@ -97,10 +99,18 @@ async fn measure(
         labels.route = format!("s3:{}", operation.get().unwrap_or("unmatched"));
     }
     let (status, elapsed) = (response.status().as_u16(), api.now().since(started));
-    let is_secret = visitor::ROUTES.contains(&labels.route.as_str());
-    let (method, path) =
-        (labels.method, if is_secret { labels.route.as_str() } else { uri.path() });
-    let err = response.extensions().get::<Fault>().map(|fault| fault.detail.as_str());
+    let is_link = visitor::ROUTES.contains(&labels.route.as_str());
+    // A link that is mistyped or sent to another listener still has its secret, and errors quote it.
+    let may_have_secret = labels.route == "unmatched" || uri.path().contains("/s/");
+    let for_log = |text| match may_have_secret {
+        true => Cow::Owned(without_secrets(text)),
+        false => Cow::Borrowed(text),
+    };
+    let method = labels.method;
+    let path = for_log(if is_link { labels.route.as_str() } else { uri.path() });
+    let path = &*path;
+    let err = response.extensions().get::<Fault>().map(|fault| for_log(fault.detail.as_str()));
+    let err = err.as_deref();
     if is_failure(status) && !labels.is_monitoring() && may_warn(api, services) {
         warn!(method, route = labels.route, status, ?elapsed, err, "request failed");
     } else {

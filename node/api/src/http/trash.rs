@@ -20,6 +20,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::access::{self, Stop};
+use super::disclosure::conceal_cursor;
 use super::documents::time_text;
 use super::objects::{name_of, version_of};
 use super::{limit_of, named, proposed};
@@ -76,7 +77,8 @@ async fn list(
         }
         let page = trash::list(state, &rights.bucket().name, &scope, delimiter, now)?;
         let objects = page.rows.into_iter().map(entry).collect();
-        Ok(api::TrashList { objects, prefixes: page.prefixes, next: page.next })
+        let page = api::TrashList { objects, prefixes: page.prefixes, next: page.next };
+        Ok(conceal_cursor(page, rights, &scope, delimiter))
     };
     access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
 }

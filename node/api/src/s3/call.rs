@@ -6,8 +6,8 @@ use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use protocol::metadata::policy::{Acl, Action, Operation, Ownership, RequestContext, Rights};
 use protocol::metadata::s3::{
-    BucketChange, BucketConfig, Form, S3Op, S3Outcome, S3Refusal, Version, VersionChange,
-    VersionInfo, query as s3_query, version_acl,
+    BucketChange, BucketConfig, Condition, EtagMatch, Form, Multipart, S3Op, S3Outcome, S3Refusal,
+    Version, VersionChange, VersionInfo, query as s3_query, version_acl,
 };
 use protocol::metadata::{
     Actor, Bucket, BucketName, BucketSetting, ObjectKey, ObjectName, Op, Outcome, Principal,
@@ -83,6 +83,35 @@ impl Opened {
 
     pub(super) fn require(&self, operation: &Operation<'_>) -> Result<()> {
         self.rights.check(operation).map_err(|refusal| self.refused(refusal))
+    }
+
+    /// Returns a multipart upload that the caller may add to or complete.
+    pub(super) fn upload(
+        &self,
+        state: &dyn Source,
+        name: &ObjectName,
+        id: u64,
+    ) -> Result<Multipart> {
+        let upload = s3_query::upload(state, name, id)?.ok_or(S3Refusal::NoUpload)?;
+        self.rights.check_upload(&upload).map_err(|refusal| self.refused(refusal))?;
+        Ok(upload)
+    }
+
+    /// Refuses a precondition on content that the caller may not see.
+    pub(super) fn allow_condition(
+        &self,
+        state: &dyn Source,
+        key: &ObjectKey,
+        condition: &Condition,
+    ) -> Result<()> {
+        let names_etag = [&condition.if_match, &condition.if_none_match]
+            .iter()
+            .any(|side| matches!(side, Some(EtagMatch::OneOf(_))));
+        if !names_etag && condition.size.is_none() && condition.modified_s.is_none() {
+            return Ok(());
+        }
+        let tags = query::object(state, &self.bucket.name, key)?.map(|current| current.tags);
+        self.rights.check_comparison(key.as_str(), tags.as_ref()).map_err(|it| self.refused(it))
     }
 
     /// Translates a refusal from [`Self::rights`].

@@ -17,7 +17,7 @@ use super::error::{Error, Result, error};
 use super::fields::insert_header;
 use super::handoff::Received;
 use super::intake::{self, Pieces};
-use super::{OperationName, auth, screen};
+use super::{OperationName, auth, screen, wanted};
 use node_peer::env::Env;
 use node_peer::env::real::RealEnv;
 use node_peer::node::Node;
@@ -40,7 +40,9 @@ pub(super) async fn post(
     let received = Received::of(head)?;
     screen::check_request(OPERATION, &received.headers, &received.params)?;
     let (form, rest) = read_fields(&mut reader, &mut pieces).await?;
-    let (caller, _) = auth::authenticate(node, head, &Signature::of_form(&form)?).await?;
+    let signature = Signature::of_form(&form)?;
+    let (caller, _) = auth::authenticate(node, head, &signature).await?;
+    wanted::add_signature(&mut parts.extensions, &signature, head, node.env().wall());
     let sizes = Policy::of_form(&form)?.check(&form, bucket, node.env().wall())?;
     let (key, success) = (form.key()?, Success::of(&form)?);
 

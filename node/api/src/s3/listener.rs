@@ -21,7 +21,7 @@ use tracing::warn;
 use super::error::{Error, ErrorDocument, Result, error, error_document};
 use super::handoff::{self, Received};
 use super::intake::{self, Reservation};
-use super::{auth, call, cross_origin, events, form, render};
+use super::{auth, call, cross_origin, events, form, render, wanted};
 use crate::common::allowance::Claim;
 use crate::common::guests::Guest;
 use crate::common::{Api, Services, body};
@@ -170,6 +170,7 @@ impl Listener {
         let (body, length) = match signature? {
             Some(signature) => {
                 let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
+                wanted::add_signature(&mut parts.extensions, &signature, &head, env.wall());
                 if events::is_requested(&head) {
                     return self.streams.open(&parts, received, signature.access_key()).await;
                 }

@@ -1,11 +1,16 @@
 //! What an S3 request asks to do, in the terms of the permission check.
 
-use axum::http::HeaderMap;
+use std::sync::Arc;
+
+use axum::http::{Extensions, HeaderMap};
+use protocol::WallTime;
+use protocol::api::s3::{Head, Signature};
 use protocol::metadata::ObjectName;
 use protocol::metadata::policy::{Action, Header, Operation, RequestContext};
 
 use super::error::Result;
 use super::fields::{Params, header};
+use crate::common::client::context_of;
 
 /// The operations that continue a multipart upload.
 const CONTINUATIONS: [&str; 3] = ["UploadPart", "UploadPartCopy", "CompleteMultipartUpload"];
@@ -62,4 +67,16 @@ pub(super) fn with_headers(
         context.set_header(name, header(headers, name.name())?);
     }
     Ok(context)
+}
+
+/// Adds a verified signature to the context in a request's extensions.
+pub(super) fn add_signature(
+    extensions: &mut Extensions,
+    signature: &Signature,
+    head: &Head,
+    now: WallTime,
+) {
+    let mut context = context_of(extensions);
+    signature.describe(head, now, Arc::make_mut(&mut context));
+    extensions.insert(context);
 }

@@ -73,8 +73,11 @@ impl<E: Env> Meta<E> {
         let began = self.env().now();
         let end = began.after(self.timeouts().scale(timeout));
         let client = match self.client() {
-            Some(client) if self.has_local_level(FeatureLevel::DATA_SAFETY).await? => {
+            Some(client) if self.has_local_level(FeatureLevel::FILES).await? => {
                 Some(RequestContext::clone(client))
+            }
+            Some(client) if self.has_local_level(FeatureLevel::DATA_SAFETY).await? => {
+                Some(client.for_level_3())
             }
             Some(_) | None => None,
         };

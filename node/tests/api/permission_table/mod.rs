@@ -4,6 +4,7 @@
 //! To add a route, give it a row there. If it needs a body or a query, add it to `requests.rs`.
 
 mod accounts;
+mod conditions;
 mod dav;
 mod requests;
 mod routes;
@@ -81,7 +82,7 @@ async fn check(mode: Option<&'static str>) {
     let mut world = World::start(mode).await;
     let mut differences = check_columns(&mut world, &rows, 0..FIRST_POLICY_COLUMN).await;
     if mode.is_some() {
-        world.use_policies();
+        world.use_policy(settings::table_policy);
         differences
             .extend(check_columns(&mut world, &rows, FIRST_POLICY_COLUMN..ACTORS.len()).await);
     }

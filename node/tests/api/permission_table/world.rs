@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::accounts;
 use super::requests::{CORS, LIFECYCLE, TAGS, Template, versioning};
-use super::settings::{s3_documents, table_policy};
+use super::settings::s3_documents;
 use super::shares::link_document;
 use super::table::{ACTORS, GUESTS};
 use crate::api::daemon::{Daemon, Expect, KEY_FILE, Reply, User, eventually};
@@ -48,8 +48,8 @@ type Fixture = BTreeMap<&'static str, String>;
 pub(super) struct World {
     daemon: Daemon,
     mode: Option<&'static str>,
-    /// Whether new buckets get the table's policy.
-    has_policies: bool,
+    /// Returns the policy for a new bucket, given its name.
+    policy: Option<fn(&str) -> String>,
     users: BTreeMap<&'static str, (String, S3)>,
     /// The fixtures created so far, keyed by fixture name and by the user who created the fixture.
     fixtures: BTreeMap<(String, &'static str), Fixture>,
@@ -95,12 +95,12 @@ impl World {
             unrestrict.json(&json!({ "restricted": false })).expect(200).await;
         }
         let (fixtures, others) = (BTreeMap::new(), Vec::new());
-        Self { daemon, mode, has_policies: false, users, fixtures, others, names: 0 }
+        Self { daemon, mode, policy: None, users, fixtures, others, names: 0 }
     }
 
     /// Makes later requests use new buckets that have a policy.
-    pub(super) fn use_policies(&mut self) {
-        self.has_policies = true;
+    pub(super) fn use_policy(&mut self, policy: fn(&str) -> String) {
+        self.policy = Some(policy);
         self.fixtures.clear();
     }
 
@@ -320,8 +320,8 @@ impl World {
         } else if fixture != "empty" {
             s3.put(&format!("{name}/seed"), &format!("{CONTENT_MARKER} {name}")).await;
         }
-        if self.has_policies {
-            configure("policy", table_policy(name)).await;
+        if let Some(policy) = self.policy {
+            configure("policy", policy(name)).await;
         }
         let acl = match fixture {
             "listable" => Some("public-read"),

@@ -8,6 +8,7 @@ use super::date::basic_format;
 use super::v4::{ChunkSigner, Scope};
 use super::{Form, Head, Rejection, Result, v2, v4};
 use crate::WallTime;
+use crate::metadata::policy::{Header, RequestContext};
 
 /// How far the date of a signed request may be from the peer's clock.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(15 * 60);
@@ -88,6 +89,28 @@ impl Signature {
     #[must_use]
     pub fn access_key(&self) -> &str {
         &self.access_key
+    }
+
+    /// Adds what the conditions of a bucket policy can test about the signature.
+    pub fn describe(&self, head: &Head, now: WallTime, context: &mut RequestContext) {
+        let is_presigned = head.param("X-Amz-Signature").or(head.param("Signature")).is_some();
+        // As in S3, a version 2 signature has the age 0.
+        let age = self.scope.as_ref().map_or(Duration::ZERO, |scope| now.since(scope.date));
+        let (kind, age) = match (self.is_form, is_presigned) {
+            (true, _) => ("POST", Some(age)),
+            (false, true) => ("REST-QUERY-STRING", Some(age)),
+            (false, false) => ("REST-HEADER", None),
+        };
+        let version = if self.scope.is_some() { v4::ALGORITHM } else { "AWS" };
+        let payload = if self.is_form { v4::UNSIGNED_PAYLOAD } else { v4::declared_payload(head) };
+        // A body in unsigned chunks must not get around a Deny of unsigned bodies.
+        let is_unsigned = payload.contains(v4::UNSIGNED_PAYLOAD);
+        let payload = if is_unsigned { v4::UNSIGNED_PAYLOAD } else { payload };
+        context.set_header(Header::AuthType, Some(kind));
+        context.set_header(Header::SignatureVersion, Some(version));
+        context
+            .set_header(Header::SignatureAge, age.map(|it| it.as_millis().to_string()).as_deref());
+        context.set_header(Header::ContentSha256, Some(payload));
     }
 
     /// Verifies the signature in constant time. For version 4, returns the signer of body chunks.

@@ -23,6 +23,7 @@ const REGION_BYTES_MAX: usize = 255;
 /// The time of a signature, and the day, region and service that its key is derived for.
 #[derive(Clone, Debug)]
 pub(super) struct Scope {
+    pub(super) date: WallTime,
     timestamp: String,
     path: String,
 }
@@ -42,7 +43,7 @@ impl Scope {
         if timestamp.get(..8) != Some(day) {
             return Err("the credential's day differs from the date of the signature");
         }
-        Ok((access_key, Self { timestamp, path: path.to_owned() }))
+        Ok((access_key, Self { date, timestamp, path: path.to_owned() }))
     }
 
     fn string_to_sign(&self, kind: &str, rest: &str) -> String {

@@ -3,18 +3,25 @@
 use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
 use crate::metadata::command::Op;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::share::query::Index;
 use crate::metadata::value::{Bucket, User};
-use crate::metadata::{FeatureLevel, files, keys, query};
+use crate::metadata::{files, keys, query};
 
 impl Step<'_> {
     pub(super) fn create_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
         if let Some(bucket) = self.get::<Bucket>(&keys::bucket(name))? {
             self.require_visible(&bucket)?;
+            // A public policy does not reveal the bucket's owner.
+            if self.level()? >= FeatureLevel::FILES
+                && self.rights(name)?.is_some_and(|rights| !rights.is_listed())
+            {
+                return Err(Refusal::BucketNameTaken { bucket: name.clone() }.into());
+            }
             return Err(Refusal::BucketExists { bucket: name.clone(), owner: bucket.owner }.into());
         }
         self.new_bucket(name)?;

@@ -226,7 +226,7 @@ impl Step<'_> {
                 }
             }
             if content_type.is_some() || (tags.is_none() && public.is_none()) {
-                rights.check(&on(Action::PutObject).continuing())?;
+                rights.check_amendment(key.as_str(), current.as_ref().map(|it| &it.tags))?;
             }
             Ok(())
         })?;

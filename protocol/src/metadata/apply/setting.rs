@@ -104,6 +104,11 @@ impl Step<'_> {
         new: Option<&(Policy, String)>,
     ) -> Result<(), Stop> {
         let (policy, document) = new.map(|(policy, document)| (policy, document)).unzip();
+        if let Some(policy) = policy {
+            self.level()?
+                .require(policy.required_level())
+                .map_err(|fault| invalid(fault.detail))?;
+        }
         if policy.is_some_and(Policy::is_public)
             && settings.block.is_some_and(|it| it.block_public_policy)
         {

@@ -218,6 +218,9 @@ impl Step<'_> {
         if record.versions.saturating_sub(record.objects) < keep as u64 {
             return Ok(());
         }
+        if self.rights(&record.name)?.is_some_and(|it| it.must_keep_versions(key.as_str())) {
+            return Ok(());
+        }
         // Delete markers between versions are rare. A later write trims what they push out of this
         // page.
         let limit = 2 * keep + TRIM_VERSIONS_STEP;

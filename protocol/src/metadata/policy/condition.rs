@@ -1,15 +1,21 @@
 //! The conditions of a statement.
 
+use core::ops::Range;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
 use super::context::{Header, RequestContext};
+use super::corrections::{equals_ignoring_case, tag_ignoring_case};
 use super::network::Network;
 use super::operation::{Fact, Operation};
 use super::pattern::Pattern;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::Tags;
+
+/// The `aws:userid` of an anonymous client, which has no `aws:username`.
+pub(super) const ANONYMOUS_ID: &str = "anonymous";
 
 /// What a condition tests. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +31,35 @@ pub(super) enum Key {
     Header(Header),
 }
 
+impl Key {
+    /// Returns whether a request for an action can have this key.
+    pub(super) fn exists_for(&self, action: Action) -> bool {
+        use Action::{
+            AbortMultipartUpload, ListBucket, ListBucketMultipartUploads, ListBucketVersions,
+            ListMultipartUploadParts, PutBucketAcl, PutObject,
+        };
+        let is_put = action.name().starts_with("PutObject");
+        match self {
+            Self::Prefix | Self::Delimiter => {
+                [ListBucket, ListBucketVersions, ListBucketMultipartUploads].contains(&action)
+            }
+            Self::ExistingTag(_) => {
+                action.is_on_object()
+                    && ![PutObject, AbortMultipartUpload, ListMultipartUploadParts]
+                        .contains(&action)
+            }
+            Self::CopySource
+            | Self::RequestTag(_)
+            | Self::Header(Header::MetadataDirective | Header::StorageClass | Header::Encryption) => {
+                is_put
+            }
+            Self::Header(Header::Acl) => is_put || action == PutBucketAcl,
+            Self::Header(Header::CustomerAlgorithm) => action.is_on_object(),
+            Self::SourceIp | Self::SecureTransport | Self::UserName | Self::Header(_) => true,
+        }
+    }
+}
+
 /// The values that satisfy a condition. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Test {
@@ -34,6 +69,18 @@ pub(super) enum Test {
     Address(Vec<Network>),
     /// Any value. Negated, it requires that there is none.
     Present,
+    /// A number in one of the ranges. Needs feature level 4.
+    Number(Vec<Range<u64>>),
+}
+
+impl Test {
+    /// Returns the values of a test of text.
+    pub(super) fn patterns(&self) -> &[Pattern] {
+        match self {
+            Self::Text(patterns) | Self::TextIgnoringCase(patterns) => patterns,
+            Self::Address(_) | Self::Present | Self::Number(_) => &[],
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +95,7 @@ pub(super) struct Condition {
 /// A request as conditions see it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Request<'a> {
+    pub(super) level: FeatureLevel,
     pub(super) bucket: &'a str,
     pub(super) user: Option<&'a str>,
     /// `None` for any client at all.
@@ -58,19 +106,17 @@ pub(super) struct Request<'a> {
 impl Condition {
     /// Returns whether it holds. The result is never [`Fact::Absent`].
     pub(super) fn evaluate(&self, request: &Request<'_>) -> Fact<bool> {
-        let matches = |patterns: &[Pattern], text: &str| {
-            patterns.iter().any(|pattern| pattern.matches(text, request.user))
-        };
-        let is_match = match &self.test {
-            Test::Address(networks) => source(request)
-                .and_then(|address| Some(networks.iter().any(|each| each.contains(address)))),
-            Test::Text(patterns) => {
-                self.text(request).and_then(|text| Some(matches(patterns, &text)))
+        let is_match = if let Test::Address(networks) = &self.test {
+            source(request)
+                .and_then(|address| Some(networks.iter().any(|each| each.contains(address))))
+        } else {
+            let text = self.text(request);
+            if request.level >= FeatureLevel::FILES
+                && let Some(result) = self.special_case(request, text.as_deref())
+            {
+                return result;
             }
-            Test::TextIgnoringCase(patterns) => self
-                .text(request)
-                .and_then(|text| Some(matches(patterns, &text.to_ascii_lowercase()))),
-            Test::Present => self.text(request).and_then(|_| Some(true)),
+            text.and_then(|text| Some(self.matches(&text, request)))
         };
         match is_match {
             Fact::Is(is_match) => Fact::Is(is_match != self.is_negated),
@@ -79,9 +125,33 @@ impl Condition {
         }
     }
 
+    /// Returns whether `text` passes the test, before any negation.
+    pub(super) fn matches(&self, text: &str, request: &Request<'_>) -> bool {
+        let matches = |patterns: &[Pattern], text: &str| {
+            patterns.iter().any(|pattern| pattern.matches(text, request.user))
+        };
+        match &self.test {
+            Test::Text(patterns) => matches(patterns, text),
+            Test::TextIgnoringCase(patterns) if request.level >= FeatureLevel::FILES => {
+                patterns.iter().any(|pattern| equals_ignoring_case(pattern, text, request.user))
+            }
+            Test::TextIgnoringCase(patterns) => matches(patterns, &text.to_ascii_lowercase()),
+            Test::Number(ranges) => {
+                text.parse().is_ok_and(|number: u64| ranges.iter().any(|it| it.contains(&number)))
+            }
+            Test::Present => true,
+            Test::Address(_) => false,
+        }
+    }
+
     fn text<'a>(&self, request: &Request<'a>) -> Fact<Cow<'a, str>> {
         let Request { user, context, operation, .. } = *request;
         let tag = |tags: Fact<&'a Tags>, name: &str| {
+            if let Fact::Is(tags) = tags
+                && request.level >= FeatureLevel::FILES
+            {
+                return tag_ignoring_case(tags, name);
+            }
             tags.and_then(|tags| tags.as_map().get(name).map(String::as_str))
         };
         let context = context.map_or(Fact::Unknown, Fact::Is);
@@ -101,7 +171,7 @@ impl Condition {
             Key::ExistingTag(name) => tag(operation.existing_tags, name),
             Key::RequestTag(name) => tag(operation.request_tags, name),
             Key::Header(header) => match (context.and_then(|it| it.header(*header)), header) {
-                (Fact::Absent, Header::Referer) => Fact::Absent,
+                (Fact::Absent, _) if !Header::S3.contains(header) => Fact::Absent,
                 (Fact::Absent, _) if operation.is_continuation => Fact::Waived,
                 (Fact::Absent, Header::Acl) => Fact::of(operation.implied_acl),
                 (value, _) => value,
@@ -112,23 +182,15 @@ impl Condition {
 
     /// Returns whether it can hold for an action. Most actions lack most keys.
     pub(super) fn can_hold(&self, action: Action) -> bool {
-        use Action::{
-            AbortMultipartUpload, ListBucket, ListBucketMultipartUploads, ListBucketVersions,
-            ListMultipartUploadParts, PutObject,
-        };
-        let has_key = match self.key {
-            Key::Prefix | Key::Delimiter => {
-                [ListBucket, ListBucketVersions, ListBucketMultipartUploads].contains(&action)
-            }
-            Key::ExistingTag(_) => {
-                action.is_on_object()
-                    && ![PutObject, AbortMultipartUpload, ListMultipartUploadParts]
-                        .contains(&action)
-            }
-            Key::CopySource | Key::RequestTag(_) => action.name().starts_with("PutObject"),
-            Key::SourceIp | Key::SecureTransport | Key::UserName | Key::Header(_) => true,
-        };
-        has_key || self.is_negated || self.if_exists
+        match (&self.key, &self.test) {
+            (Key::SecureTransport, Test::Present) => !self.is_negated,
+            (key, _) => key.exists_for(action) || self.is_negated || self.if_exists,
+        }
+    }
+
+    /// Returns whether it tests who the client is, rather than what the client asks for.
+    pub(super) const fn is_about_client(&self) -> bool {
+        matches!(self.key, Key::UserName | Key::SourceIp)
     }
 
     /// Returns whether only a fixed set of users, a narrow network or a user's own prefix satisfies it.

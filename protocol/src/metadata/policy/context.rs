@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::POLICY_HEADER_BYTES_MAX;
 
-/// A request header that a condition can test. Variants are only appended.
+/// A request header, or a property of the signature, that a condition can test. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Header {
@@ -18,6 +18,11 @@ pub enum Header {
     CustomerAlgorithm,
     /// Set only by the WebDAV gateway. See [`RequestContext::mark_from_drive`].
     Drive,
+    AuthType,
+    SignatureVersion,
+    /// In milliseconds.
+    SignatureAge,
+    ContentSha256,
 }
 
 impl Header {
@@ -30,6 +35,15 @@ impl Header {
         Self::CustomerAlgorithm,
     ];
 
+    /// How an S3 request was signed. These have condition keys like [`Self::S3`].
+    pub(super) const SIGNATURE: [Self; 4] =
+        [Self::AuthType, Self::SignatureVersion, Self::SignatureAge, Self::ContentSha256];
+
+    /// Returns whether only builds with feature level 4 can decode it.
+    pub(super) const fn needs_level_4(self) -> bool {
+        self as u8 > Self::CustomerAlgorithm as u8
+    }
+
     /// Returns its name in lower case.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -41,6 +55,10 @@ impl Header {
             Self::Encryption => "x-amz-server-side-encryption",
             Self::CustomerAlgorithm => "x-amz-server-side-encryption-customer-algorithm",
             Self::Drive => "x-shoal-drive",
+            Self::AuthType => "authtype",
+            Self::SignatureVersion => "signatureversion",
+            Self::SignatureAge => "signatureage",
+            Self::ContentSha256 => "x-amz-content-sha256",
         }
     }
 }
@@ -75,6 +93,14 @@ impl RequestContext {
     #[must_use]
     pub fn is_from_drive(&self) -> bool {
         self.header(Header::Drive).is_some()
+    }
+
+    /// Returns the part that every member of a cluster at feature level 3 can decode.
+    #[must_use]
+    pub fn for_level_3(&self) -> Self {
+        let mut context = self.clone();
+        context.headers.retain(|(header, _)| !header.needs_level_4());
+        context
     }
 
     pub(super) fn header(&self, header: Header) -> Option<&str> {

@@ -7,7 +7,9 @@
 mod action;
 mod condition;
 mod context;
+mod corrections;
 mod decoded;
+mod foreign_actions;
 mod json;
 mod network;
 mod operation;

@@ -30,6 +30,18 @@ impl<T> Fact<T> {
         }
     }
 
+    pub(super) fn as_deref(&self) -> Fact<&T::Target>
+    where
+        T: core::ops::Deref,
+    {
+        match self {
+            Self::Is(value) => Fact::Is(&**value),
+            Self::Absent => Fact::Absent,
+            Self::Unknown => Fact::Unknown,
+            Self::Waived => Fact::Waived,
+        }
+    }
+
     fn or_waived(self) -> Self {
         if matches!(self, Self::Absent) { Self::Waived } else { self }
     }
@@ -74,7 +86,7 @@ impl<'a> Operation<'a> {
         Self { key: Fact::Is(key), ..Self::on_bucket(action) }
     }
 
-    /// Describes a listing. As in S3, an absent prefix equals an empty one.
+    /// Describes a listing. An absent prefix equals an empty one.
     pub fn listing(action: Action, prefix: &'a str, delimiter: Option<&'a str>) -> Self {
         let delimiter = Fact::of(delimiter.filter(|text| !text.is_empty()));
         Self { prefix: Fact::Is(prefix), delimiter, ..Self::on_bucket(action) }
@@ -110,8 +122,8 @@ impl<'a> Operation<'a> {
         Self { implied_acl: Some(acl), ..self }
     }
 
-    /// Marks a part or the completion of a multipart upload. Its headers and tags were checked
-    /// when the upload was created.
+    /// Marks a part or the completion of a multipart upload. Conditions on its headers and tags are
+    /// left to [`super::Rights::check_upload`].
     pub fn continuing(self) -> Self {
         Self { is_continuation: true, ..self.preliminary() }
     }

@@ -1,10 +1,12 @@
 //! Parses a policy document. Anything that would not be enforced is an error.
 
+use core::ops::Range;
 use std::collections::BTreeMap;
 
 use super::action::Action;
-use super::condition::{Condition, Key, Test};
+use super::condition::{ANONYMOUS_ID, Condition, Key, Test};
 use super::context::Header;
+use super::foreign_actions::{DECIDED_OTHERWISE, UNIMPLEMENTED};
 use super::json::Json;
 use super::pattern::{Pattern, Syntax};
 use super::statement::{Policy, Principals, Statement};
@@ -47,7 +49,10 @@ fn policy(document: &str, bucket: &str) -> Result<Policy, String> {
     let parse = |(item, number): (Json, usize)| {
         statement(item, bucket, variables).map_err(|reason| format!("statement {number}: {reason}"))
     };
-    Ok(Policy { statements: items.into_iter().zip(1..).map(parse).collect::<Result<_, _>>()? })
+    let mut statements: Vec<_> = items.into_iter().zip(1..).map(parse).collect::<Result<_, _>>()?;
+    // A statement with only foreign actions must not make the bucket visible or public.
+    statements.retain(|statement| statement.actions != 0);
+    Ok(Policy { statements })
 }
 
 fn text(fields: &mut Fields, name: &str) -> Result<Option<String>, String> {
@@ -75,7 +80,11 @@ fn statement(json: Json, bucket: &str, variables: bool) -> Result<Statement, Str
         Some("Deny") => true,
         _ => return Err("Effect must be Allow or Deny".to_owned()),
     };
-    let principals = principals(either(&mut fields, "Principal")?, is_deny)?;
+    let named = either(&mut fields, "Principal").map_err(|reason| {
+        format!(r#"{reason}; to use an IAM policy, add "Principal": {{"AWS": "USER"}}"#)
+    })?;
+    let principals = principals(named, is_deny)?;
+    let lists_actions = fields.contains_key("Action");
     let actions = actions(either(&mut fields, "Action")?, is_deny)?;
     let (resources, inverts_objects) = either(&mut fields, "Resource")?;
     let (names_bucket, objects) = self::resources(resources, bucket, variables)?;
@@ -90,6 +99,9 @@ fn statement(json: Json, bucket: &str, variables: bool) -> Result<Statement, Str
         inverts_objects,
         conditions: conditions.transpose()?.unwrap_or_default(),
     };
+    if lists_actions && actions == 0 {
+        return Ok(statement);
+    }
     let has_resource = |action: &Action| match action.is_on_object() {
         true => inverts_objects || !statement.objects.is_empty(),
         false => statement.covers_bucket,
@@ -154,10 +166,14 @@ fn actions((json, is_negated): (Json, bool), is_deny: bool) -> Result<u64, Strin
     for name in json.into_texts("Action")? {
         let lower = name.to_ascii_lowercase();
         let pattern = Pattern::parse(&lower, Syntax { wildcards: true, variables: false })?;
-        let is_named = |action: &&Action| {
-            pattern.matches(&format!("s3:{}", action.name().to_ascii_lowercase()), None)
-        };
+        let matches =
+            |action: &&str| pattern.matches(&format!("s3:{}", action.to_ascii_lowercase()), None);
+        let is_named = |action: &&Action| matches(&action.name());
         bits |= match Action::ALL.iter().filter(is_named).map(|action| action.bit()).sum() {
+            0 if is_deny && !is_negated && DECIDED_OTHERWISE.iter().any(matches) => {
+                return Err(format!("a bucket policy cannot deny the action {name:?}"));
+            }
+            0 if DECIDED_OTHERWISE.iter().chain(UNIMPLEMENTED).any(matches) => 0,
             0 => return Err(format!("the action {name:?} is not supported")),
             // These also cover the actions of later releases.
             _ if lower == "*" || lower == "s3:*" => u64::MAX,
@@ -183,7 +199,8 @@ fn resources(json: Json, bucket: &str, variables: bool) -> Result<(bool, Vec<Pat
             return Err(outside());
         }
         names_bucket |= first == name;
-        if first != name || name.contains('*') {
+        // No object has an empty key.
+        if name.len() > first.len() + 1 || name.contains('*') {
             objects.push(Pattern::parse(name, syntax)?);
         }
     }
@@ -199,10 +216,55 @@ fn conditions(json: Json, variables: bool) -> Result<Vec<Condition>, String> {
         }
         for (name, values) in tests {
             let values = values.into_texts(&format!("{name:?}"))?;
-            conditions.push(condition(&operator, &name, &values, variables)?);
+            let parsed = condition(&operator, &name, &values, variables)?;
+            if name.eq_ignore_ascii_case("aws:userid") {
+                conditions.extend(on_user_id(parsed)?);
+            } else {
+                conditions.push(parsed);
+            }
         }
     }
     Ok(conditions)
+}
+
+/// Expresses a condition on `aws:userid` as conditions on the user's name. The two keys differ only
+/// for an anonymous client, so that case is decided here.
+fn on_user_id(condition: Condition) -> Result<Vec<Condition>, String> {
+    let is_negated = condition.is_negated;
+    if condition.test == Test::Present {
+        return match is_negated {
+            true => Err(format!("aws:userid is never null; compare it with {ANONYMOUS_ID:?}")),
+            false => Ok(Vec::new()),
+        };
+    }
+    let matches_anonymous =
+        condition.test.patterns().iter().any(|pattern| pattern.matches(ANONYMOUS_ID, None));
+    let mut conditions =
+        vec![Condition { if_exists: matches_anonymous && !is_negated, ..condition }];
+    if matches_anonymous && is_negated {
+        conditions.push(Condition {
+            key: Key::UserName,
+            test: Test::Present,
+            is_negated: false,
+            if_exists: false,
+        });
+    }
+    Ok(conditions)
+}
+
+/// Returns the numbers that a numeric operator accepts, before any negation.
+fn numbers(operator: &str, value: &str) -> Result<Range<u64>, String> {
+    let number: u64 =
+        value.parse().map_err(|_| format!("{operator} needs a whole number, not {value:?}"))?;
+    let next = number.saturating_add(1);
+    match operator {
+        "NumericEquals" | "NumericNotEquals" => Ok(number..next),
+        "NumericLessThan" => Ok(0..number),
+        "NumericLessThanEquals" => Ok(0..next),
+        "NumericGreaterThan" => Ok(next..u64::MAX),
+        "NumericGreaterThanEquals" => Ok(number..u64::MAX),
+        _ => Err(format!("the operator {operator:?} does not compare numbers")),
+    }
 }
 
 fn condition(
@@ -217,7 +279,9 @@ fn condition(
     let patterns = |wildcards, is_lowered: bool| -> Result<Vec<Pattern>, String> {
         let parse = |value: &String| {
             let value = if is_lowered { value.to_ascii_lowercase() } else { value.clone() };
-            Pattern::parse(&value, Syntax { wildcards, variables })
+            // Clients send the source with or without a leading slash, and it is tested without.
+            let bare = value.strip_prefix('/').filter(|_| key == Key::CopySource);
+            Pattern::parse(bare.unwrap_or(&value), Syntax { wildcards, variables })
         };
         values.iter().map(parse).collect()
     };
@@ -237,6 +301,9 @@ fn condition(
             Test::Address(networks.map_err(|error: super::InvalidNetwork| error.to_string())?)
         }
         ("Bool", Key::SecureTransport) => Test::Text(flag().and_then(|_| patterns(false, true))?),
+        (_, Key::Header(Header::SignatureAge)) => {
+            Test::Number(values.iter().map(|it| numbers(plain, it)).collect::<Result<_, _>>()?)
+        }
         (_, Key::SourceIp) => return Err(format!("{name} needs IpAddress or NotIpAddress")),
         (_, Key::SecureTransport) => return Err(format!("{name} needs Bool")),
         ("StringEquals" | "StringNotEquals", _) => Test::Text(patterns(false, false)?),
@@ -264,7 +331,12 @@ fn key(name: &str) -> Option<Key> {
         ("s3:requestobjecttag", Some(tag)) if !tag.is_empty() => Key::RequestTag(tag),
         (other, None) => {
             let name = other.strip_prefix("s3:")?;
-            Key::Header(Header::S3.into_iter().find(|header| header.name() == name)?)
+            Key::Header(
+                Header::S3
+                    .into_iter()
+                    .chain(Header::SIGNATURE)
+                    .find(|header| header.name() == name)?,
+            )
         }
         (_, Some(_)) => return None,
     })

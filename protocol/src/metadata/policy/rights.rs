@@ -3,6 +3,8 @@
 //! A Deny always wins, except that an administrator can read, replace and remove the policy.
 //! Otherwise an action is allowed by the user's role, ownership or grant, by an Allow, or by an ACL.
 
+mod indirect;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -13,8 +15,10 @@ use super::decoded::shared_settings;
 use super::operation::{Fact, NewVersion, Operation};
 use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
+use crate::fault_injection::{Bug, Bugs};
 use crate::limits::LIST_ROWS_MAX;
 use crate::metadata::access::Access;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, Tags, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Need, Refusal};
@@ -27,6 +31,8 @@ use crate::metadata::{keys, query, table};
 /// A bucket together with everything that decides one requester's access to it.
 #[derive(Clone, Debug)]
 pub struct Rights {
+    /// The level by whose rules the policy is evaluated.
+    level: FeatureLevel,
     bucket: Bucket,
     settings: Arc<AccessSettings>,
     context: Arc<RequestContext>,
@@ -43,7 +49,7 @@ pub struct Rights {
 }
 
 impl Rights {
-    /// Loads a user's rights. Cost: at most four reads.
+    /// Loads a user's rights. Cost: at most five reads.
     pub(in crate::metadata) fn of_user(
         source: &dyn Source,
         principal: &Principal,
@@ -81,8 +87,15 @@ impl Rights {
         bucket: Bucket,
         context: Arc<RequestContext>,
     ) -> Result<Self, SourceError> {
+        let settings = shared_settings(source, &bucket.name)?;
+        // Levels differ only in what a policy means, so other buckets are spared the read.
+        let level = match settings.policy {
+            Some(_) => query::level(source)?,
+            None => FeatureLevel::DATA_SAFETY,
+        };
         Ok(Self {
-            settings: shared_settings(source, &bucket.name)?,
+            level,
+            settings,
             bucket,
             context,
             user: None,
@@ -126,7 +139,7 @@ impl Rights {
     /// Returns the highest access that the requester has to any part of the bucket.
     #[must_use]
     pub fn highest_access(&self) -> Access {
-        let may_write = self.allowing().any(|statement| statement.has(Action::PutObject));
+        let may_write = self.offered().any(|statement| statement.has(Action::PutObject));
         self.base_access().unwrap_or(Access::Read).max(if may_write {
             Access::Write
         } else {
@@ -138,13 +151,16 @@ impl Rights {
     /// that it does not.
     #[must_use]
     pub fn is_visible(&self) -> bool {
-        self.base_access().is_some() || self.allowing().next().is_some()
+        self.base_access().is_some() || self.offered().next().is_some()
     }
 
     /// Returns whether the bucket appears in the user's list of buckets. Being public is not enough.
     #[must_use]
     pub fn is_listed(&self) -> bool {
-        self.base_access().is_some() || self.allowing().any(Statement::is_personal)
+        let is_personal = |it: &Statement| {
+            it.is_personal() || (self.level >= FeatureLevel::FILES && it.names_users_in_condition())
+        };
+        self.base_access().is_some() || self.offered().any(is_personal)
     }
 
     fn statements(&self) -> impl Iterator<Item = &Statement> {
@@ -171,9 +187,24 @@ impl Rights {
         })
     }
 
+    /// Returns the Allow statements that some request by this client could satisfy.
+    fn offered(&self) -> impl Iterator<Item = &Statement> {
+        self.allowing().filter(|statement| {
+            self.level < FeatureLevel::FILES
+                || !statement
+                    .excludes_client(&self.request(&Operation::on_bucket(Action::ListBucket)))
+        })
+    }
+
     fn request<'a>(&'a self, operation: &'a Operation<'a>) -> Request<'a> {
         let user = self.user.as_ref().map(UserName::as_str);
-        Request { bucket: self.bucket.name.as_str(), user, context: Some(&self.context), operation }
+        Request {
+            level: self.level,
+            bucket: self.bucket.name.as_str(),
+            user,
+            context: Some(&self.context),
+            operation,
+        }
     }
 
     /// Returns whether a Deny applies, or might.
@@ -188,6 +219,7 @@ impl Rights {
         let request = self.request(operation);
         let mut denials = self.statements().filter(|it| it.is_deny && self.is_meant_by(it));
         denials.any(|it| it.applies(&request) != Applies::No)
+            && !Bugs::injected().has(Bug::IgnoreDeny)
     }
 
     fn is_allowed_by_policy(&self, operation: &Operation<'_>) -> bool {

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
-use super::condition::{Condition, Request};
+use super::condition::{Condition, Key, Request};
 use super::operation::Fact;
 use super::pattern::Pattern;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 
 /// A parsed bucket policy.
@@ -60,6 +61,22 @@ impl Policy {
         self.statements.iter().any(|it| it.is_public() && writes.iter().any(|write| it.has(*write)))
     }
 
+    /// Returns the lowest level at which every member can decode the policy.
+    pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
+        let mut statements = self.statements.as_slice();
+        while let [statement, rest @ ..] = statements {
+            let mut conditions = statement.conditions.as_slice();
+            while let [condition, rest @ ..] = conditions {
+                if matches!(condition.key, Key::Header(header) if header.needs_level_4()) {
+                    return FeatureLevel::FILES;
+                }
+                conditions = rest;
+            }
+            statements = rest;
+        }
+        FeatureLevel::DATA_SAFETY
+    }
+
     pub(in crate::metadata) fn users(&self) -> impl Iterator<Item = &UserName> {
         self.statements.iter().flat_map(|statement| match &statement.principals {
             Principals::Everyone => &[][..],
@@ -97,6 +114,18 @@ impl Statement {
         let prefixes = self.conditions.iter().flat_map(Condition::prefixes);
         self.principals != Principals::Everyone
             || self.objects.iter().chain(prefixes).any(Pattern::has_user)
+    }
+
+    /// Returns whether its conditions list the users whom it is meant for.
+    pub(super) fn names_users_in_condition(&self) -> bool {
+        self.conditions.iter().any(|it| it.key == Key::UserName && it.limits_audience())
+    }
+
+    /// Returns whether it is for everyone, but its conditions rule out this user or address.
+    pub(super) fn excludes_client(&self, request: &Request<'_>) -> bool {
+        let mut conditions = self.conditions.iter().filter(|it| it.is_about_client());
+        self.principals == Principals::Everyone
+            && conditions.any(|it| matches!(it.evaluate(request), Fact::Is(false)))
     }
 
     pub(super) fn is_for(&self, user: Option<&str>) -> bool {

@@ -10,7 +10,7 @@ use protocol::api::s3::customer_key::Nonce;
 use protocol::limits::S3_PARTS_MAX;
 use protocol::metadata::s3::{
     Algorithm, Assembly, Attributes, Checksum, ChecksumType, ListedPart, Multipart, Origin, Part,
-    PutObject, S3Op, S3Refusal, VersionId, query, select_parts,
+    PutObject, S3Op, Version, VersionId, query, select_parts,
 };
 use protocol::metadata::{ObjectName, Source};
 use s3s::dto::{
@@ -63,6 +63,12 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     let read = move |state: &dyn Source, opened: Opened| {
         let version = query::completed(state, &wanted, id)?;
         let version = version.filter(|version| version.attributes.md5 == md5);
+        // The response confirms the content, so it is only for its writer and its readers.
+        let user = opened.principal.as_ref().map_or("anonymous", |it| it.user().name.as_str());
+        let version = version.filter(|Version { object, .. }| {
+            object.owner.as_str() == user
+                || opened.rights.check_comparison(wanted.key.as_str(), Some(&object.tags)).is_ok()
+        });
         Ok(version.map(|version| (version, opened.config.versioning.is_configured())))
     };
     let Ok(Some((mut version, is_versioned))) = call.read(read).await else { return Err(failure) };
@@ -85,8 +91,8 @@ async fn commit(
     listed: &[ListedPart],
 ) -> Result<Output> {
     let wanted = name.clone();
-    let read = move |state: &dyn Source, _| {
-        let upload = query::upload(state, &wanted, id)?.ok_or(S3Refusal::NoUpload)?;
+    let read = move |state: &dyn Source, opened: Opened| {
+        let upload = opened.upload(state, &wanted, id)?;
         Ok((upload, query::parts(state, id, 0, S3_PARTS_MAX as usize)?))
     };
     let (upload, stored) = call.read(read).await?;

@@ -101,6 +101,14 @@ async fn delete(
 ) -> Result<Option<VersionInfo>> {
     let bypass = fields::flag(&call.headers, "x-amz-bypass-governance-retention")?;
     let (name, version) = (call.name(key)?, fields::version_id(id)?);
+    if condition != Condition::default() {
+        let key = name.key.clone();
+        let condition = condition.clone();
+        call.precheck_only(move |state: &dyn Source, opened: Opened| {
+            opened.allow_condition(state, &key, &condition)
+        })
+        .await?;
+    }
     let op = S3Op::Delete { name, version, condition, bypass };
     if !call.is_anonymous() {
         return call.commit(op, None).await;

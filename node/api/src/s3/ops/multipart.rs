@@ -101,9 +101,7 @@ impl Slot {
         })?;
         let (name, id) = (call.name(key)?, fields::upload_id(id)?);
         let wanted = name.clone();
-        let read = move |state: &dyn Source, _| {
-            Ok(query::upload(state, &wanted, id)?.ok_or(S3Refusal::NoUpload)?)
-        };
+        let read = move |state: &dyn Source, opened: Opened| opened.upload(state, &wanted, id);
         let upload = call.precheck(read).await?;
         encryption::check_write(call).await?;
         let key = encryption::open(call, Subject::Target, &upload.object.attributes)?;

@@ -139,6 +139,7 @@ pub(super) async fn precheck(
             return Err(S3Refusal::LockNotEnabled.into());
         }
         if condition != Condition::default() {
+            opened.allow_condition(state, &name.key, &condition)?;
             condition.check(&name, query::current(state, &name)?.as_ref())?;
         }
         Ok(query::lifecycle(state, &name.bucket)?)

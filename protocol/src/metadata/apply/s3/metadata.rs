@@ -1,12 +1,10 @@
 //! Replaces the user metadata of an object for the native API.
 
-use crate::metadata::apply::authorize::on_object;
 use crate::metadata::apply::check;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::{ObjectName, Precondition};
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::{Outcome, Written};
-use crate::metadata::policy::Action;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::{S3Refusal, UserMetadata, VersionId, query};
 use crate::metadata::value::ObjectVersion;
@@ -20,7 +18,8 @@ impl Step<'_> {
     ) -> Result<Outcome, Stop> {
         let ObjectName { bucket, key } = name;
         let current = self.current(bucket, key)?;
-        self.authorize(bucket, &on_object(Action::PutObject, name, current.as_ref()).continuing())?;
+        let tags = current.as_ref().map(|it| &it.tags);
+        self.checked(bucket, |rights| rights.check_amendment(key.as_str(), tags))?;
         let missing = || Refusal::NoObject { bucket: bucket.clone(), key: key.clone() };
         let current = current.ok_or_else(missing)?;
         check(precondition, Some(&current))?;

@@ -51,6 +51,7 @@ impl Step<'_> {
         let operation = Operation::on_object(Action::PutObject, name.key.as_str()).continuing();
         let record = self.authorize(&name.bucket, &operation)?;
         let mut upload = query::upload(&self.draft, name, id)?.ok_or(S3Refusal::NoUpload)?;
+        self.checked(&name.bucket, |rights| rights.check_upload(&upload))?;
         if !(1..=S3_PARTS_MAX).contains(&part.number) {
             return Err(invalid(format!("the part number must be from 1 to {S3_PARTS_MAX}")));
         }

@@ -55,9 +55,9 @@ impl Step<'_> {
                 }
             }
             Origin::Multipart(id) => {
-                if !self.end_multipart(name, *id)? {
-                    return Err(S3Refusal::NoUpload.into());
-                }
+                let begun = query::upload(&self.draft, name, *id)?.ok_or(S3Refusal::NoUpload)?;
+                self.checked(&name.bucket, |rights| rights.check_upload(&begun))?;
+                self.end_multipart(name, *id)?;
             }
         }
         if *condition != Condition::default() {

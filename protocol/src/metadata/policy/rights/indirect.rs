@@ -1,0 +1,66 @@
+//! Checks of requests that write, remove or reveal something without naming the action for it.
+
+use super::Rights;
+use crate::metadata::level::FeatureLevel;
+use crate::metadata::name::{Tags, UserName};
+use crate::metadata::policy::operation::Fact;
+use crate::metadata::policy::{Action, Operation};
+use crate::metadata::refusal::Refusal;
+use crate::metadata::s3::Multipart;
+
+impl Rights {
+    /// Checks the conditions that [`Operation::continuing`] skips, for a part or the completion of
+    /// `upload`. Its initiator met those on headers when creating it. Anyone else must be allowed to
+    /// create the same upload with this request.
+    ///
+    /// # Errors
+    /// As [`Self::check_write`].
+    pub fn check_upload(&self, upload: &Multipart) -> Result<(), Refusal> {
+        if self.level < FeatureLevel::FILES {
+            return Ok(());
+        }
+        if self.user.clone().unwrap_or_else(UserName::anonymous) != upload.initiator {
+            return self.check_write(&upload.object.described(&upload.key, None));
+        }
+        let put = Operation::on_object(Action::PutObject, upload.key.as_str());
+        self.check(&put.with_request_tags(&upload.object.tags).continuing())
+    }
+
+    /// Checks a change of an object's type or user metadata, as a write that keeps the object's `tags`.
+    pub(in crate::metadata) fn check_amendment(
+        &self,
+        key: &str,
+        tags: Option<&Tags>,
+    ) -> Result<(), Refusal> {
+        let put = Operation::on_object(Action::PutObject, key).with_existing_tags(tags);
+        if self.level < FeatureLevel::FILES {
+            return self.check(&put.continuing());
+        }
+        self.check(&Operation { request_tags: Fact::of(tags), ..put })
+    }
+
+    /// Checks a precondition that names an ETag or a CID. Its result confirms a guess at the
+    /// object's content, so the requester must be able to read the object or see it in a listing.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub fn check_comparison(&self, key: &str, tags: Option<&Tags>) -> Result<(), Refusal> {
+        let folder = key.trim_end_matches(|letter| letter != '/');
+        let listings = [
+            Operation::listing(Action::ListBucket, key, None),
+            Operation::listing(Action::ListBucket, folder, Some("/")),
+        ];
+        if listings.iter().any(|listing| self.allows(listing)) {
+            return Ok(());
+        }
+        self.check(&Operation::on_object(Action::GetObject, key).with_existing_tags(tags))
+    }
+
+    /// Returns whether a Deny might forbid the requester to remove some version of `key`. Their
+    /// writes then do not apply the bucket's version limit.
+    pub(in crate::metadata) fn must_keep_versions(&self, key: &str) -> bool {
+        let remove = Operation::on_object(Action::DeleteObjectVersion, key);
+        self.level >= FeatureLevel::FILES
+            && self.denies(&Operation { existing_tags: Fact::Unknown, ..remove })
+    }
+}
