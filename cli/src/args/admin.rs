@@ -244,7 +244,7 @@ pub(crate) enum UserCommand {
 pub(crate) enum KeyCommand {
     /// Create a token or an S3 key and print it; it cannot be shown again
     #[command(
-        after_help = "Examples:\n  shoal key create --user ann --label laptop --expires 30d\n  export $(shoal key create --s3 --user ann)"
+        after_help = "Examples:\n  shoal key create --user ann --label laptop --expires 30d\n  export $(shoal key create --s3 --user ann)\n  shoal key create --user laptop --keep-history docs"
     )]
     Create {
         /// User that the token authenticates [default: the current user]
@@ -259,6 +259,12 @@ pub(crate) enum KeyCommand {
         /// Create an S3 access key, printed as the variables that S3 clients read
         #[arg(long)]
         s3: bool,
+        /// Let the user write to this bucket, but never remove its versions or change its settings
+        ///
+        /// Creates the user if needed. Enables the bucket's versioning, which cannot be undone, and
+        /// removes its version limit.
+        #[arg(long, value_name = "BUCKET", value_parser = identifier, requires = "user")]
+        keep_history: Option<String>,
     },
     /// List tokens and S3 keys, without their secrets
     #[command(after_help = "Example: shoal key ls")]

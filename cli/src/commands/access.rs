@@ -116,7 +116,10 @@ pub(crate) async fn keys(
     json: bool,
 ) -> Result<(), Failure> {
     match subcommand {
-        KeyCommand::Create { user, label, expires, s3 } => {
+        KeyCommand::Create { user, label, expires, s3, keep_history } => {
+            if let (Some(bucket), Some(user)) = (keep_history, user) {
+                Box::pin(super::bucket_settings::keep_history(endpoints, bucket, user)).await?;
+            }
             let expires_in_ms = expires.map(millis);
             let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
             if *s3 {

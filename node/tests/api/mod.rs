@@ -16,6 +16,7 @@ mod fsck;
 mod gateway;
 mod headers;
 mod isolation;
+mod kept_history;
 mod monitoring;
 mod notifications;
 mod objects;

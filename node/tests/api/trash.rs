@@ -11,11 +11,11 @@ use super::daemon::{Daemon, Expect, eventually};
 use super::policy_documents::{allow, document, when};
 
 /// Runs the client, which the workspace builds beside the daemon. Returns its standard output.
-async fn shoal(daemon: &Daemon, arguments: &str, status: i32) -> String {
+pub(super) async fn shoal(daemon: &Daemon, arguments: &str, status: i32) -> String {
     shoal_as(daemon, &daemon.token, arguments, status).await
 }
 
-async fn shoal_as(daemon: &Daemon, token: &str, arguments: &str, status: i32) -> String {
+pub(super) async fn shoal_as(daemon: &Daemon, token: &str, arguments: &str, status: i32) -> String {
     let (home, url) = (tempfile::tempdir().unwrap(), daemon.guest("GET /").build().unwrap());
     let output = Command::new(Path::new(env!("CARGO_BIN_EXE_shoald")).with_file_name("shoal"))
         .args(arguments.split(' '))
@@ -36,7 +36,7 @@ async fn shoal_json(daemon: &Daemon, arguments: &str, status: i32) -> Value {
 }
 
 /// Returns the time of the latest write. Starting the client lets the clock move on from it.
-async fn moment(daemon: &Daemon) -> String {
+pub(super) async fn moment(daemon: &Daemon) -> String {
     let written = daemon.admin("PUT /api/v1/objects/clock/now").body("now").send().await.unwrap();
     let time = written.json::<Value>().await.unwrap()["modified"].as_str().unwrap().to_owned();
     shoal(daemon, "ls clock", 0).await;

@@ -53,7 +53,7 @@ pub(super) struct Addition {
 }
 
 impl Addition {
-    fn new(list: List, id: String, mut entries: Vec<Value>) -> Self {
+    pub(super) fn new(list: List, id: String, mut entries: Vec<Value>) -> Self {
         entries.iter_mut().for_each(|entry| entry[list.id] = id.as_str().into());
         Self { list, id, entries }
     }

@@ -4,6 +4,7 @@
 //! Documents are handled as plain JSON, so that an edit keeps the fields of a newer peer.
 
 mod edits;
+mod history;
 mod setting;
 mod summary;
 
@@ -21,6 +22,7 @@ use setting::{
     BLOCK, CORS, LIFECYCLE, NOTIFICATION, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE,
 };
 
+pub(super) use history::keep_history;
 pub(super) use summary::summary;
 
 pub(super) async fn run(

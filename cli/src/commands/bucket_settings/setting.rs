@@ -81,12 +81,20 @@ impl Setting<'_> {
         self.report(done)
     }
 
-    /// Changes the stored document, and prints `done`. A lock keeps concurrent edits from undoing
-    /// each other.
+    /// Changes the stored document, and prints `done`.
     pub(super) async fn edit(
         self,
         change: impl FnOnce(Value) -> Result<Value, Fault>,
         done: &str,
+    ) -> Result<(), Failure> {
+        self.update(change).await?;
+        self.report(done)
+    }
+
+    /// Changes the stored document. A lock keeps concurrent edits from undoing each other.
+    pub(super) async fn update(
+        self,
+        change: impl FnOnce(Value) -> Result<Value, Fault>,
     ) -> Result<(), Failure> {
         let explain = |fault: Fault| {
             Fault::new(fault.kind, format!("cannot {}: {}", self.operation("change"), fault.detail))
@@ -94,10 +102,10 @@ impl Setting<'_> {
         let work = async { self.write(&change(self.read().await?).map_err(explain)?).await };
         let lock = format!("{}/.settings", self.bucket);
         exclusively(self.endpoints, &lock, Box::pin(work)).await?;
-        self.report(done)
+        Ok(())
     }
 
-    async fn write(self, document: &Value) -> Result<(), Fault> {
+    pub(super) async fn write(self, document: &Value) -> Result<(), Fault> {
         if !document.is_null() {
             // Indentation would count towards the size limit of a policy.
             return self.put(document.to_string().into_bytes()).await;
