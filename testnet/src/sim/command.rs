@@ -211,7 +211,7 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
 
 /// Prints the daemons' logs to standard error. Timestamps are omitted because they would show real
 /// time.
-fn show_logs() {
+pub(super) fn show_logs() {
     let debug = Targets::new().with_target("node", LevelFilter::DEBUG);
     let lines = tracing_subscriber::fmt::layer().without_time().with_writer(io::stderr);
     tracing_subscriber::registry().with(debug).with(lines).init();

@@ -94,6 +94,7 @@ pub struct Outcome {
 pub const fn violated_by(bug: Bug) -> Option<Property> {
     match bug {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
+        Bug::IgnoreDeny => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly => Some(Property::Synced),
         Bug::AckBeforeDelivery => Some(Property::Delivered),

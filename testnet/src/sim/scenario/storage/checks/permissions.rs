@@ -2,7 +2,7 @@
 //! command, so they also cover commands that do not exist yet.
 
 use protocol::OwnerId;
-use protocol::metadata::s3::S3Op;
+use protocol::metadata::s3::{S3Op, Versioning};
 use protocol::metadata::trash::TrashOp;
 use protocol::metadata::{Access, BucketName, BucketSetting, ObjectName, Op, SettingOp, UserName};
 
@@ -50,7 +50,24 @@ pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
     let others = |view: &View| view.pins.iter().filter(|pin| pin.user != *user).cloned().collect();
     let (old, new): (Vec<_>, Vec<_>) = (others(before), others(after));
     require(old == new || is_admin, "another user's pin".to_owned())?;
+    kept_history(change, sender)?;
     copies(change, sender)
+}
+
+/// In a bucket that keeps versions, no command by a user who is denied their removal drops one.
+fn kept_history(change: &Change<'_>, sender: Sender<'_>) -> Result<(), String> {
+    for (name, old) in change.removed().filter(|(_, old)| !old.object.is_delete_marker()) {
+        let is_protected = change.before.buckets.get(&name.bucket).is_some_and(|bucket| {
+            matches!(bucket.config.versioning, Versioning::Native | Versioning::Enabled)
+                && bucket.denies(sender, Verb::Erase, name.key.as_str())
+        });
+        let is_renumbered = change.added(name).any(|new| upload_of(new) == upload_of(old));
+        if is_protected && !is_renumbered {
+            let number = old.object.version;
+            return Err(format!("{sender:?} removed version {number} of {name:?} despite a Deny"));
+        }
+    }
+    Ok(())
 }
 
 fn may_change_bucket(change: &Change<'_>, sender: Sender<'_>, name: &BucketName) -> bool {
