@@ -62,7 +62,8 @@ pub const PURGE_ENTRIES_MAX: usize = 48;
 const _: () =
     assert!(PURGE_ENTRIES_MAX * (BUCKET_NAME_BYTES_MAX + KEY_BYTES_MAX + 32) <= COMMAND_BYTES_MAX);
 
-/// Versions that one move carries. They are all rewritten by one command on every peer.
+/// Versions that one move carries. They are all rewritten by one command on every peer. From feature
+/// level 4, their cost sets a lower limit.
 pub const MOVE_VERSIONS_MAX: usize = 10_000;
 
 /// Versions and pins removed per command, which takes a few milliseconds on every peer.

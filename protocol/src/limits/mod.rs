@@ -5,6 +5,7 @@
 
 mod accounts;
 mod content;
+pub(crate) mod cost;
 mod disk;
 mod erasure;
 mod federation;

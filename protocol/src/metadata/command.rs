@@ -234,6 +234,9 @@ pub enum Op {
         name: BucketName,
     },
     /// Removes a bucket without objects and versions. For its owner.
+    ///
+    /// From feature level 4, a bucket with many multipart uploads or links takes several commands.
+    /// All but the last give [`super::Outcome::Purged`].
     RemoveBucket {
         /// Its name.
         name: BucketName,

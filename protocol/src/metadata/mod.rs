@@ -24,6 +24,8 @@ pub mod files;
 mod keys;
 mod lease;
 mod level;
+#[doc(hidden)]
+pub mod meter;
 mod name;
 pub mod notification;
 mod outcome;

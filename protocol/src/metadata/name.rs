@@ -172,7 +172,15 @@ impl Default for Label {
 }
 
 fn is_line(text: &str, bytes_max: usize) -> bool {
-    text.len() <= bytes_max && !text.chars().any(char::is_control)
+    text.len() <= bytes_max && !has_control(text.as_bytes())
+}
+
+/// Returns whether UTF-8 text has a control character. Every read of a version checks its tags, so
+/// the loops have no branches and the compiler can vectorise them.
+fn has_control(text: &[u8]) -> bool {
+    let has_ascii = text.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f));
+    let pairs = text.iter().zip(text.get(1..).unwrap_or_default());
+    pairs.fold(has_ascii, |found, (first, second)| found | ((*first == 0xc2) & (*second < 0xa0)))
 }
 
 fn is_bucket_name(text: &str) -> bool {
@@ -293,6 +301,14 @@ mod tests {
         assert!(LockName::new("").is_err() && LockName::new(&"l".repeat(257)).is_err());
         assert!(ContentType::new("text/plain; charset=utf-8").is_ok());
         assert!(ContentType::new("").is_err() && ContentType::new("a\tb").is_err());
+    }
+
+    #[test]
+    fn exactly_the_control_characters_are_found() {
+        for character in char::MIN..=char::MAX {
+            let found = super::has_control(character.encode_utf8(&mut [0; 4]).as_bytes());
+            assert_eq!(found, character.is_control(), "{character:?}");
+        }
     }
 
     #[test]

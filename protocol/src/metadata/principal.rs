@@ -12,12 +12,13 @@ use super::accounts::query::group_access;
 use super::command::ObjectName;
 use super::name::{BucketName, LockName, UserName};
 use super::policy::{Action, Operation, RequestContext, Rights, any_denies_reading};
-use super::query::{self, NamedObject};
+use super::query::{self, NamedObject, Verdict};
 use super::refusal::{Need, Refusal};
 use super::source::{Source, SourceError};
 use super::value::{Bucket, Lock, ObjectVersion, Pin, Role, User};
 use crate::Cid;
 use crate::limits::LIST_ROWS_MAX;
+use crate::limits::cost::{PAGE_COST_MAX, VERSION_COST};
 
 /// A user and the rules that apply to them. Load one for each request.
 ///
@@ -285,13 +286,51 @@ impl Principal {
         after: Option<&ObjectName>,
         limit: usize,
     ) -> Result<Vec<NamedObject>, SourceError> {
+        let (mut found, mut resume) = self.scan_objects_of(source, owner, after, limit)?;
+        while let Some(after) = resume {
+            let limit = limit.min(LIST_ROWS_MAX) - found.len();
+            let (more, next) = self.scan_objects_of(source, owner, Some(&after), limit)?;
+            found.extend(more);
+            resume = next;
+        }
+        Ok(found)
+    }
+
+    /// Like [`Self::objects_of`], with bounded work. If the page is unfinished, it also returns the
+    /// name to continue after. That object may be hidden, so the user must not learn its name.
+    pub fn scan_objects_of(
+        &self,
+        source: &dyn Source,
+        owner: &UserName,
+        after: Option<&ObjectName>,
+        limit: usize,
+    ) -> Result<(Vec<NamedObject>, Option<ObjectName>), SourceError> {
         let mut last: Option<Rights> = None;
-        query::owned_in(source, owner, after, limit, &mut |NamedObject { name, object }| {
-            if last.as_ref().is_none_or(|rights| rights.bucket().name != name.bucket) {
-                last = self.rights(source, &name.bucket)?.filter(Rights::is_listed);
-            }
-            Ok(last.as_ref().map(|rights| rights.may_find(name.key.as_str(), Some(&object.tags))))
-        })
+        let mut row_cost = 0;
+        let mut cost = 0;
+        let mut resume = None;
+        let found =
+            query::owned_in(source, owner, after, limit, &mut |NamedObject { name, object }| {
+                if resume.is_some() {
+                    return Ok(Verdict::Stop);
+                }
+                if last.as_ref().is_none_or(|rights| rights.bucket().name != name.bucket) {
+                    let rights = self.rights(source, &name.bucket)?;
+                    row_cost = VERSION_COST + rights.as_ref().map_or(0, Rights::row_cost);
+                    last = rights.filter(Rights::is_listed);
+                }
+                cost += row_cost;
+                resume = (cost >= PAGE_COST_MAX).then(|| name.clone());
+                Ok(match &last {
+                    Some(rights) if rights.may_find(name.key.as_str(), Some(&object.tags)) => {
+                        Verdict::Show
+                    }
+                    Some(_) => Verdict::Hide,
+                    None => Verdict::HideBucket,
+                })
+            })?;
+        let is_full = found.len() >= limit.min(LIST_ROWS_MAX);
+        Ok((found, resume.filter(|_| !is_full)))
     }
 
     /// Returns a page of the visible pins, and whether each is public. A restricted user sees only

@@ -1,12 +1,12 @@
 //! Typed reads of the tables, shared by `apply` and the queries.
 
 use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::apply::ApplyError;
-use super::keys;
 use super::source::Source;
+use super::{keys, meter};
 use crate::OwnerId;
 use crate::format::{FormatError, decode, encode};
 
@@ -19,7 +19,41 @@ pub(super) fn get<T: DeserializeOwned>(
 
 /// Decodes a value. `key` is only for the error message.
 pub(super) fn value<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, ApplyError> {
+    meter::add_decoded_bytes(bytes.len());
     decode("a value", bytes, usize::MAX).map_err(|error| corrupt(key, &error))
+}
+
+/// Decodes a row field by field, so that a caller can leave out the expensive fields.
+pub(super) struct RowReader<'a> {
+    /// Only for error messages.
+    key: &'a [u8],
+    rest: &'a [u8],
+}
+
+impl<'a> RowReader<'a> {
+    /// Checks the row's version byte.
+    pub(super) fn new(key: &'a [u8], row: &'a [u8]) -> Result<Self, ApplyError> {
+        let (version, rest) = row.split_at(row.len().min(1));
+        value::<()>(key, version)?;
+        Ok(Self { key, rest })
+    }
+
+    /// Decodes the next field, or several as a tuple.
+    pub(super) fn take<T: Deserialize<'a>>(&mut self) -> Result<T, ApplyError> {
+        let (field, rest) = postcard::take_from_bytes(self.rest).map_err(|error| {
+            corrupt(
+                self.key,
+                &FormatError::Malformed { what: "a value", detail: error.to_string() },
+            )
+        })?;
+        self.rest = rest;
+        Ok(field)
+    }
+
+    /// Returns the number of bytes that have not been decoded.
+    pub(super) const fn remaining(&self) -> usize {
+        self.rest.len()
+    }
 }
 
 /// Encodes a value. `key` is only for the error message.

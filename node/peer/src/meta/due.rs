@@ -5,7 +5,9 @@ use std::time::Duration;
 use protocol::limits::{CLOCK_TICK_MS, PURGE_ENTRIES_MAX};
 use protocol::metadata::share;
 use protocol::metadata::trash::{self, TrashOp};
-use protocol::metadata::{Actor, ClockReading, DueEntry, Op, Source, SourceError, files, query};
+use protocol::metadata::{
+    Actor, ClockReading, DueEntry, Op, Outcome, Source, SourceError, files, query,
+};
 use protocol::{Fault, WallTime};
 use tracing::debug;
 
@@ -39,8 +41,8 @@ async fn purge_once<E: Env>(meta: &Meta<E>) -> Result<bool, Fault> {
     let plan = meta.read(Freshness::Local, move |state| plan(state, wall, reading));
     let Some(entries) = plan.await? else { return Ok(has_history) };
     let is_full = entries.len() == PURGE_ENTRIES_MAX;
-    meta.propose(Op::Purge { entries }, Actor::System, PROPOSAL_TIMEOUT).await?;
-    Ok(is_full || has_history)
+    let outcome = meta.propose(Op::Purge { entries }, Actor::System, PROPOSAL_TIMEOUT).await?;
+    Ok(is_full || has_history || matches!(outcome, Outcome::Purged { more: true, .. }))
 }
 
 /// Returns the entries of the purge to propose, if any. An empty purge records the time, and

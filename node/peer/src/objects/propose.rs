@@ -89,7 +89,20 @@ pub(super) async fn decide<E: Env>(
     actor: Actor,
 ) -> Result<Result<Outcome, Refusal>, Fault> {
     // The leader sets the timestamp.
-    meta.decide(Command { request, at: WallTime::default(), actor, op }, COMMIT_TIMEOUT).await
+    let mut command = Command { request, at: WallTime::default(), actor, op };
+    if !matches!(command.op, Op::RemoveBucket { .. }) {
+        return meta.decide(command, COMMIT_TIMEOUT).await;
+    }
+    // Removing a bucket can take several steps. Each ID derives from the previous one, so a retry
+    // gets the stored results and cannot remove a newer bucket of the same name.
+    loop {
+        let result = meta.decide(command.clone(), COMMIT_TIMEOUT).await?;
+        if !matches!(result, Ok(Outcome::Purged { more: true, .. })) {
+            return Ok(result);
+        }
+        command.request =
+            request_of(command.request, &command.actor, &RequestParams::Change(&command.op))?;
+    }
 }
 
 /// Returns whether a failed change was definitely rejected. After any other failure it may still be

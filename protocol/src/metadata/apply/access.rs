@@ -2,6 +2,7 @@
 
 use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::WallTime;
+use crate::limits::cost::ADMIN_SEARCH_ROWS_MAX;
 use crate::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 use crate::metadata::access::Account;
 use crate::metadata::effect::Effect;
@@ -124,12 +125,15 @@ impl Step<'_> {
         }
         let mut record = self.existing_user(user)?;
         if record.tokens >= USER_TOKENS_MAX {
+            let mut expired = Vec::new();
             for (id, expires) in self.expiries(user)? {
                 if expires.is_some_and(|expires| self.at >= expires) {
                     self.delete_token(id)?;
                     record.tokens -= 1;
+                    expired.push(id);
                 }
             }
+            self.end_sessions_of_tokens(user, &expired)?;
         }
         if self.get::<Token>(&keys::token(hash))?.is_some() {
             return Err(Refusal::TokenExists.into());
@@ -168,6 +172,7 @@ impl Step<'_> {
             return Err(Refusal::LastAdmin { user: token.user }.into());
         }
         self.delete_token(id)?;
+        self.end_sessions_of_tokens(&token.user, &[id])?;
         if let Some(mut user) = user {
             user.tokens = user.tokens.saturating_sub(1);
             self.set(keys::user(&token.user), &user)?;
@@ -176,12 +181,27 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Returns whether another user has an administrator token that does not expire. Cost:
-    /// O(users), which is bounded.
+    /// Returns whether another user has an administrator token that does not expire. The actor
+    /// is tried first, so such an administrator never meets the bound on the search.
     fn has_other_admin(&self, name: &UserName) -> Result<bool, Stop> {
+        if let Privilege::Admin(actor) = &self.privilege
+            && actor != name
+            && !self.permanent_tokens(actor)?.is_empty()
+        {
+            return Ok(true);
+        }
         let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
         let users: Vec<User> = table::values(&self.draft, &[keys::table::USER], None, limit)?;
+        let is_bounded = self.is_bounded()?;
+        let mut rows = 0;
         for user in users.iter().filter(|user| user.name != *name && user.role == Role::Admin) {
+            rows += 1 + user.tokens as usize;
+            if is_bounded && rows > ADMIN_SEARCH_ROWS_MAX {
+                return Err(invalid(format!(
+                    "there are too many tokens to check that an administrator other than {name} \
+                     has one that does not expire; repeat the request as such an administrator"
+                )));
+            }
             if !self.permanent_tokens(&user.name)?.is_empty() {
                 return Ok(true);
             }
@@ -211,11 +231,11 @@ impl Step<'_> {
         Ok(tokens)
     }
 
+    /// The caller ends the sessions that the token opened.
     fn delete_token(&mut self, id: u64) -> Result<(), Stop> {
         if let Some(hash) = self.get::<[u8; 32]>(&keys::token_id(id))? {
             if let Some(token) = self.get::<Token>(&keys::token(&hash))? {
                 self.delete(keys::tokens_of(&token.user).number(id).end());
-                self.end_sessions_of_token(&token.user, id)?;
             }
             self.delete(keys::token(&hash));
             self.delete(keys::token_id(id));

@@ -78,6 +78,9 @@ impl Step<'_> {
             let Bucket { objects, versions, .. } = bucket;
             return Err(Refusal::BucketNotEmpty { bucket: name.clone(), objects, versions }.into());
         }
+        if self.shrink_bucket(name)? {
+            return Ok(Outcome::Purged { entries: 0, versions: 0, more: true });
+        }
         let mut totals = self.totals()?;
         totals.buckets = totals.buckets.saturating_sub(1);
         self.set_totals(&totals)?;

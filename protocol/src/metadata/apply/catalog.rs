@@ -5,6 +5,7 @@ use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::name::BucketName;
 use crate::metadata::public_bucket::PublicBucket;
+use crate::metadata::s3::PackedAttributes;
 use crate::metadata::value::{ObjectVersion, Published};
 use crate::metadata::{keys, query};
 
@@ -24,7 +25,10 @@ impl Step<'_> {
         let mut after = after.filter(|after| after.public || bucket.is_some());
         // Other clusters would take the ciphertext for the content.
         if let Some(version) = after
-            && self.inherited(&name.bucket, &name.key, version)?.sealed_key().is_some()
+            && PackedAttributes::of(&self.draft, &name.bucket, &name.key, version.version)?
+                .fields
+                .sealed_key()
+                .is_some()
         {
             after = None;
         }

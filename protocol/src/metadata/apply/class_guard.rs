@@ -5,6 +5,7 @@
 use super::step::{Step, Stop};
 use crate::erasure::{Coding, Layout, Point, StorageClass, UnmetClass};
 use crate::limits::BUCKETS_MAX;
+use crate::limits::cost::EXAMPLE_SEARCH_ROWS_MAX;
 use crate::metadata::class::{BUCKET_PREFIX, BucketClass};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
@@ -52,7 +53,10 @@ impl Step<'_> {
 
     /// Names the first buckets of a class, in parentheses.
     fn buckets_in(&self, coding: Coding) -> Result<String, Stop> {
-        let limit = usize::try_from(BUCKETS_MAX).unwrap_or(usize::MAX);
+        let limit = match self.is_bounded()? {
+            true => EXAMPLE_SEARCH_ROWS_MAX,
+            false => usize::try_from(BUCKETS_MAX).unwrap_or(usize::MAX),
+        };
         let mut names = Vec::new();
         for (key, row) in table::rows(&self.draft, BUCKET_PREFIX, None, limit)? {
             let stored: BucketClass = table::value(&key, &row)?;

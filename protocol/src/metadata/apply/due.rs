@@ -6,6 +6,7 @@
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::WallTime;
+use crate::limits::cost::PURGE_ROWS_MAX;
 use crate::limits::{PURGE_ENTRIES_MAX, PURGE_STEP};
 use crate::metadata::effect::Effect;
 use crate::metadata::name::{BucketName, ObjectKey};
@@ -50,6 +51,7 @@ impl Step<'_> {
         }
         self.purge_shares()?;
         self.bind_older_links()?;
+        let step = if self.is_bounded()? { PURGE_ROWS_MAX } else { PURGE_STEP };
         let (mut done, mut removed, mut more) = (0, 0, false);
         for DueEntry { at, due } in entries {
             // The entry may have been removed or rescheduled since the proposer read it.
@@ -59,7 +61,7 @@ impl Step<'_> {
             if self.postpone_purge(due)? || self.postpone_held(due)? {
                 continue;
             }
-            let budget = PURGE_STEP - removed;
+            let budget = step - removed;
             if budget == 0 {
                 more = true;
                 break;
@@ -121,11 +123,11 @@ impl Step<'_> {
         key: &ObjectKey,
         budget: usize,
     ) -> Result<(usize, bool), Stop> {
-        let versions = self.newest(bucket, key, budget + 1)?;
         let (mut removed, mut is_done) = (0, true);
-        if versions.first().is_some_and(ObjectVersion::is_delete_marker)
-            && self.purges_deleted(bucket)?
+        if self.purges_deleted(bucket)?
+            && self.newest(bucket, key, 1)?.first().is_some_and(ObjectVersion::is_delete_marker)
         {
+            let versions = self.newest(bucket, key, budget + 1)?;
             let release = self.release_by_purge(bucket, key)?;
             (removed, is_done) = self.drop_deleted(bucket, key, &versions, budget, release)?;
         }

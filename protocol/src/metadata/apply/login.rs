@@ -239,10 +239,14 @@ impl Step<'_> {
         Ok(self.set(Section::SignedOut.of(user.as_str()), &index)?)
     }
 
-    /// Ends the sessions that a token opened.
-    pub(super) fn end_sessions_of_token(&mut self, user: &UserName, id: u64) -> Result<(), Stop> {
+    /// Ends the sessions that any of a user's tokens `ids` opened.
+    pub(super) fn end_sessions_of_tokens(
+        &mut self,
+        user: &UserName,
+        ids: &[u64],
+    ) -> Result<(), Stop> {
         for session in self.login_sessions_of(user)? {
-            if session.token == Some(id) {
+            if session.token.is_some_and(|id| ids.contains(&id)) {
                 self.delete_login_session(&session);
             }
         }

@@ -8,6 +8,7 @@ mod access;
 mod audit;
 mod authorize;
 mod bucket;
+mod budget;
 mod catalog;
 mod class;
 mod class_guard;
@@ -213,7 +214,10 @@ impl Step<'_> {
         let outcome = self.dispatch_saving(command)?;
         self.settle_names(&command.op)?;
         self.settle_quotas(&command.op)?;
-        if is_audited(&command.op) {
+        // Only the last step of a bucket's removal is audited.
+        let is_partial =
+            matches!((&command.op, &outcome), (Op::RemoveBucket { .. }, Outcome::Purged { .. }));
+        if is_audited(&command.op) && !is_partial {
             self.audit(command.op.clone())?;
         }
         Ok(outcome)

@@ -41,6 +41,7 @@ impl Step<'_> {
             }
             NotificationOp::Remove { name, force } => self.remove_webhook(name, *force)?,
             NotificationOp::SetRules { bucket, rules } => {
+                self.check_cost_of_rules(bucket, rules)?;
                 self.set_notification_rules(bucket, rules)?;
             }
             NotificationOp::Acknowledge { name, id, delivered, error } => {

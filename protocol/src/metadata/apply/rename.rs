@@ -12,8 +12,15 @@ use crate::metadata::level::FeatureLevel;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
-use crate::metadata::s3::{Attributes, Version, VersionId, Versioning, query};
+use crate::metadata::s3::{Attributes, PackedAttributes, VersionId, Versioning, query};
 use crate::metadata::value::{Bucket, ObjectVersion};
+
+/// A version between its old and its new name.
+struct MovedVersion {
+    object: ObjectVersion,
+    attributes: PackedAttributes,
+    times: VersionTimes,
+}
 
 impl Step<'_> {
     pub(super) fn move_object(
@@ -62,7 +69,8 @@ impl Step<'_> {
             return Ok(None);
         }
         let ObjectName { bucket, key } = from;
-        let history = self.newest(bucket, key, MOVE_VERSIONS_MAX + 1)?;
+        let limit = self.affordable_versions(from, Some(to), MOVE_VERSIONS_MAX)?;
+        let history = self.newest(bucket, key, limit + 1)?;
         let contents = history.iter().filter(|version| !version.is_delete_marker()).count();
         let kept = match query::config(&self.draft, &target.name)?.versioning {
             Versioning::Unversioned => Some(1),
@@ -76,8 +84,8 @@ impl Step<'_> {
         }
         let obstacle = if !may_move {
             Some("the policy does not allow s3:GetObjectVersion and s3:DeleteObjectVersion".into())
-        } else if history.len() > MOVE_VERSIONS_MAX {
-            Some(format!("it has more than {MOVE_VERSIONS_MAX} versions"))
+        } else if history.len() > limit {
+            Some(format!("it has more than {limit} versions"))
         } else if let Some(kept) = kept {
             let needed = contents + self.displacing(to, &history, kept)?;
             let name = &target.name;
@@ -114,7 +122,7 @@ impl Step<'_> {
     fn may_move(&self, name: &ObjectName, history: &[ObjectVersion]) -> Result<bool, Stop> {
         let rights = self.rights(&name.bucket)?.filter(|it| it.settings().policy().is_some());
         Ok(rights.is_none_or(|rights| {
-            history.iter().all(|version| {
+            rights.distinct(history).all(|version| {
                 let on = |action| on_object(action, name, Some(version));
                 rights.check_source(&on(Action::GetObjectVersion)).is_ok()
                     && rights.allows(&on(Action::DeleteObjectVersion))
@@ -146,16 +154,16 @@ impl Step<'_> {
         &mut self,
         name: &ObjectName,
         history: Vec<ObjectVersion>,
-    ) -> Result<Vec<(Version, VersionTimes)>, Stop> {
+    ) -> Result<Vec<MovedVersion>, Stop> {
         let ObjectName { bucket, key } = name;
         let mut record = self.bucket(bucket)?;
         self.set_current(&mut record, key, history.first(), None)?;
         let mut taken = Vec::with_capacity(history.len());
         for object in history {
             let times = self.times(bucket, key, object.version)?;
-            let version = query::with_attributes(&self.draft, bucket, key, object)?;
-            self.drop_version(&mut record, key, &version.object, Release::AfterGrace)?;
-            taken.push((version, times));
+            let attributes = PackedAttributes::of(&self.draft, bucket, key, object.version)?;
+            self.drop_version(&mut record, key, &object, Release::AfterGrace)?;
+            taken.push(MovedVersion { object, attributes, times });
         }
         self.set_bucket_value(&record)?;
         Ok(taken.into_iter().skip(1).collect())
@@ -165,7 +173,7 @@ impl Step<'_> {
     fn merge_history(
         &mut self,
         name: &ObjectName,
-        versions: Vec<(Version, VersionTimes)>,
+        versions: Vec<MovedVersion>,
     ) -> Result<(), Stop> {
         let ObjectName { bucket, key } = name;
         let mut record = self.bucket(bucket)?;
@@ -174,7 +182,7 @@ impl Step<'_> {
         // Interleaving two histories changes which version replaced which. Restarting the age of
         // one of them keeps lifecycle rules from expiring a version of either early.
         let restart = (!self.newest(bucket, key, 1)?.is_empty()).then(|| self.cluster_time());
-        for (Version { object, attributes }, times) in versions {
+        for MovedVersion { object, mut attributes, times } in versions {
             // A move that leaves a marker gives the same number to the moved version.
             let marker: Option<ObjectVersion> =
                 self.get(&keys::version(bucket, key, object.version))?;
@@ -187,10 +195,10 @@ impl Step<'_> {
             let object = ObjectVersion { public: false, ..object };
             self.insert_version(&mut record, key, &object)?;
             // A write to the target may replace its null version, so a moved one gets a real id.
-            let id = attributes.id.filter(|id| *id != VersionId::NULL);
-            let attributes = Attributes { id, ..attributes.inherited() };
-            if attributes != Attributes::default() {
-                self.store_attributes(bucket, key, &object, &attributes)?;
+            let id = attributes.fields.id.filter(|id| *id != VersionId::NULL);
+            attributes.fields = Attributes { id, ..attributes.fields.inherited() };
+            if attributes != PackedAttributes::default() {
+                self.store_packed_attributes(bucket, key, &object, &attributes)?;
             }
             let times = VersionTimes { written: restart.or(times.written), retained_until: None };
             self.set_times(bucket, key, object.version, times)?;

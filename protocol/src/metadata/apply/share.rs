@@ -217,7 +217,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn delete_share(&mut self, share: &Share) -> Result<(), Stop> {
+    pub(super) fn delete_share(&mut self, share: &Share) -> Result<(), Stop> {
         self.delete(keys::share(share.id));
         self.delete(keys::by_secret(&share.secret.expose()));
         self.unbind_link(share)?;

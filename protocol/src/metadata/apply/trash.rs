@@ -154,13 +154,14 @@ impl Step<'_> {
 
     fn discard(&mut self, name: &ObjectName, marker: u64) -> Result<Outcome, Stop> {
         let ObjectName { bucket, key } = name;
-        let versions = self.newest(bucket, key, PURGE_STEP + 1)?;
+        let step = self.affordable_versions(name, None, PURGE_STEP)?;
+        let versions = self.newest(bucket, key, step + 1)?;
         self.checked(bucket, |rights| {
             let check = |found: Option<&ObjectVersion>| {
                 rights.check(&on_object(Action::DeleteObjectVersion, name, found))
             };
             check(versions.first())?;
-            versions.iter().skip(1).try_for_each(|version| check(Some(version)))
+            rights.distinct(&versions).skip(1).try_for_each(|version| check(Some(version)))
         })?;
         if versions.first().is_some_and(|it| !it.is_delete_marker() || it.version != marker) {
             return Err(TrashRefusal::Changed.into());
@@ -171,11 +172,11 @@ impl Step<'_> {
             }
         }
         // The step that removes the marker reports the whole purge.
-        if let Some(marker) = versions.first().filter(|_| versions.len() <= PURGE_STEP) {
+        if let Some(marker) = versions.first().filter(|_| versions.len() <= step) {
             self.notify_removing(bucket, key, marker)?;
         }
         let (removed, is_done) =
-            self.drop_deleted(bucket, key, &versions, PURGE_STEP, Release::AfterGrace)?;
+            self.drop_deleted(bucket, key, &versions, step, Release::AfterGrace)?;
         if is_done {
             self.leave_trash(bucket, key)?;
         }

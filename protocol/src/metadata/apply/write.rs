@@ -156,7 +156,7 @@ impl Step<'_> {
         release: Release,
     ) -> Result<(), Stop> {
         self.delete(keys::version(&record.name, key, version.version));
-        self.take_attributes(&record.name, key, version.version)?;
+        self.delete_attributes(&record.name, key, version.version)?;
         self.set_times(&record.name, key, version.version, VersionTimes::default())?;
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());

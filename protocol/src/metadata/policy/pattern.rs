@@ -2,8 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::positions::earliest_end;
+use crate::metadata::meter;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Piece {
+pub(super) enum Piece {
     Text(String),
     /// `*`
     Any,
@@ -59,31 +62,29 @@ impl Pattern {
         }
     }
 
-    /// A pattern with the user's name matches nothing for an anonymous request. Cost: at most the
-    /// square of the text's length, because only the last `*` is ever retried.
-    pub(super) fn matches(&self, mut text: &str, user: Option<&str>) -> bool {
-        let (mut pieces, mut retry) = (self.0.as_slice(), None);
-        loop {
-            let rest = match pieces {
-                [] if text.is_empty() => return true,
-                [] => None,
-                [Piece::Any] => return true,
-                [Piece::Any, after @ ..] => {
-                    retry = Some((after, text));
-                    Some(text)
-                }
-                [Piece::One, ..] => without_first(text),
-                [Piece::Text(literal), ..] => text.strip_prefix(literal.as_str()),
-                [Piece::User, ..] => user.and_then(|user| text.strip_prefix(user)),
-            };
-            if let Some(rest) = rest {
-                (pieces, text) = (&pieces[1..], rest);
-                continue;
-            }
-            retry = retry.and_then(|(after, from)| Some((after, without_first(from)?)));
-            let Some(next) = retry else { return false };
-            (pieces, text) = next;
-        }
+    /// A pattern with the user's name matches nothing for an anonymous request. Cost: linear in the
+    /// pattern's length. Each byte between two `*` takes one step for every 64 bytes of text.
+    pub(super) fn matches(&self, text: &str, user: Option<&str>) -> bool {
+        meter::add_pattern_steps(1 + self.0.len());
+        let mut parts = self.0.split(|piece| matches!(piece, Piece::Any));
+        let head = parts.next().unwrap_or_default();
+        let Some(rest) = strip_head(head, text, user) else { return false };
+        let Some(tail) = parts.next_back() else { return rest.is_empty() };
+        let Some(middle) = strip_tail(tail, rest, user) else { return false };
+        let Some((_, pieces)) = self.searched().split_first() else { return true };
+        let start = text.len() - rest.len();
+        earliest_end(pieces, text, start, user).is_some_and(|end| end <= start + middle.len())
+    }
+
+    pub(super) fn pieces(&self) -> &[Piece] {
+        &self.0
+    }
+
+    /// Returns the pieces from the first `*` to just before the last. The others have a fixed place.
+    pub(super) fn searched(&self) -> &[Piece] {
+        let is_any = |piece: &Piece| matches!(piece, Piece::Any);
+        let ends = self.0.iter().position(is_any).zip(self.0.iter().rposition(is_any));
+        ends.map_or(&[], |(first, last)| &self.0[first..last])
     }
 
     /// Returns the text before the first wildcard.
@@ -105,9 +106,24 @@ impl Pattern {
     }
 }
 
-fn without_first(text: &str) -> Option<&str> {
-    let mut characters = text.chars();
-    characters.next().map(|_| characters.as_str())
+/// Removes a match of `pieces`, which have no `*`, from the start of `text`.
+fn strip_head<'a>(pieces: &[Piece], text: &'a str, user: Option<&str>) -> Option<&'a str> {
+    pieces.iter().try_fold(text, |text, piece| match piece {
+        Piece::Text(literal) => text.strip_prefix(literal.as_str()),
+        Piece::User => text.strip_prefix(user?),
+        Piece::One => text.strip_prefix(|_: char| true),
+        Piece::Any => None,
+    })
+}
+
+/// Removes a match of `pieces`, which have no `*`, from the end of `text`.
+fn strip_tail<'a>(pieces: &[Piece], text: &'a str, user: Option<&str>) -> Option<&'a str> {
+    pieces.iter().try_rfold(text, |text, piece| match piece {
+        Piece::Text(literal) => text.strip_suffix(literal.as_str()),
+        Piece::User => text.strip_suffix(user?),
+        Piece::One => text.strip_suffix(|_: char| true),
+        Piece::Any => None,
+    })
 }
 
 #[cfg(test)]
@@ -143,6 +159,47 @@ mod tests {
                 pattern(&String::from_iter(&source)).matches(&String::from_iter(&text), None);
             assert_eq!(found, by_definition(&source, &text), "{source:?} {text:?}");
         }
+    }
+
+    /// The texts span several words of positions, and characters straddle the words.
+    #[test]
+    fn matching_agrees_with_the_definition_on_long_texts() {
+        let mut prng = Prng::new(2);
+        let mut matched = 0;
+        for _ in 0..2_000 {
+            let user = "a".repeat([1, 5, 63, 64, 65][prng.index(5).unwrap()]);
+            let mut source = String::new();
+            let mut text = String::new();
+            for part in 0..4 {
+                if part > 0 {
+                    source += "*";
+                    text += &"é".repeat(prng.index(3).unwrap());
+                }
+                for _ in 0..prng.index(30).unwrap() {
+                    let character = ["a", "b", "é", "è", "€", "🐟"][prng.index(6).unwrap()];
+                    let (piece, value) = match prng.index(100).unwrap() {
+                        0 => ("?", ""),
+                        1 => ("é", character),
+                        2..5 => ("${aws:username}", user.as_str()),
+                        5..50 => ("?", character),
+                        _ => (character, character),
+                    };
+                    source += piece;
+                    text += value;
+                }
+            }
+            for user in [user.as_str(), "b"] {
+                let expanded: Vec<char> = source.replace("${aws:username}", user).chars().collect();
+                let expected = by_definition(&expanded, &text.chars().collect::<Vec<_>>());
+                assert_eq!(
+                    pattern(&source).matches(&text, Some(user)),
+                    expected,
+                    "{source} {text}"
+                );
+                matched += usize::from(expected);
+            }
+        }
+        assert!((500..3_500).contains(&matched), "{matched} of 4,000 texts match");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
 use crate::fault_injection::{Bug, Bugs};
 use crate::limits::LIST_ROWS_MAX;
+use crate::limits::cost::PAGE_COST_MAX;
 use crate::metadata::access::Access;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, Tags, UserName};
@@ -400,13 +401,15 @@ impl Rights {
         READS.into_iter().any(|action| self.denies(&Operation::on_anything(action)))
     }
 
-    /// Returns the prefixes that the policy names for the user to list.
+    /// Returns the prefixes that the policy names for the user to list. Each needs a check, so a
+    /// policy with very many gives only the first.
     #[must_use]
     pub fn listable_prefixes(&self) -> BTreeSet<String> {
         let user = self.user.as_ref().map_or("", UserName::as_str);
         let conditions = self.allowing().flat_map(|statement| &statement.conditions);
         let prefixes = conditions.flat_map(Condition::prefixes).map(|it| it.literal_prefix(user));
         prefixes
+            .take(PAGE_COST_MAX / self.check_cost())
             .filter(|it| self.allows(&Operation::listing(Action::ListBucket, it, Some("/"))))
             .collect()
     }

@@ -55,7 +55,7 @@ pub use user::{is_valid, tokens, user, user_ignoring_case, user_of_token, users}
 pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use class::all_members;
 pub(super) use lock::locks_under;
-pub(super) use object::owned_in;
+pub(super) use object::{Verdict, owned_in};
 pub(super) use upload::{Liveness, is_orphaned, liveness};
 
 /// An object's name and current version.

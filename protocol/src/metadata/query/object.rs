@@ -83,16 +83,26 @@ pub fn owned(
     after: Option<&ObjectName>,
     limit: usize,
 ) -> Result<Vec<NamedObject>, SourceError> {
-    owned_in(source, user, after, limit, &mut |_| Ok(Some(true)))
+    owned_in(source, user, after, limit, &mut |_| Ok(Verdict::Show))
 }
 
-/// Like [`owned`], for the objects that `is_visible` accepts. `None` skips the rest of a bucket.
+/// What [`owned_in`] does with an object.
+pub(in crate::metadata) enum Verdict {
+    Show,
+    Hide,
+    /// Hides the object and the rest of its bucket.
+    HideBucket,
+    /// Ends the page before the object.
+    Stop,
+}
+
+/// Like [`owned`], for the objects that `judge` shows.
 pub(in crate::metadata) fn owned_in(
     source: &dyn Source,
     user: &UserName,
     after: Option<&ObjectName>,
     limit: usize,
-    is_visible: &mut dyn FnMut(&NamedObject) -> Result<Option<bool>, SourceError>,
+    judge: &mut dyn FnMut(&NamedObject) -> Result<Verdict, SourceError>,
 ) -> Result<Vec<NamedObject>, SourceError> {
     let since = super::account(source, user)?.since.unwrap_or(0);
     let prefix = keys::owned_by(user).end();
@@ -105,10 +115,15 @@ pub(in crate::metadata) fn owned_in(
         }
         for (key, _) in rows {
             let named = named(source, &prefix, &key)?;
-            let Some(is_visible) = is_visible(&named)? else {
-                let bucket = keys::owned_by(user).terminated(named.name.bucket.as_str());
-                from = Some(keys::prefix_end(&bucket.end()));
-                break;
+            let is_visible = match judge(&named)? {
+                Verdict::Show => true,
+                Verdict::Hide => false,
+                Verdict::Stop => return Ok(found),
+                Verdict::HideBucket => {
+                    let bucket = keys::owned_by(user).terminated(named.name.bucket.as_str());
+                    from = Some(keys::prefix_end(&bucket.end()));
+                    break;
+                }
             };
             from = Some(keys::next(key.to_vec()));
             // An older object was written by a removed user of the same name.

@@ -14,6 +14,7 @@ pub(super) mod keys;
 mod lifecycle;
 mod listing;
 mod multipart;
+mod packed;
 pub mod query;
 mod refusal;
 mod schema;
@@ -45,6 +46,7 @@ pub use crate::api::s3::Form;
 
 pub(super) use acl::keeps_acl;
 pub(super) use multipart::Pending;
+pub(super) use packed::PackedAttributes;
 
 const DAY_MS: u64 = 86_400_000;
 

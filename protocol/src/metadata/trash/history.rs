@@ -189,8 +189,7 @@ fn locate(
             }
             return Ok(Some(Earlier { name, stored, original }));
         }
-        let forward =
-            table::values::<Forward>(source, &rows::forwards(number).end(), None, 1)?.pop();
+        let forward = newest_forward(source, number, labels.is_none())?;
         let Some(forward) = forward.filter(|it| it.name != name || it.version != number) else {
             break;
         };
@@ -198,4 +197,19 @@ fn locate(
         (name, number) = (forward.name, forward.version);
     }
     Ok(None)
+}
+
+/// Returns where a version went last. Its labels are expensive to decode, so they are optional.
+fn newest_forward(
+    source: &dyn Source,
+    number: u64,
+    with_labels: bool,
+) -> Result<Option<Forward>, ApplyError> {
+    let found = table::rows(source, &rows::forwards(number).end(), None, 1)?.pop();
+    let Some((key, row)) = found else { return Ok(None) };
+    if with_labels {
+        return table::value(&key, &row).map(Some);
+    }
+    let (name, version) = table::RowReader::new(&key, &row)?.take()?;
+    Ok(Some(Forward { name, version, labels: None }))
 }

@@ -9,9 +9,10 @@ use crate::metadata::command::ObjectName;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::keys::{self, Section};
-use crate::metadata::s3::{Attributes, Multipart, S3Refusal, VersionId, Versioning, query};
-use crate::metadata::table;
-use crate::metadata::value::{Bucket, ObjectVersion};
+use crate::metadata::s3::{Attributes, PackedAttributes, S3Refusal, VersionId, Versioning, query};
+use crate::metadata::source::Source;
+use crate::metadata::table::{self, RowReader};
+use crate::metadata::value::{Bucket, Due, ObjectVersion};
 
 impl Step<'_> {
     /// Returns whether deleting a key eventually purges its older versions.
@@ -29,7 +30,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: u64,
     ) -> Result<bool, Stop> {
-        let attributes = query::attributes(&self.draft, bucket, key, version)?;
+        let attributes = PackedAttributes::of(&self.draft, bucket, key, version)?.fields;
         Ok(attributes.legal_hold
             || self.is_retained(bucket, key, version, attributes.retention, false)?)
     }
@@ -83,7 +84,8 @@ impl Step<'_> {
         old: &ObjectVersion,
         new: &ObjectVersion,
     ) -> Result<(), Stop> {
-        let stored = self.take_attributes(bucket, key, old.version)?;
+        let stored: Option<Attributes> = self.get(&keys::attributes(bucket, key, old.version))?;
+        self.delete_attributes(bucket, key, old.version)?;
         if stored.is_none() && self.purges_deleted(bucket)? {
             return Ok(());
         }
@@ -95,20 +97,21 @@ impl Step<'_> {
         self.store_attributes(bucket, key, new, &attributes)
     }
 
-    /// Removes a version's side records and returns its attributes.
-    pub(in crate::metadata::apply) fn take_attributes(
+    /// Removes a version's side records.
+    pub(in crate::metadata::apply) fn delete_attributes(
         &mut self,
         bucket: &BucketName,
         key: &ObjectKey,
         version: u64,
-    ) -> Result<Option<Attributes>, Stop> {
+    ) -> Result<(), Stop> {
         let at = keys::attributes(bucket, key, version);
-        let Some(attributes) = self.get::<Attributes>(&at)? else { return Ok(None) };
-        self.delete(at);
-        if let Some(id) = attributes.id {
+        let Some(row) = self.draft.get(&at)? else { return Ok(()) };
+        // The id is the first field of the attributes.
+        if let Some(id) = RowReader::new(&at, &row)?.take()? {
             self.delete(keys::alias(bucket, key, id));
         }
-        Ok(Some(attributes))
+        self.delete(at);
+        Ok(())
     }
 
     pub(in crate::metadata::apply) fn store_attributes(
@@ -129,14 +132,45 @@ impl Step<'_> {
         Ok(self.set(keys::attributes(bucket, key, version.version), attributes)?)
     }
 
+    /// Like [`Self::store_attributes`].
+    pub(in crate::metadata::apply) fn store_packed_attributes(
+        &mut self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: &ObjectVersion,
+        attributes: &PackedAttributes,
+    ) -> Result<(), Stop> {
+        self.store_attributes(bucket, key, version, &attributes.fields)?;
+        let at = keys::attributes(bucket, key, version.version);
+        let row = attributes.encode(&at)?;
+        self.draft.put(at, row);
+        Ok(())
+    }
+
+    /// Returns the names and ids of a bucket's first multipart uploads.
+    pub(in crate::metadata::apply) fn multiparts_in(
+        &self,
+        bucket: &BucketName,
+        limit: usize,
+    ) -> Result<Vec<(ObjectName, u64)>, Stop> {
+        let mut uploads = Vec::new();
+        for (at, row) in table::rows(&self.draft, &keys::uploads_in(bucket).end(), None, limit)? {
+            // The id and the key are the first fields of a `Multipart`.
+            let (id, key) = RowReader::new(&at, &row)?.take()?;
+            uploads.push((ObjectName { bucket: bucket.clone(), key }, id));
+        }
+        Ok(uploads)
+    }
+
     /// Aborts the multipart uploads of a bucket that is being removed, and drops its settings.
     pub(in crate::metadata::apply) fn delete_s3_bucket(
         &mut self,
         bucket: &BucketName,
     ) -> Result<(), Stop> {
-        let (prefix, limit) = (keys::uploads_in(bucket).end(), S3_UPLOADS_MAX as usize);
-        for upload in table::values::<Multipart>(&self.draft, &prefix, None, limit)? {
-            self.end_multipart(&ObjectName { bucket: bucket.clone(), key: upload.key }, upload.id)?;
+        // The totals of the uploads are one of the sections that are deleted below.
+        for (name, id) in self.multiparts_in(bucket, S3_UPLOADS_MAX as usize)? {
+            self.delete(keys::upload(&name, id));
+            self.add_due(Due::Multipart { name, id }, self.cluster_time())?;
         }
         for section in Section::ALL {
             if self.draft_has(&section.of(bucket))? {

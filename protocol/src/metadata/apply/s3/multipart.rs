@@ -87,7 +87,11 @@ impl Step<'_> {
     }
 
     /// Removes an upload and schedules its parts for release. Returns whether it existed.
-    pub(super) fn end_multipart(&mut self, name: &ObjectName, id: u64) -> Result<bool, Stop> {
+    pub(in crate::metadata::apply) fn end_multipart(
+        &mut self,
+        name: &ObjectName,
+        id: u64,
+    ) -> Result<bool, Stop> {
         let Some(upload) = query::upload(&self.draft, name, id)? else { return Ok(false) };
         self.delete(keys::upload(name, id));
         let mut pending = self.pending(&name.bucket)?;
