@@ -3,6 +3,7 @@
 
 mod accounts;
 mod block_reuse;
+mod bounded_work;
 mod bucket_settings;
 mod changes;
 mod classes;

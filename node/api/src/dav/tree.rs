@@ -203,7 +203,7 @@ impl Tree<'_> {
             delimiter: delimiter.map(str::to_owned),
             after: after.map(str::to_owned),
             owner: None,
-            limit: PAGE_ROWS,
+            limit: self.rights.page_rows(PAGE_ROWS),
         };
         Ok(query::list(self.state, self.bucket(), &page)?)
     }

@@ -65,7 +65,7 @@ async fn follow(
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Response, Failure> {
     let mut params = Params::new(query);
-    let feed = Feed {
+    let mut feed = Feed {
         api: &api,
         bucket: named(BucketName::new(&bucket))?,
         prefix: params.take("prefix")?.unwrap_or_default(),
@@ -139,14 +139,16 @@ impl Feed<'_> {
         meta.with_change_feed(|ring| ring.read(from, &self.bucket, &self.prefix, self.limit))
     }
 
-    /// Checks the caller's rights, and returns their scope and the current state of `keys`.
+    /// Checks the caller's rights, and returns their scope and the current state of `keys`. Lowers
+    /// the limit to the number of keys that one read may check.
     async fn describe(
-        &self,
+        &mut self,
         caller: &Caller,
         keys: Vec<ObjectKey>,
     ) -> Result<(Scope, Vec<api::ObjectChange>), Failure> {
         let (cluster, user) = (self.api.node.meta().cluster(), caller.user().name.clone());
         let prefix = self.prefix.clone();
+        let limit = self.limit;
         let read = move |state: &dyn Source, rights: &Rights| {
             access::check(rights, &Operation::listing(Action::ListBucket, &prefix, None))?;
             let mut changes = Vec::with_capacity(keys.len());
@@ -157,9 +159,12 @@ impl Feed<'_> {
                 changes
                     .push(api::ObjectChange { key: key.to_string(), object: object.transpose()? });
             }
-            Ok((Scope::of(state, cluster, &user, rights)?, changes))
+            Ok((Scope::of(state, cluster, &user, rights)?, changes, rights.page_rows(limit)))
         };
-        access::in_bucket(self.api, caller, (&self.bucket, GUARDED), read).await
+        let (scope, changes, limit) =
+            access::in_bucket(self.api, caller, (&self.bucket, GUARDED), read).await?;
+        self.limit = limit;
+        Ok((scope, changes))
     }
 }
 

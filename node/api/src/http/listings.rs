@@ -53,6 +53,7 @@ pub(super) async fn list(
             let page = api::ObjectInfoList { objects: Vec::new(), prefixes, next: None };
             return if is_on_the_way { Ok(page) } else { Err(denied) };
         }
+        let list = ListQuery { limit: rights.page_rows(list.limit), ..list.clone() };
         let found = query::list(state, &rights.bucket().name, &list)?;
         let objects =
             found.objects.iter().map(|found| info::listed(state, rights, found, with_metadata));
@@ -88,6 +89,7 @@ pub(super) async fn public_versions(
     }
     let read = move |state: &dyn Source, rights: &Rights| {
         access::check(rights, &Operation::listing(Action::ListBucketVersions, &page.prefix, None))?;
+        let page = PageQuery { limit: rights.page_rows(page.limit), ..page.clone() };
         Ok(public_page(state, rights, &page, after)?)
     };
     access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
@@ -127,7 +129,7 @@ pub(super) async fn owned(
         Some(text) => named(UserName::new(&text))?,
         None => caller.user().name.clone(),
     };
-    let after = match params.take("after")? {
+    let mut after = match params.take("after")? {
         Some(text) => {
             let (bucket, key) = text.split_once('/').ok_or_else(|| {
                 Failure::invalid(format!("after={text:?} is not of the form BUCKET/KEY"))
@@ -137,22 +139,33 @@ pub(super) async fn owned(
         None => None,
     };
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| {
-        let found = caller.principal.objects_of(state, &owner, after.as_ref(), limit)?;
-        let next = found.last().filter(|_| found.len() == limit);
-        let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
-        let mut objects = Vec::new();
-        for run in found.chunk_by(|one, other| one.name.bucket == other.name.bucket) {
-            let Some(rights) = caller.principal.rights(state, &run[0].name.bucket)? else {
-                continue;
-            };
-            for found in run {
-                objects.push(info::listed(state, &rights, found, false)?);
+    let mut page = api::ObjectInfoList { objects: Vec::new(), prefixes: Vec::new(), next: None };
+    // Any number of objects may be hidden. Several short reads let other requests take turns.
+    loop {
+        let principal = caller.principal.clone();
+        let owner = owner.clone();
+        let limit = limit - page.objects.len();
+        let read = move |state: &dyn Source| {
+            let (found, resume) =
+                principal.scan_objects_of(state, &owner, after.as_ref(), limit)?;
+            let next = found.last().filter(|_| found.len() == limit);
+            let next = next.map(|last| format!("{}/{}", last.name.bucket, last.name.key));
+            let mut objects = Vec::new();
+            for run in found.chunk_by(|one, other| one.name.bucket == other.name.bucket) {
+                let Some(rights) = principal.rights(state, &run[0].name.bucket)? else { continue };
+                for found in run {
+                    objects.push(info::listed(state, &rights, found, false)?);
+                }
             }
+            Ok((objects, next, resume))
+        };
+        let (objects, next, resume) = api.node.meta().read(GUARDED, read).await?;
+        page.objects.extend(objects);
+        if resume.is_none() {
+            return Ok(Json(api::ObjectInfoList { next, ..page }));
         }
-        Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next })
-    };
-    Ok(Json(api.node.meta().read(GUARDED, read).await?))
+        after = resume;
+    }
 }
 
 /// Lists an object's versions, newest first.
@@ -175,13 +188,14 @@ pub(super) async fn versions(
         access::check(rights, &listing)?;
         let current =
             query::object(state, &wanted.bucket, &wanted.key)?.map(|current| current.version);
+        let limit = rights.page_rows(limit);
         let found = query::versions(state, &wanted.bucket, &wanted.key, after, limit)?;
         let describe = |version: &ObjectVersion| {
             info::object(state, rights, &wanted, version, current == Some(version.version))
         };
-        Ok(found.iter().map(describe).collect::<Result<Vec<_>, _>>()?)
+        Ok((found.iter().map(describe).collect::<Result<Vec<_>, _>>()?, limit))
     };
-    let versions = access::in_bucket(&api, &caller, (&name.bucket, GUARDED), read).await?;
+    let (versions, limit) = access::in_bucket(&api, &caller, (&name.bucket, GUARDED), read).await?;
     if versions.is_empty() && after.is_none() {
         return Err(missing::object(&api, &caller, &name, None).await);
     }

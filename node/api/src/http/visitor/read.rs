@@ -86,7 +86,8 @@ async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Respon
     }
     let after = params.take("after")?.map(|name| format!("{prefix}{name}"));
     let delimiter = Some("/".to_owned());
-    let list = ListQuery { prefix, delimiter, after, limit: PAGE_ROWS, ..ListQuery::default() };
+    let limit = rights.page_rows(PAGE_ROWS);
+    let list = ListQuery { prefix, delimiter, after, limit, ..ListQuery::default() };
     let read = move |state: &dyn Source| folder_page(state, &rights, &list);
     let page = visit.api.node.meta().read(CAUGHT_UP, read).await?.ok_or_else(unavailable)?;
     Ok(pages::folder(visit, &page).respond(StatusCode::OK))

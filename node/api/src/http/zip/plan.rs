@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::api::FileAttributes;
+use protocol::limits::{KEY_BYTES_MAX, LIST_ROWS_MAX};
 use protocol::metadata::policy::{Action, Operation, Rights};
 use protocol::metadata::s3::{self, Version};
 use protocol::metadata::{
@@ -174,6 +175,10 @@ impl PageRequest {
         rights: &Rights,
     ) -> Result<Result<Page, Fault>, SourceError> {
         let (bucket, key) = (&rights.bucket().name, format!("{}{}", self.prefix, self.name));
+        // No object has such a name, and a check takes time in proportion to its length.
+        if key.len() > KEY_BYTES_MAX {
+            return Ok(Err(refusal(&self.name, MISSING)));
+        }
         let may_list = rights.allows(&Operation::listing(Action::ListBucket, &key, None));
         let (mut objects, mut next) = (Vec::new(), None);
         if is_folder(&self.name) {
@@ -183,6 +188,7 @@ impl PageRequest {
             let list = ListQuery {
                 prefix: key.clone(),
                 after: self.after.clone(),
+                limit: rights.page_rows(LIST_ROWS_MAX),
                 ..ListQuery::default()
             };
             let listing = query::list(state, bucket, &list)?;
