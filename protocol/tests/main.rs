@@ -3,6 +3,7 @@
 
 mod access;
 mod accounts;
+mod bounds;
 mod class;
 mod cluster;
 mod decoders;

@@ -25,6 +25,7 @@ use super::paired;
 use super::parsers::{self, Parsers};
 use super::permissions::{self, Permissions};
 use super::policy::{self, PolicyCost};
+use super::raft_commands::{self, RaftCommands};
 use super::repair::{self, Repair};
 use super::repair_rate::{self, RepairRate};
 use super::report::Table;
@@ -81,6 +82,8 @@ enum Bench {
     Parsers,
     /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
     Meta,
+    /// CPU time and work of each Raft command in its worst case.
+    Commands,
     /// Small-read throughput of a restricted user, compared with an unrestricted one.
     Permissions,
     /// Small S3 reads with a ten-statement bucket policy, compared with none.
@@ -184,6 +187,8 @@ struct Results {
     wan: Option<Wan>,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Metadata>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commands: Option<RaftCommands>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<Backup>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -300,6 +305,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
         show(args, out, &measured.tables())?;
         results.metadata = Some(measured);
+    }
+    if wants(Bench::Commands) {
+        let measured = raft_commands::run()?;
+        show(args, out, &[measured.table()])?;
+        results.commands = Some(measured);
     }
     if args.name.or(args.only) == Some(Bench::Idle) {
         let measured = idle::run(&scratch, args.idle).await?;

@@ -26,6 +26,7 @@ mod paired;
 mod parsers;
 mod permissions;
 mod policy;
+mod raft_commands;
 mod raw;
 mod readers;
 mod repair;

@@ -1,0 +1,166 @@
+//! Commands on users, tokens, sessions, groups, grants, pins and quotas.
+
+use protocol::limits::*;
+use protocol::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp};
+use protocol::metadata::{
+    Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
+    QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, UserName,
+};
+
+use super::inputs::*;
+use super::world::World;
+
+fn group(number: usize) -> GroupName {
+    padded(number, USER_NAME_BYTES_MAX)
+}
+
+fn add_member(group: GroupName, user: UserName) -> Op {
+    Op::Group(GroupOp::AddMember { group, user })
+}
+
+pub(super) fn users(world: &mut World) {
+    world.state = "most tokens, sessions, grants and links";
+    let name = || user(1);
+    let grant =
+        |bucket, user| Op::Access(AccessOp::Grant(Grant { bucket, user, access: Access::Write }));
+    world.measure_and_run(admin(), Op::Access(AccessOp::CreateRestrictedUser { name: name() }));
+    for number in 1..GRANTS_MAX {
+        world.run(Op::CreateBucket { name: bucket(number) });
+        world.run(grant(bucket(number), name()));
+        world.run(Op::CreateUser { name: user(number + 1), role: Role::User });
+        world.run(grant(bucket(0), user(number + 1)));
+    }
+    world.measure_and_run(owner(), grant(bucket(0), name()));
+    for _ in 0..USER_SHARES_MAX {
+        world.run_as(Actor::User(name()), world.drop_box_op());
+    }
+    for number in 0..USER_GROUPS_MAX {
+        world.run(Op::Group(GroupOp::Create { group: group(number) }));
+        world.run(add_member(group(number), name()));
+    }
+    let create_token =
+        |world: &World| Op::CreateToken { user: name(), hash: hash(world.index), label: label() };
+    let token = world.run(create_token(world));
+    for _ in 1..USER_TOKENS_MAX {
+        world.run(world.token_op(name()));
+    }
+    let mut id = 0;
+    for _ in 0..=USER_SESSIONS_MAX {
+        let open = LoginOp::OpenSession {
+            secret_hash: hash(world.index),
+            ttl_ms: LOGIN_TTL_MS_MAX,
+            client: label(),
+        };
+        id = world.measure_and_run(Actor::Bearer { user: name(), token }, Op::Login(open));
+    }
+    // A new token now removes all the expired ones.
+    world.elapsed_ms += DAY_MS;
+    let secret_hash = hash(0);
+    world.measure_and_run(
+        admin(),
+        Op::Login(LoginOp::Invite { user: name(), secret_hash, ttl_ms: DAY_MS }),
+    );
+    let credentials =
+        S3Credentials { access_key: S3AccessKey([1; 9]), secret_key: S3SecretKey::default() };
+    let hash = PasswordHash::default();
+    world.measure(
+        admin(),
+        [
+            create_token(world),
+            world.token_op(name()),
+            Op::CreateS3Key(CreateS3Key {
+                user: name(),
+                credentials,
+                label: label(),
+                ttl_ms: None,
+            }),
+            Op::RevokeToken { id: token },
+            Op::RemoveUser { name: name() },
+            Op::Access(AccessOp::SetRestricted { name: name(), restricted: false }),
+            Op::Access(AccessOp::Revoke { bucket: bucket(0), user: name() }),
+            Op::Quota(QuotaOp::Set { user: name(), bytes: Some(Some(1)), buckets: Some(Some(1)) }),
+            Op::Login(LoginOp::SetPassword { user: name(), hash, verified: None }),
+            Op::Login(LoginOp::RemovePassword { user: name() }),
+            Op::Login(LoginOp::RevokeInvitation { user: name() }),
+            Op::Login(LoginOp::AcceptInvitation { user: name(), secret_hash, hash }),
+            Op::Login(LoginOp::CloseSession { id }),
+            Op::Login(LoginOp::CloseSessions { user: name() }),
+        ],
+    );
+}
+
+pub(super) fn groups(world: &mut World) {
+    world.state = "most groups, members and grants";
+    let grant = |group, bucket| {
+        Op::Group(GroupOp::Grant(GroupGrant { bucket, group, access: Access::Write }))
+    };
+    for number in 1..GROUPS_MAX {
+        world.run(Op::Group(GroupOp::Create { group: group(number) }));
+    }
+    world.measure_and_run(admin(), Op::Group(GroupOp::Create { group: group(0) }));
+    // Filling every user's and bucket's list takes 128,000 commands, so only timed runs do. Their
+    // length changes the size of the rows and not their number.
+    let others = |limit| 1..if world.clock.is_some() { limit } else { 1 };
+    let of_user = others(USER_GROUPS_MAX);
+    let of_bucket = others(BUCKET_GROUPS_MAX);
+    for number in 1..GROUP_MEMBERS_MAX {
+        world.run(Op::CreateUser { name: user(number), role: Role::User });
+        for other in of_user.clone().chain([0]) {
+            world.run(add_member(group(other), user(number)));
+        }
+    }
+    for number in 1..GRANTS_MAX {
+        world.run(Op::CreateBucket { name: bucket(number) });
+        // A grant reads those of its group, so spreading them keeps this loop short.
+        for other in
+            of_bucket.clone().map(|other| 1 + (number + other) % (GROUPS_MAX - 1)).chain([0])
+        {
+            world.run(grant(group(other), bucket(number)));
+        }
+    }
+    world.measure_and_run(admin(), add_member(group(0), user(0)));
+    world.measure_and_run(admin(), grant(group(0), bucket(0)));
+    world.measure(
+        admin(),
+        [
+            GroupOp::RemoveMember { group: group(0), user: user(1) },
+            GroupOp::Revoke { bucket: bucket(1), group: group(0) },
+            GroupOp::Remove { group: group(0) },
+        ]
+        .map(Op::Group),
+    );
+}
+
+pub(super) fn administrators(world: &mut World) {
+    // Usage is counted only after an upgrade from below level 3.
+    *world = World { clock: world.clock, ..World::new(FeatureLevel::ACCESS_CONTROL) };
+    world.state = "most administrators and pins";
+    let pin = |world: &World| Op::Pin { root: root(), size: 1, upload: world.upload() };
+    for (number, _) in (2..).zip(3..USERS_MAX) {
+        world.run(Op::CreateUser { name: user(number), role: Role::Admin });
+    }
+    world.measure_and_run(admin(), Op::CreateUser { name: user(1), role: Role::Admin });
+    for number in 0..=PURGE_STEP {
+        world.run_as(Actor::User(user(number)), pin(world));
+    }
+    let upgrade = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members: [1].into() };
+    world.measure_and_run(admin(), Op::Control(upgrade));
+    for _ in 0..PURGE_STEP / USAGE_COUNT_STEP {
+        world.measure_and_run(admin(), Op::Quota(QuotaOp::Count));
+    }
+    world.measure(owner(), [pin(world), Op::SetPin { root: root(), public: true }]);
+    world.measure(admin(), [Op::Unpin { root: root() }]);
+
+    for number in 1..=20 {
+        for _ in 0..USER_TOKENS_MAX {
+            world.run(world.token_op(user(number)));
+        }
+    }
+    let remove = Op::RemoveUser { name: user(1) };
+    for op in [remove.clone(), Op::RevokeToken { id: 1 }] {
+        let refusal = world.attempt(Actor::User(user(2)), op).expect_err("the search is too long");
+        assert!(refusal.to_string().contains("too many tokens"), "{refusal}");
+    }
+    // The refusal's advice works.
+    world.measure(admin(), [remove]);
+}

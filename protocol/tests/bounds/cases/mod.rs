@@ -1,0 +1,32 @@
+//! The most expensive state and input that we know for each Raft command.
+//!
+//! The tests check the counts of these cases, and `testnet bench commands` also times them. Every
+//! state is built with commands, so the limits allow it.
+
+mod accounts;
+mod buckets;
+mod folders;
+pub(super) mod inputs;
+mod objects;
+mod peers;
+pub(super) mod world;
+
+use world::World;
+
+/// Each function builds one state in a new cluster and measures the commands that it makes slow.
+pub(super) const GROUPS: &[fn(&mut World)] = &[
+    objects::many_versions,
+    objects::large_versions,
+    objects::amendments,
+    objects::markers,
+    folders::deepest,
+    buckets::settings,
+    buckets::scans,
+    buckets::removal,
+    buckets::webhooks,
+    accounts::users,
+    accounts::groups,
+    accounts::administrators,
+    peers::members,
+    peers::leases,
+];

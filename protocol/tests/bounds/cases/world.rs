@@ -1,0 +1,214 @@
+//! An in-memory cluster that counts the work of a command.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::metadata::feed::apply_recording;
+use protocol::metadata::policy::RequestContext;
+use protocol::metadata::{
+    Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome, Refusal, RequestId,
+    Role, Source, SourceError, StampedCommand, apply_stamped, meter, upload_in,
+};
+use protocol::{OwnerId, WallTime};
+use serde::Serialize;
+
+use super::inputs::{DAY_MS, bucket, found, owner, user};
+
+const START: WallTime = WallTime::from_unix_millis(1_800_000_000_000);
+
+/// What one command did.
+#[derive(Debug, Serialize)]
+pub(crate) struct Work {
+    /// The variants that name the command, such as `S3.ConfigureBucket.Cors`.
+    pub(crate) command: String,
+    pub(crate) state: &'static str,
+    /// Lookups, seeks and scanned rows.
+    pub(crate) reads: usize,
+    pub(crate) read_bytes: usize,
+    pub(crate) decoded_bytes: usize,
+    pub(crate) writes: usize,
+    pub(crate) written_bytes: usize,
+    pub(crate) pattern_steps: usize,
+    pub(crate) cpu_ms: f64,
+}
+
+#[derive(Default)]
+pub(crate) struct World {
+    pub(crate) rows: BTreeMap<Bytes, Bytes>,
+    /// The log index of the last command.
+    pub(crate) index: u64,
+    pub(crate) elapsed_ms: u64,
+    /// The upload session of the first member.
+    pub(crate) session: u64,
+    /// The request that the following commands carry.
+    pub(crate) client: Option<RequestContext>,
+    /// Reads the thread's CPU time. Tests have no clock.
+    pub(crate) clock: Option<fn() -> Duration>,
+    /// Describes the state in the following measurements.
+    pub(crate) state: &'static str,
+    pub(crate) measured: Vec<Work>,
+}
+
+impl World {
+    /// Returns a cluster in which [`owner`] has one bucket.
+    pub(crate) fn new(level: FeatureLevel) -> Self {
+        let mut world = Self::default();
+        world.run(found());
+        world.run(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+        world.session = world.run(Op::OpenSession { raft_id: 1, ttl_ms: DAY_MS });
+        world.run(Op::CreateUser { name: user(0), role: Role::User });
+        world.run_as(owner(), Op::CreateBucket { name: bucket(0) });
+        world
+    }
+
+    pub(crate) fn now(&self) -> WallTime {
+        START.after_millis(self.elapsed_ms)
+    }
+
+    /// Returns an upload that no earlier command has used.
+    pub(crate) fn upload(&self) -> OwnerId {
+        upload_in(self.session, self.index)
+    }
+
+    fn next_entry(&self, actor: Actor, op: Op) -> StampedCommand {
+        let request = RequestId(u128::from(self.index).to_be_bytes());
+        let reading = Some(ClockReading { leader: 1, term: 1, millis: self.elapsed_ms });
+        StampedCommand {
+            command: Command { request, at: self.now(), actor, op },
+            reading,
+            client: self.client.clone(),
+        }
+    }
+
+    pub(crate) fn apply(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
+        let entry = self.next_entry(actor, op);
+        self.index += 1;
+        let mut draft = Draft::new(&self.rows);
+        let result = apply_stamped(&mut draft, self.index, &entry).expect("the state is intact");
+        for (key, value) in draft.into_changes() {
+            match value {
+                Some(value) => self.rows.insert(key, value),
+                None => self.rows.remove(&key),
+            };
+        }
+        result
+    }
+
+    /// Applies a command that must succeed, and returns its log index.
+    #[track_caller]
+    pub(crate) fn run_as(&mut self, actor: Actor, op: Op) -> u64 {
+        self.apply(actor, op).expect("the command is accepted");
+        self.index
+    }
+
+    #[track_caller]
+    pub(crate) fn run(&mut self, op: Op) -> u64 {
+        self.run_as(Actor::System, op)
+    }
+
+    /// Decodes and applies a command as a peer does, records its work and discards its changes.
+    #[track_caller]
+    pub(crate) fn attempt(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
+        let command = name_of(&op);
+        let encoded = self.next_entry(actor, op).encode().expect("the command fits in an entry");
+        let source = CountingSource { rows: &self.rows, reads: Cell::new(0), bytes: Cell::new(0) };
+        let cpu_time = || self.clock.map_or(Duration::ZERO, |clock| clock());
+        meter::take_decoded_bytes();
+        meter::take_pattern_steps();
+
+        let started = cpu_time();
+        let entry = StampedCommand::decode(&encoded).expect("the entry is valid");
+        let mut draft = Draft::new(&source);
+        let result = apply_recording(&mut draft, self.index + 1, &entry, &mut Vec::new());
+        let changes = draft.into_changes();
+        let cpu_ms = (cpu_time() - started).as_secs_f64() * 1000.0;
+
+        let sizes =
+            changes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        self.measured.push(Work {
+            command,
+            state: self.state,
+            reads: source.reads.get(),
+            read_bytes: source.bytes.get(),
+            decoded_bytes: meter::take_decoded_bytes(),
+            writes: changes.len(),
+            written_bytes: sizes.sum(),
+            pattern_steps: meter::take_pattern_steps(),
+            cpu_ms,
+        });
+        result.expect("the state is intact")
+    }
+
+    /// Like [`Self::attempt`], for commands that must succeed. A refusal would skip the work.
+    #[track_caller]
+    pub(crate) fn measure(&mut self, actor: Actor, ops: impl IntoIterator<Item = Op>) {
+        for op in ops {
+            let result = self.attempt(actor.clone(), op);
+            assert!(result.is_ok(), "{:?}: {result:?}", self.measured.last());
+        }
+    }
+
+    /// Measures a command and then applies it. Returns its log index.
+    #[track_caller]
+    pub(crate) fn measure_and_run(&mut self, actor: Actor, op: Op) -> u64 {
+        self.measure(actor.clone(), [op.clone()]);
+        self.run_as(actor, op)
+    }
+}
+
+/// Joins the names of a command's nested variants, including that of its `change` or `setting`.
+fn name_of(op: &Op) -> String {
+    let json = serde_json::to_value(op).expect("a command is plain data");
+    let mut names = Vec::new();
+    let mut value = &json;
+    loop {
+        value = value.get("change").or(value.get("setting")).unwrap_or(value);
+        let first = value.as_object().and_then(|fields| fields.iter().next());
+        match first.filter(|(name, _)| name.starts_with(char::is_uppercase)) {
+            Some((name, inner)) => {
+                names.push(name.as_str());
+                value = inner;
+            }
+            None => {
+                names.extend(value.as_str());
+                names.truncate(3);
+                return names.join(".");
+            }
+        }
+    }
+}
+
+struct CountingSource<'a> {
+    rows: &'a dyn Source,
+    reads: Cell<usize>,
+    bytes: Cell<usize>,
+}
+
+impl CountingSource<'_> {
+    fn count(&self, bytes: usize) {
+        self.reads.set(self.reads.get() + 1);
+        self.bytes.set(self.bytes.get() + bytes);
+    }
+}
+
+impl Source for CountingSource<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
+        let value = self.rows.get(key)?;
+        self.count(value.as_ref().map_or(0, Bytes::len));
+        Ok(value)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, SourceError> {
+        let rows = self.rows.scan(from, until, limit)?;
+        self.count(0);
+        rows.iter().for_each(|(key, value)| self.count(key.len() + value.len()));
+        Ok(rows)
+    }
+}

@@ -1,0 +1,61 @@
+//! Tests that every Raft command has a worst case, and that its work stays within fixed counts.
+
+mod cases;
+mod steps;
+
+use std::collections::BTreeSet;
+
+use cases::world::{Work, World};
+use protocol::metadata::s3::{BucketChange, VersionChange};
+use protocol::metadata::{BucketSetting, FeatureLevel, Op};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// Returns the variants of the enum that `T` expects where `probe` has a string, if it expects one.
+/// Most of these enums are not exhaustive, so a `match` could not find a new variant.
+fn variants<T: DeserializeOwned>(probe: Value) -> Vec<String> {
+    let error = serde_json::from_value::<T>(probe).err().unwrap().to_string();
+    let expected = error.strip_prefix("unknown variant `?`").unwrap_or_default();
+    expected.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
+fn all_commands() -> BTreeSet<String> {
+    let mut commands = BTreeSet::new();
+    let mut add = |parent: &str, children: Vec<String>| {
+        commands.remove(parent);
+        commands.extend(children.is_empty().then(|| parent.to_owned()));
+        commands.extend(children.iter().map(|child| format!("{parent}.{child}")));
+    };
+    for name in variants::<Op>(json!("?")) {
+        add(&name, variants::<Op>(json!({ &name: "?" })));
+    }
+    add("S3.ConfigureBucket", variants::<BucketChange>(json!("?")));
+    add("S3.SetVersion", variants::<VersionChange>(json!("?")));
+    add("Setting.Bucket", variants::<BucketSetting>(json!("?")));
+    commands
+}
+
+fn is_bounded(work: &Work) -> bool {
+    work.reads <= 40_000
+        && work.read_bytes <= 64 << 20
+        && work.decoded_bytes <= 16 << 20
+        && work.writes <= 20_000
+        && work.written_bytes <= 16 << 20
+        && work.pattern_steps <= 24_000_000
+}
+
+#[test]
+fn every_command_has_a_worst_case_within_the_bounds() {
+    let mut measured = Vec::new();
+    for group in cases::GROUPS {
+        let mut world = World::new(FeatureLevel::LATEST);
+        group(&mut world);
+
+        measured.append(&mut world.measured);
+    }
+    let covered: BTreeSet<String> = measured.iter().map(|work| work.command.clone()).collect();
+    let missing = &all_commands() ^ &covered;
+    assert!(missing.is_empty(), "add a worst case to tests/bounds/cases for {missing:?}");
+    measured.retain(|work| !is_bounded(work));
+    assert!(measured.is_empty(), "these commands do too much work: {measured:#?}");
+}
