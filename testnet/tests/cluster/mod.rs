@@ -24,4 +24,5 @@ mod returning_peer;
 mod slow_disk;
 mod small_writes;
 mod storage;
+mod stuck_disk;
 mod wan;

@@ -22,12 +22,14 @@ pub(super) async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// `GET /readyz`: this peer is a member, uses the committed topology and has recently reached a
-/// quorum. It waits for no other peer.
+/// `GET /readyz`: this peer is a member, uses the committed topology, can write its metadata and
+/// has recently reached a quorum. It waits for no other peer.
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, Failure> {
     if api.is_stopping() {
         return Err(Failure(Fault::new(Kind::Unavailable, "this peer is shutting down")));
     }
+    // Before the read below, which could wait for the same disk.
+    api.node.meta().check_disk_progress()?;
     let own = api.node.meta().raft_id().0;
     let read = move |state: &dyn Source| {
         let is_member = query::member(state, own)?.is_some();

@@ -37,6 +37,10 @@ async fn is_metadata_disk_full(node: &Node<RealEnv>) -> bool {
 
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
 async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
+    // A peer with a stuck disk loses contact with healthy voters, and must not suggest recovery.
+    if let Err(stuck) = node.meta().check_disk_progress() {
+        return Some(format!("{}; free space on it or check the device", stuck.detail));
+    }
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
     let reason = api::quorum_error(&cluster.peers, node.meta().check_quorum_contact().is_ok())?;
     Some(with_remedy(&reason, node.env().wall()))

@@ -13,6 +13,7 @@ use protocol::{Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
+use super::stall::StallTimer;
 use super::types::Types;
 use crate::env::{Batch, Change, Disk, DiskError, Durability, Env};
 
@@ -103,16 +104,22 @@ pub(super) struct Flusher {
     jobs: mpsc::Sender<Job>,
     hint: Arc<Mutex<Option<Change>>>,
     failure: Failure,
+    stall_timer: StallTimer,
 }
 
 impl Flusher {
     /// Starts the task, which ends when the last handle is dropped.
     pub(super) fn start<E: Env>(env: &E, failure: Failure) -> Self {
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
-        let flusher = Self { jobs, hint: Arc::default(), failure: failure.clone() };
+        let stall_timer = StallTimer::default();
+        let flusher = Self { jobs, hint: Arc::default(), failure: failure.clone(), stall_timer };
         let hint = Arc::clone(&flusher.hint);
-        env.spawn("meta.log", run(env.clone(), queue, hint, failure));
+        env.spawn("meta.log", run(env.clone(), queue, hint, failure, flusher.stall_timer.clone()));
         flusher
+    }
+
+    pub(super) fn stall_timer(&self) -> &StallTimer {
+        &self.stall_timer
     }
 
     /// Queues a write. Writes reach the disk in the order of these calls.
@@ -136,6 +143,7 @@ async fn run<E: Env>(
     mut queue: mpsc::Receiver<Job>,
     hint: Arc<Mutex<Option<Change>>>,
     failure: Failure,
+    stall_timer: StallTimer,
 ) {
     while let Some(first) = queue.recv().await {
         let mut bytes = first.bytes();
@@ -152,7 +160,7 @@ async fn run<E: Env>(
         }
         batch.changes.extend(hint.lock().unwrap_or_else(PoisonError::into_inner).take());
         let durability = if synced { Durability::Synced } else { Durability::Buffered };
-        let outcome = write_retrying_if_full(&env, batch, durability).await;
+        let outcome = stall_timer.time(&env, write_retrying_if_full(&env, batch, durability)).await;
         if let Err(error) = &outcome
             && !matches!(error, DiskError::Closed)
         {

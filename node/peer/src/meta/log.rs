@@ -23,6 +23,7 @@ use tokio::sync::oneshot;
 
 use super::convert::{self, entry_bytes, invalid_data};
 use super::flusher::{Completion, Flusher, Job};
+use super::stall::StallTimer;
 use super::types::{Entry, LogId, Types, Vote};
 use crate::env::{Change, Database, Disk, DiskError, Env, Map};
 
@@ -233,6 +234,10 @@ impl<E: Env> Log<E> {
     fn lock(&self) -> MutexGuard<'_, State> {
         // A panic under this lock stops the peer, so poisoning can be ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn stall_timer(&self) -> &StallTimer {
+        self.flusher.stall_timer()
     }
 
     /// Returns whether this peer has never voted or stored an entry.

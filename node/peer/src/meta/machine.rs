@@ -32,6 +32,7 @@ use super::row_cache::RowCache;
 use super::settings::Observer;
 use super::snapshot::{Contents, copy_view};
 use super::source::{Generation, end_of, key_in, read_progress};
+use super::stall::StallTimer;
 use super::types::{Applied, Entry, LeaderId, LogId, Payload, RaftNode, StoredMembership, Types};
 use super::watch::{FairReceiver, FairSender, channel};
 use crate::env::{Batch, Database, Disk, DiskError, Durability, Env, Map, MapReader};
@@ -52,6 +53,7 @@ pub(super) struct MachineView {
     publisher: EffectPublisher,
     feed: ChangeFeed,
     rows: Arc<RowCache>,
+    stall_timer: StallTimer,
 }
 
 impl MachineView {
@@ -79,6 +81,10 @@ impl MachineView {
 
     pub(super) fn rows(&self) -> &Arc<RowCache> {
         &self.rows
+    }
+
+    pub(super) fn stall_timer(&self) -> &StallTimer {
+        &self.stall_timer
     }
 
     pub(super) fn feed(&self) -> &ChangeFeed {
@@ -146,6 +152,7 @@ impl<E: Env> Machine<E> {
             publisher: EffectPublisher::default(),
             feed: ChangeFeed::new(count),
             rows: Arc::new(RowCache::new()),
+            stall_timer: StallTimer::default(),
         };
         Ok(Self {
             env: env.clone(),
@@ -193,10 +200,12 @@ impl<E: Env> Machine<E> {
         let step = loop {
             let (entries, encoded) = (Arc::clone(&entries), encoded.clone());
             let rows = Arc::clone(&self.view.rows);
+            // A long batch makes progress with each entry, but a retry on a full disk makes none.
+            let timer = (tries == 0).then(|| self.view.stall_timer.clone());
             let change = move |reader: &dyn MapReader| {
                 let disk = Generation::new(reader, generation);
                 // This task is the only writer, so the snapshot is current.
-                Ok(match apply_all(&rows.over(&disk, rows.epoch()), &entries) {
+                Ok(match apply_all(&rows.over(&disk, rows.epoch()), &entries, timer.as_ref()) {
                     Ok(step) => {
                         rows.begin_write(&step.changes);
                         (batch_of(generation, &step.changes, encoded.clone()), Ok(step))
@@ -292,7 +301,11 @@ pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> B
 }
 
 /// Applies entries to an in-memory draft on top of `source`.
-fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
+fn apply_all(
+    source: &dyn Source,
+    entries: &[Entry],
+    timer: Option<&StallTimer>,
+) -> Result<Step, String> {
     let mut draft = Draft::new(source);
     let mut results = Vec::with_capacity(entries.len());
     let (mut effects, mut records) = (Vec::new(), Vec::new());
@@ -311,6 +324,9 @@ fn apply_all(source: &dyn Source, entries: &[Entry]) -> Result<Step, String> {
             }
         };
         results.push(Applied(result));
+        if let Some(timer) = timer {
+            timer.note_progress();
+        }
     }
     Ok(Step { changes: draft.into_changes(), results, effects, records })
 }
@@ -340,7 +356,8 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
             if batch.is_empty() {
                 return Ok(());
             }
-            if let Err(reason) = self.step(batch, responders).await {
+            let step = self.step(batch, responders);
+            if let Err(reason) = self.view.stall_timer.time(&self.env, step).await {
                 self.failure.set(reason.clone());
                 return Err(io::Error::other(reason));
             }
@@ -378,7 +395,7 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
                     return Err(DiskError::Failed { detail });
                 }
             };
-            self.install_generation(meta, generation).await
+            self.view.stall_timer.time(&self.env, self.install_generation(meta, generation)).await
         };
         installed.await.map_err(|error| {
             self.failure.set(format!("cannot install snapshot: {error}"));

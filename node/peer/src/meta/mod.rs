@@ -47,6 +47,7 @@ mod settings;
 mod snapshot;
 mod source;
 mod stale;
+mod stall;
 mod state_id;
 mod status;
 mod timeouts;

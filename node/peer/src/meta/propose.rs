@@ -110,12 +110,13 @@ impl<E: Env> Meta<E> {
             if is_in_doubt {
                 self.metrics().proposals_in_doubt.inc();
             }
-            let detail = if is_in_doubt {
-                "timed out waiting for the leader: the outcome is unknown"
+            let (cause, outcome) = if is_in_doubt {
+                ("timed out waiting for the leader", "the outcome is unknown")
             } else {
-                "no leader was found before the timeout: nothing was changed"
+                ("no leader was found before the timeout", "nothing was changed")
             };
-            Fault::new(Kind::Unavailable, detail)
+            let cause = self.stuck_disk_reason().unwrap_or(cause);
+            Fault::new(Kind::Unavailable, format!("{cause}: {outcome}"))
         };
         let room = tokio::select! {
             biased; // a permit beats a deadline that has just passed
@@ -193,6 +194,10 @@ impl<E: Env> Meta<E> {
     }
 
     async fn attempt_here(&self, command: &Bytes) -> Attempt {
+        // More entries would fill the log's write queue, which blocks openraft and so all reads.
+        if self.is_disk_stuck() {
+            return Attempt::NotLeader(None);
+        }
         let stamped = StampedCommand::decode(command).and_then(|mut entry| {
             (entry.command.at, entry.reading) = (self.env().wall(), self.clock_reading());
             Ok((entry.encode()?, commit_notice::may_delay(&entry.command.op)))

@@ -111,9 +111,10 @@ impl<E: Env> Meta<E> {
         let end = self.env().now().after(self.timeouts().scale(READ_TIMEOUT));
         tokio::select! {
             biased; // a result beats a deadline that has just passed
+            () = self.until_stalled_alone(), if freshness == Freshness::Latest => Ok(()),
             caught_up = self.catch_up(freshness) => caught_up,
             reason = self.failure().wait() => Err(failed(reason.detail)),
-            () = self.env().sleep_until(end) => Err(leader_timeout()),
+            () = self.env().sleep_until(end) => Err(self.read_timeout()),
         }
     }
 
@@ -212,6 +213,8 @@ impl<E: Env> Meta<E> {
                 biased; // prefer a response
                 response = self.request_read_index(leader, end) => response,
                 () = self.successor_of(leader) => RaftResponse::NotLeader(None),
+                // openraft does not respond while it waits for the disk to store a vote.
+                () = self.env().sleep_until(end) => RaftResponse::NotLeader(None),
             };
             match response {
                 RaftResponse::ReadIndex(index) => return Ok(index),
@@ -232,7 +235,7 @@ impl<E: Env> Meta<E> {
                 | RaftResponse::Outdated(_) => {}
             }
             if self.env().now() >= end {
-                return Err(leader_timeout());
+                return Err(self.read_timeout());
             }
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);
@@ -313,11 +316,12 @@ impl<E: Env> Meta<E> {
             Err(_) => RaftResponse::NotLeader(None),
         }
     }
-}
 
-fn leader_timeout() -> Fault {
-    let detail = "timed out waiting for the leader; check the quorum with `shoal cluster status`";
-    Fault::new(Kind::Unavailable, detail)
+    fn read_timeout(&self) -> Fault {
+        let detail =
+            "timed out waiting for the leader; check the quorum with `shoal cluster status`";
+        Fault::new(Kind::Unavailable, self.stuck_disk_reason().unwrap_or(detail))
+    }
 }
 
 const _: fn() = || {

@@ -152,7 +152,7 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         world.spawn(locks::run_client(group.clone(), number, grants.clone(), prng.fork(), until));
     }
     *lock(&group.is_fault_phase) = true;
-    let faults = nemesis::run(group.clone(), prng.fork(), until).await;
+    let faults = nemesis::run(group.clone(), prng.fork(), until, seed.is_multiple_of(3)).await;
     *lock(&group.is_fault_phase) = false;
     final_checks::run(&group, prng).await;
 

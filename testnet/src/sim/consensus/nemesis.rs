@@ -1,5 +1,5 @@
-//! Injects faults into a Raft group: crashes, partitions, lossy links, slow disks, clock jumps and
-//! membership changes.
+//! Injects faults into a Raft group: crashes, partitions, lossy links, slow or full disks, clock
+//! jumps and membership changes.
 //!
 //! At most one disk is lost, so a quorum always survives.
 
@@ -16,6 +16,9 @@ use crate::sim::{CrashKind, DiskProfile, LinkProfile};
 /// The largest clock jump.
 const CLOCK_JUMP_MILLIS_MAX: u64 = 600_000;
 
+/// How long a disk stays full: long enough for a leader to notice and be replaced.
+const FULL_DISK_TIME: Duration = Duration::from_secs(8);
+
 /// The most membership changes in one run.
 const CHURN_MAX: u64 = 4;
 
@@ -30,6 +33,8 @@ enum Undo {
 struct Nemesis {
     group: Group,
     prng: Prng,
+    /// Whether disks fill up instead of slowing down.
+    fills_disks: bool,
     scheduled: BTreeMap<(u64, u64), Undo>,
     sequence: u64,
     membership_changes: u64,
@@ -38,10 +43,11 @@ struct Nemesis {
 }
 
 /// Injects faults until `until`, in virtual nanoseconds. Returns their number.
-pub(super) async fn run(group: Group, prng: Prng, until: u64) -> u64 {
+pub(super) async fn run(group: Group, prng: Prng, until: u64, fills_disks: bool) -> u64 {
     let mut nemesis = Nemesis {
         group,
         prng,
+        fills_disks,
         scheduled: BTreeMap::new(),
         sequence: 0,
         membership_changes: 0,
@@ -136,6 +142,7 @@ impl Nemesis {
             }
             9 => self.split(),
             10 => self.randomize_links(),
+            11 if self.fills_disks => self.fill_disk(host),
             11 => {
                 let slowness = 5 + u32::try_from(self.prng.below(40)).unwrap_or(0);
                 let profile = DiskProfile { slowness, ..DiskProfile::default() };
@@ -149,6 +156,20 @@ impl Nemesis {
             }
             _ => self.churn(&host),
         }
+    }
+
+    /// Fills the disk of a running peer for a while, even beyond the end of the fault phase.
+    fn fill_disk(&self, host: Arc<Host>) {
+        let capacity_bytes = host.machine.device().space().total_bytes;
+        if capacity_bytes == 0 || host.meta().is_none() {
+            return;
+        }
+        host.machine.device().set_capacity(0);
+        let world = self.group.world.clone();
+        self.group.world.spawn(async move {
+            world.clock().sleep(FULL_DISK_TIME).await;
+            host.machine.device().set_capacity(capacity_bytes);
+        });
     }
 
     fn cut(&mut self, from: usize, to: usize, within: Duration) {
