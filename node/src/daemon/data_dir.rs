@@ -62,6 +62,7 @@ impl DataDir {
             .with_context(|| format!("cannot open the lock file in {}", path.display()))?;
         match lock_with_retries(&lock) {
             Ok(()) => {
+                super::startup_reserve::release_if_needed(path);
                 // The previous process may have renamed a file into place without syncing that.
                 let synced = File::open(path).and_then(|directory| directory.sync_all());
                 synced.with_context(|| format!("cannot sync {}", path.display()))?;

@@ -23,6 +23,7 @@ pub(crate) mod restart;
 pub(crate) mod rotate_key;
 pub(crate) mod run;
 pub(crate) mod snapshots;
+mod startup_reserve;
 
 use std::io::{self, Write};
 

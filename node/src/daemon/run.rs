@@ -207,6 +207,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     tokio::spawn(format::follow(node.clone(), settings.data_dir.clone(), config.compress));
     tokio::spawn(node.meta().clone().declare_encryption());
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
+    tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone()));
     if config.reset_admin_token {
         admin_token::reset(&node, data_dir.path()).await;
     }

@@ -176,7 +176,8 @@ impl RealDisk {
                 |error| health.write_error(&format!("create {}", dir.display()), &error),
             )?;
         }
-        let resources = Resources::new(options);
+        let mut resources = Resources::new(options);
+        resources.device_bytes = space_at(dir, &health)?.total_bytes;
         let metadata = Index::open(Database::Metadata, &metadata_dir, &resources, health.clone())?;
         let blocks = Index::open(Database::Blocks, &index_dir, &resources, health.clone())?;
         let mut threads = Vec::new();

@@ -58,6 +58,8 @@ pub(super) struct Resources {
     pub(super) cache: Cache,
     pub(super) table_files: usize,
     pub(super) values: ValueCipher,
+    /// The size of the databases' file system.
+    pub(super) device_bytes: u64,
     write_buffer_bytes: usize,
 }
 
@@ -67,6 +69,7 @@ impl Resources {
             cache: Cache::new_lru_cache(options.memory.database_cache_bytes),
             table_files: options.table_files,
             values: ValueCipher::new(options.cipher.clone()),
+            device_bytes: u64::MAX,
             write_buffer_bytes: options.memory.write_buffer_bytes,
         }
     }

@@ -16,7 +16,7 @@ use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
 use super::options::Resources;
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
-use super::tuning::{index_options, map_options};
+use super::tuning::{for_file_system, index_options, map_options};
 use crate::env::{Database, Map};
 
 /// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's
@@ -96,7 +96,7 @@ pub(super) fn open(
         truncate(dir, &tail)?;
     }
     let open = |verifies_wals| {
-        let mut options = index_options(database, resources);
+        let mut options = for_file_system(index_options(database, resources), dir)?;
         options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
         options.set_track_and_verify_wals_in_manifest(verifies_wals);
         DB::open_cf_descriptors(&options, dir, families(database, resources))

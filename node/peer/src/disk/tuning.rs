@@ -1,5 +1,7 @@
 //! The RocksDB settings of the two databases and their column families.
 
+use std::path::Path;
+
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, ChecksumType, DBCompressionType, LogLevel, Options,
 };
@@ -19,6 +21,21 @@ const INDEX_RESTART_INTERVAL: i32 = 4;
 /// Open tables are limited per shard. With the default of 64 shards, some would overflow long before
 /// the total limit is reached, and reads would keep reopening their tables.
 const TABLE_CACHE_SHARD_BITS: i32 = 2;
+
+/// `BTRFS_SUPER_MAGIC`, the file system type that `statfs` reports.
+const BTRFS_TYPE: u32 = 0x9123_683E;
+
+/// Turns off preallocation if `dir` is on btrfs. That file system keeps a whole extent while any
+/// part of it is in use, so every small file would hold on to megabytes.
+pub(super) fn for_file_system(mut options: Options, dir: &Path) -> Result<Options, rocksdb::Error> {
+    // The width and sign of `f_type` depend on the platform.
+    let file_system = rustix::fs::statfs(dir).map(|it| i128::from(it.f_type) & 0xFFFF_FFFF);
+    if file_system == Ok(BTRFS_TYPE.into()) {
+        // The binding has no setter for this option.
+        return options.get_options_from_string("allow_fallocate=false");
+    }
+    Ok(options)
+}
 
 /// Returns the database options, except for the WAL recovery mode.
 pub(super) fn index_options(database: Database, resources: &Resources) -> Options {
@@ -40,6 +57,13 @@ pub(super) fn index_options(database: Database, resources: &Resources) -> Option
     options.set_max_log_file_size(4 << 20);
     options.set_keep_log_file_num(2);
     options
+}
+
+/// Returns the size limit of a table or write buffer on a small device. A compaction writes about a
+/// dozen tables before it frees any, and they must fit in the store's reserve, which is 1% of the
+/// device and at least 32 MiB.
+fn table_bytes_max(device_bytes: u64) -> usize {
+    usize::try_from(device_bytes / 100 / 24).unwrap_or(usize::MAX).max(1 << 20)
 }
 
 /// Returns the options of one column family.
@@ -64,9 +88,11 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_max_write_buffer_number(2);
-    options.set_target_file_size_base(16 << 20);
+    let table_bytes_max = table_bytes_max(resources.device_bytes);
+    options.set_target_file_size_base(table_bytes_max.min(16 << 20) as u64);
     let buffer_bytes =
         resources.write_buffer_bytes(Database::Blocks) / if is_small { 2 } else { 4 };
+    let buffer_bytes = buffer_bytes.min(table_bytes_max);
     options.set_write_buffer_size(buffer_bytes);
     // Every four flushes are merged into the whole base level, so it should be about their size
     // instead of the default 256 MiB. The other maps are compressed, and often flush early.

@@ -55,7 +55,9 @@ impl StoreSettings {
     }
 
     /// Returns the reserve for a device, in bytes.
-    pub(super) fn reserve_on(&self, device: Space) -> u64 {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reserve_on(&self, device: Space) -> u64 {
         self.reserve_bytes.unwrap_or_else(|| (device.total_bytes / 100).clamp(32 << 20, 1 << 30))
     }
 }
