@@ -33,6 +33,7 @@ use super::scratch::Scratch;
 use super::search::{self, Searches};
 use super::slow::{self, Slow};
 use super::spread::{self, Spread};
+use super::stuck_disk::{self, StuckDisk};
 use super::survival::{self, Survival};
 use super::sync_watch::{self, SyncWatch};
 use super::throughput::{self, Throughput};
@@ -60,6 +61,8 @@ enum Bench {
     Moves,
     /// Read latency and extra requests with one slow replica.
     Slow,
+    /// Time until writes resume after the leader's disk fills up or freezes. Needs root, and runs only when named.
+    StuckDisk,
     /// Upload and download speed over a 100 ms link, compared with plain TCP.
     Wan,
     /// Block cache hit rates, compared with other policies and the optimum.
@@ -157,10 +160,12 @@ impl BenchArgs {
     }
 }
 
-/// Returns whether a selected benchmark needs virtual links, and so a private network namespace.
+/// Returns whether a selected benchmark needs virtual links or mounts, and so private namespaces.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
-    args.wants(Bench::Slow) || args.wants(Bench::Wan) || args.wants(Bench::Catalogs)
+    [Bench::Slow, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
+        .into_iter()
+        .any(|bench| args.wants(bench))
 }
 
 /// The `--json` output.
@@ -183,6 +188,8 @@ struct Results {
     moves: Option<Moves>,
     #[serde(skip_serializing_if = "Option::is_none")]
     slow: Option<Slow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stuck_disk: Option<StuckDisk>,
     #[serde(skip_serializing_if = "Option::is_none")]
     wan: Option<Wan>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -295,6 +302,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = slow::run(&scratch, args.size.unwrap_or(slow::SIZE_DEFAULT)).await?;
         show(args, out, &measured.tables())?;
         results.slow = Some(measured);
+    }
+    if args.name.or(args.only) == Some(Bench::StuckDisk) {
+        let measured = Box::pin(stuck_disk::run(&scratch)).await?;
+        show(args, out, &[measured.table()])?;
+        results.stuck_disk = Some(measured);
     }
     if wants(Bench::Wan) && !is_left_out {
         let measured = wan::run(&scratch, args.size.unwrap_or(wan::SIZE_DEFAULT)).await?;
@@ -421,6 +433,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.spread.is_none_or(|spread| spread.holds())
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
+        && results.stuck_disk.is_none_or(|stuck_disk| stuck_disk.holds())
         && results.wan.is_none_or(|wan| wan.holds())
         && results.mirror.is_none_or(|mirror| mirror.holds())
         && results.watch.is_none_or(|watch| watch.holds())

@@ -38,6 +38,7 @@ pub(crate) mod scratch;
 mod search;
 mod slow;
 mod spread;
+mod stuck_disk;
 mod survival;
 mod sync_watch;
 mod throughput;

@@ -41,7 +41,7 @@ mod paused;
 mod permissions;
 mod privacy;
 mod publishing;
-mod real_disks;
+pub(crate) mod real_disks;
 mod rebuild;
 mod reindex;
 mod requests;

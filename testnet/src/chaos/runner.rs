@@ -328,6 +328,21 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::disks::run(ctx).boxed_local(),
     },
     Scenario {
+        name: "stuck-leader",
+        shows: "another peer takes over when the leader's disk fills up or freezes, and nothing is lost",
+        run: |ctx| super::real_disks::stuck_leader::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "stuck-single",
+        shows: "a single peer serves reads from a frozen or full disk, and starts on a full one",
+        run: |ctx| super::real_disks::full_disk::filled_by_others(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "self-filled",
+        shows: "a peer that filled its disk with small objects can delete, and starts after a power cut",
+        run: |ctx| super::real_disks::full_disk::filled_by_peer(ctx).boxed_local(),
+    },
+    Scenario {
         name: "disk-controls",
         shows: "an emulated power cut loses unsynced data, and a full thin pool fails syncs",
         run: |ctx| super::real_disks::controls::run(ctx).boxed_local(),

@@ -6,9 +6,11 @@
 pub(super) mod controls;
 mod disk;
 pub(super) mod failed_syncs;
+pub(super) mod full_disk;
 pub(super) mod mounts;
 mod peer;
 mod pool;
 pub(super) mod power_cuts;
 pub(super) mod setup_cuts;
 mod shim;
+pub(crate) mod stuck_leader;
