@@ -90,7 +90,10 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let Some(rights) = self.rights(bucket)? else { return Ok(()) };
         // The rules have not been validated yet, so a prefix can be longer than any key.
-        let checks = rules.iter().map(|rule| rule.prefix.len().div_ceil(KEY_BYTES_MAX).max(1));
+        let checks = rules.iter().map(|rule| {
+            let spellings = 1 + usize::from(rule.decoded().is_some());
+            spellings * rule.prefix.len().div_ceil(KEY_BYTES_MAX).max(1)
+        });
         let limit = COMMAND_COST_MAX / rights.check_cost();
         if checks.sum::<usize>() <= limit || !self.is_bounded()? {
             return Ok(());
