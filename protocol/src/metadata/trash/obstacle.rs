@@ -28,9 +28,13 @@ pub(in crate::metadata) fn obstacle_to_version(
         let changes = rows::changes_of(bucket, other).end();
         let since = rows::change(bucket, other, current.modified, current.version + 1);
         let has_returned = !table::rows(source, &changes, Some(&since), 1)?.is_empty();
-        Ok(has_returned
-            && ((old.version..marker.version).contains(&current.version)
-                || existed_at(source, bucket, other, current, old.modified)?))
+        let was_live_at_later_write = if old.version < current.version {
+            current.version < marker.version
+                && existed_at(source, bucket, key, &old, current.modified)?
+        } else {
+            existed_at(source, bucket, other, current, old.modified)?
+        };
+        Ok(has_returned && was_live_at_later_write)
     })
 }
 
