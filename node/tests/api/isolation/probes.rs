@@ -61,6 +61,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         | "wait_ms"
         | "If-Modified-Since"
         | "If-Unmodified-Since"
+        | "X-OC-Mtime"
         | "X-Shoal-Request" => vec![],
         _ => panic!("add values for the parameter {name:?} of {route} to this test"),
     }
