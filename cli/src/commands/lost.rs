@@ -1,6 +1,7 @@
 //! `shoal fsck --delete-lost`: removes the versions and pins whose data is lost.
 //!
 //! `shoal rm` is not enough for that, because a trash period or versioning keeps the lost version.
+#![expect(clippy::disallowed_methods, reason = "the client runs outside Env")]
 
 use protocol::api::{FsckProblem, FsckState, Object};
 use protocol::{Fault, Kind};

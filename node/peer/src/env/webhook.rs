@@ -120,6 +120,9 @@ impl WebhookClient for HttpWebhooks {
 }
 
 /// Checks what only the HTTP and TLS libraries can: that they accept a URL and a CA certificate.
+///
+/// # Errors
+/// The reason why the URL or the certificate is unusable.
 pub fn check_webhook(url: Option<&str>, ca_cert: Option<&str>) -> Result<(), String> {
     url.map(Url::parse)
         .transpose()

@@ -85,6 +85,9 @@ impl<E: Env> Meta<E> {
     }
 
     /// Waits until the local state has the given freshness.
+    ///
+    /// # Errors
+    /// No leader responds in time, or the local state does not catch up.
     pub async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
         if freshness != Freshness::Local {
             // Boxed, because most reads are local and their futures are moved several times.

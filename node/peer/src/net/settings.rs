@@ -43,6 +43,9 @@ pub struct NetOptions {
 }
 
 /// Checks that other peers could dial `text`, and otherwise returns the reason.
+///
+/// # Errors
+/// The address is malformed or cannot be dialled.
 pub fn check_announced(text: &str) -> Result<(), String> {
     let address: libp2p::Multiaddr =
         text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;

@@ -315,6 +315,10 @@ impl<E: Env> Node<E> {
         objects::begin_upload(self.objects(), actor).await
     }
 
+    /// Opens an upload with a lease of `ttl`.
+    ///
+    /// # Errors
+    /// The cluster refuses the upload or has no quorum.
     pub async fn begin_upload_with_ttl(
         &self,
         actor: Actor,

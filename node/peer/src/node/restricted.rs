@@ -14,6 +14,9 @@ use crate::search::{Scope, Searched};
 
 impl<E: Env> Node<E> {
     /// Like [`Self::search`]. With `visible`, other local objects affect neither hits nor scores.
+    ///
+    /// # Errors
+    /// As for [`Self::search`].
     pub async fn search_within(
         &self,
         visible: Option<Visible>,
@@ -26,6 +29,9 @@ impl<E: Env> Node<E> {
     }
 
     /// Downloads what another cluster published, without looking at this cluster's blocks.
+    ///
+    /// # Errors
+    /// No other cluster supplies the content.
     pub async fn download_remote(&self, root: Cid, range: ByteRange) -> Result<Download, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));
@@ -35,6 +41,9 @@ impl<E: Env> Node<E> {
     }
 
     /// Like [`Self::download_remote`], for the last block of a path.
+    ///
+    /// # Errors
+    /// No other cluster supplies the block.
     pub async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));

@@ -31,6 +31,9 @@ pub struct WriteTerms {
 
 /// Stores content and commits it as an object in an existing bucket. `terms` is first polled when
 /// `source` has ended. If it fails, the blocks are released.
+///
+/// # Errors
+/// The source or `terms` fails, a block lacks its write quorum, or the commit is refused.
 pub async fn put_object_late<E: Env, R: From<Fault>>(
     context: &ObjectContext<E>,
     actor: Actor,

@@ -11,6 +11,9 @@ use crate::env::Env;
 
 /// Returns the last block of `path`, or the root if `path` is empty. Returns `None` unless each
 /// block links to the next. Committed metadata must reference the root.
+///
+/// # Errors
+/// A block on the path cannot be read.
 pub async fn block_at_path<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,

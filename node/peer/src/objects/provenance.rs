@@ -98,6 +98,9 @@ pub(super) async fn require_uploaded<E: Env>(
 
 /// Returns those of up to [`HAS_CIDS_MAX`] blocks that a commit would accept without their bytes.
 /// `confined` is the user, unless they may read any CID.
+///
+/// # Errors
+/// The metadata or the holders of the blocks cannot be queried.
 pub async fn held_blocks<E: Env>(
     context: &ObjectContext<E>,
     confined: Option<&UserName>,

@@ -71,6 +71,9 @@ impl<H: Handler> Handler for StatsHandler<H> {
 }
 
 /// Fetches another member's statistics. Returns `None` if its version has none.
+///
+/// # Errors
+/// The member does not respond.
 pub async fn fetch_stats<E: Env>(
     rpc: &Rpc<E>,
     peer: PeerId,

@@ -150,7 +150,7 @@ impl Group {
         let env = host.machine.boot();
         let (group, host) = (self.clone(), Arc::clone(host));
         env.clone().spawn("peer", async move {
-            group.clone().run_peer(env, Arc::clone(&host)).await;
+            Box::pin(group.clone().run_peer(env, Arc::clone(&host))).await;
             // After a failed sync, the page cache holds data that will never reach the disk. Cut
             // the power so that the next process cannot read it.
             host.crash(CrashKind::Power);

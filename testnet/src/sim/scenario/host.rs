@@ -133,7 +133,7 @@ impl Host {
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {
-            match Node::start_with(env.clone(), settings, options).await {
+            match Box::pin(Node::start_with(env.clone(), settings, options)).await {
                 Ok(node) => {
                     host.on_started(node.clone());
                     let reason = node.failed().await;

@@ -91,6 +91,9 @@ pub async fn block<E: Env>(context: &ObjectContext<E>, block: Root) -> Result<By
 }
 
 /// Reads and verifies a block below a root that committed metadata references.
+///
+/// # Errors
+/// No peer supplies an intact copy of the block.
 pub async fn block_of<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
