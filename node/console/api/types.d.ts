@@ -307,7 +307,8 @@ export interface PeerStats {
 
 export interface Disk {
   path: string;
-  state: "online" | "full" | "draining" | "drained" | "failed" | "missing" | "read_only" | "unknown";
+  state:
+    "online" | "full" | "draining" | "drained" | "failed" | "missing" | "read_only" | "unknown";
   error: string | null;
   used_bytes: number;
   free_bytes: number | null;
