@@ -17,6 +17,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use node::config::{Config, Settings, Source, redact};
 
+use daemon::log_targets::LogWriter;
 use daemon::{args, data_dir, run};
 
 // jemalloc returns freed transfer buffers to the system, whereas the C library's allocator keeps
@@ -120,11 +121,17 @@ fn init_logging(settings: &Settings) {
     let filter: Targets = daemon::log_targets::translate(&filter).parse().unwrap_or_default();
     let lines = tracing_subscriber::registry().with(filter);
     if settings.log_json {
-        lines.with(tracing_subscriber::fmt::layer().json().with_writer(std::io::stderr)).init();
+        lines
+            .with(tracing_subscriber::fmt::layer().json().with_writer(LogWriter::default()))
+            .init();
     } else {
         let colour = std::io::IsTerminal::is_terminal(&std::io::stderr());
         lines
-            .with(tracing_subscriber::fmt::layer().with_ansi(colour).with_writer(std::io::stderr))
+            .with(
+                tracing_subscriber::fmt::layer()
+                    .with_ansi(colour)
+                    .with_writer(LogWriter::default()),
+            )
             .init();
     }
 }

@@ -1,9 +1,14 @@
-//! Applies log filters such as `node::api=debug` to the nested crates, whose events carry their own
-//! crate names.
+//! Keeps the public module paths, such as `node::api`, in log filters and log lines. The events of
+//! the nested crates carry their own crate names.
+
+use std::io::{self, Write};
+
+use tracing::Metadata;
+use tracing_subscriber::fmt::MakeWriter;
 
 /// Pairs a prefix of a public module path with the prefix of its log target. The first match wins.
 const TARGETS: [(&str, &str); 3] =
-    [("node::api", "node_api"), ("node::config", "node_api::config"), ("node::", "node_peer::")];
+    [("node::config", "node_api::config"), ("node::api", "node_api"), ("node::", "node_peer::")];
 
 /// Rewrites the public module paths in `filter`. A bare `node` already matches every nested crate,
 /// because a filter matches targets by prefix.
@@ -15,4 +20,45 @@ pub(crate) fn translate(filter: &str) -> String {
             .unwrap_or_else(|| directive.to_owned())
     });
     directives.collect::<Vec<_>>().join(",")
+}
+
+/// Writes log lines to standard error, with each event's target replaced by its public path.
+#[derive(Default)]
+pub(crate) struct LogWriter {
+    target: String,
+    public_path: Option<String>,
+}
+
+impl MakeWriter<'_> for LogWriter {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        Self::default()
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Self {
+        let target = event.target().to_owned();
+        let public_path = TARGETS
+            .iter()
+            .find_map(|(path, prefix)| Some(format!("{path}{}", target.strip_prefix(prefix)?)));
+        Self { target, public_path }
+    }
+}
+
+impl Write for LogWriter {
+    // The formatter passes each event in one call.
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        match &self.public_path {
+            Some(path) => {
+                let renamed = String::from_utf8_lossy(line).replace(&self.target, path);
+                io::stderr().write_all(renamed.as_bytes())?;
+            }
+            None => io::stderr().write_all(line)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }

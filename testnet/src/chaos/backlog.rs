@@ -55,7 +55,7 @@ enum Run {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--log", "info,node_peer::store=debug"].map(ToOwned::to_owned).to_vec();
+    let flags = ["--log", "info,node::store=debug"].map(ToOwned::to_owned).to_vec();
     let replicas = u8::try_from(PEERS)?;
     let options = UpOptions { nodes: vec![PEERS], replicas, flags, ..UpOptions::default() };
     let mut cluster = ctx.start_cluster(&options).await?;
