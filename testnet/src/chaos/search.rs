@@ -119,7 +119,7 @@ async fn finds(ctx: &Ctx, url: &str, query: &str, keys: &[&str]) -> anyhow::Resu
 
 /// Searches through the CLI.
 async fn through_cli(folder: &Path, url: &str) -> anyhow::Result<()> {
-    let found = shoal(folder, &[url], &["search", "osol", "type:application", "--local"]).await?;
+    let found = shoal(folder, &[url], &["search", "osol", "type:image", "--local"]).await?;
     let found = found.expect(0)?.out;
     ensure!(found.contains("photos/2024/Holiday-Oslo.jpg"), "{found}");
     let found = shoal(folder, &[url], &["search", "--tag", "place=\u{c5}lesund", "--json"]).await?;

@@ -92,6 +92,13 @@ fn bodies(route: &str) -> Vec<Value> {
             json!({ "op": "purge", "key": "$key", "marker": "$version" }),
             json!({ "op": "revert", "key": "$key", "at": "2025-01-01T00:00:00Z" }),
         ],
+        "POST restore-check/{bucket}" => {
+            let changes = bodies("POST trash/{bucket}").into_iter();
+            changes.map(|change| json!({ "changes": [change] })).collect()
+        }
+        "POST shares/follow" => {
+            vec![json!({ "bucket": "$bucket", "from": "$key/", "to": "moved/" })]
+        }
         "PUT cluster/encryption" => vec![json!({ "required": false })],
         "PUT buckets/{name}/policy" => {
             vec![json!({ "Statement": allow("$user", "*", "$bucket/*") })]
