@@ -263,14 +263,14 @@ fn restores_do_what_they_say_and_destroy_nothing() {
         assert_eq!(run_seed(seed, &mut events), [""; 0], "seed {seed}");
     }
     let ends = ["restored", "deleted", "succeeded", "not retained", "forced", "killed"];
-    // A quota refuses with `denied`.
+    // A quota refuses with `full`.
     let kinds = [
         Kind::Busy,
         Kind::Unavailable,
         Kind::Precondition,
         Kind::Conflict,
         Kind::Corrupt,
-        Kind::Denied,
+        Kind::Full,
     ];
     let expected: Events = kinds.map(Kind::name).into_iter().chain(ends).collect();
     assert_eq!(&expected - &events, Events::new(), "never reached");
