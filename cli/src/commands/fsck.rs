@@ -20,7 +20,7 @@ struct Totals {
     checked: u64,
     lost: u64,
     /// The lost versions and pins that this run removed.
-    removed: u64,
+    removed: Vec<FsckProblem>,
     unavailable: u64,
     under_replicated: u64,
     unreachable_peers: BTreeSet<String>,
@@ -40,7 +40,7 @@ impl Totals {
     }
 
     fn verdict(&self) -> Result<(), Fault> {
-        if self.lost > self.removed {
+        if self.lost > self.removed.len() as u64 {
             let detail = "data loss: upload the lost objects again, then remove the versions that are \
                           still lost with `shoal fsck --delete-lost`";
             return Err(Fault::new(Kind::Corrupt, detail));
@@ -88,7 +88,7 @@ async fn check(
             page.problems.iter().try_for_each(|problem| output::line(&describe(problem)))?;
         }
         if delete_lost {
-            totals.removed += super::lost::remove(endpoints, &page.problems).await?;
+            totals.removed.extend(super::lost::remove(endpoints, &page.problems).await?);
         }
         after = page.next;
         if after.is_none() {
@@ -101,7 +101,7 @@ async fn check(
         rows.close(&[
             ("checked", json!(checked)),
             ("lost", json!(lost)),
-            ("removed", json!(removed)),
+            ("removed", json!(removed.len())),
             ("unavailable", json!(unavailable)),
             ("under_replicated", json!(under_replicated)),
             ("unreachable_peers", json!(unreachable_peers)),
@@ -112,7 +112,11 @@ async fn check(
              {under_replicated} under-replicated."
         ))?;
         if delete_lost {
-            output::line(&format!("Removed {removed} of the {lost} lost versions and pins."))?;
+            let count = removed.len();
+            output::line(&format!("Removed {count} of the {lost} lost versions and pins."))?;
+            removed
+                .iter()
+                .try_for_each(|problem| output::line(&format!("  {}", describe(problem))))?;
         }
         if !unreachable_peers.is_empty() {
             let names = Vec::from_iter(unreachable_peers.iter().cloned()).join(", ");

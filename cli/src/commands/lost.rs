@@ -13,16 +13,19 @@ use crate::client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
 use crate::client::request::ApiRequest;
 use crate::output;
 
-/// Removes the lost ones among `problems`, and returns how many. A refusal, such as for an object
+/// Removes the lost ones among `problems`, and returns them. A refusal, such as for an object
 /// lock, is printed and does not stop the others.
-pub(super) async fn remove(endpoints: &Endpoints, problems: &[FsckProblem]) -> Result<u64, Fault> {
-    let mut removed = 0;
+pub(super) async fn remove(
+    endpoints: &Endpoints,
+    problems: &[FsckProblem],
+) -> Result<Vec<FsckProblem>, Fault> {
+    let mut removed = Vec::new();
     // Older versions go first, so that a lost one does not become current.
     for problem in problems.iter().rev().filter(|problem| problem.state == FsckState::Lost) {
         match remove_one(endpoints, problem).await {
-            Ok(()) => removed += 1,
+            Ok(()) => removed.push(problem.clone()),
             // Removing a pin also removes the other users' pins of the same content.
-            Err(fault) if fault.kind == Kind::NotFound => removed += 1,
+            Err(fault) if fault.kind == Kind::NotFound => removed.push(problem.clone()),
             Err(fault) if fault.kind == Kind::Unavailable => return Err(fault),
             Err(fault) => output::fault(&fault),
         }
@@ -56,7 +59,8 @@ async fn remove_one(endpoints: &Endpoints, problem: &FsckProblem) -> Result<(), 
     Ok(())
 }
 
-/// Reads a version to its end, and discards the bytes.
+/// Reads a version to its end, and discards the bytes. Only a report of data loss counts as
+/// unreadable, because the caller then removes the version for good.
 async fn is_readable(endpoints: &Endpoints, name: &Name, version: &str) -> Result<bool, Fault> {
     let request = ApiRequest::get(name.path("objects"), format!("read {name}"));
     let request = request.parameter("version", version);
@@ -66,14 +70,15 @@ async fn is_readable(endpoints: &Endpoints, name: &Name, version: &str) -> Resul
             match timeout(IDLE_TIMEOUT, response.chunk()).await {
                 Ok(Ok(Some(_))) => {}
                 Ok(Ok(None)) => return Ok(true),
-                // A peer that meets a lost block in the middle of a response closes the connection.
-                Ok(Err(_)) => return Ok(false),
+                // A peer also closes the connection at a lost block, but then reports the loss to
+                // the next read.
+                Ok(Err(cause)) => return Err(peer.connection_error(&request.operation, &cause)),
                 Err(_) => return Err(peer.connection_error(&request.operation, &"it stalled")),
             }
         }
     });
     match read.await {
-        Err(fault) if matches!(fault.kind, Kind::Unavailable | Kind::Busy) => Err(fault),
-        read => Ok(read.unwrap_or(false)),
+        Err(fault) if fault.kind == Kind::Corrupt => Ok(false),
+        read => read,
     }
 }

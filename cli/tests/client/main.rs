@@ -16,6 +16,7 @@ mod https;
 mod integrity;
 mod lock;
 mod login;
+mod lost;
 mod missing_source;
 mod monitor;
 mod names;
