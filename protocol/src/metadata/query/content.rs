@@ -71,7 +71,7 @@ pub struct NamedContent {
     /// The upload that owns its blocks.
     pub upload: OwnerId,
     /// Whether this is a version of a deleted object that awaits its purge. It is false if the bucket
-    /// has its own trash period, because its users rely on restoring such a version.
+    /// has its own trash period or a backup file holds the history, because users rely on restoring it.
     pub is_deleted: bool,
 }
 
@@ -149,7 +149,8 @@ fn version_entry(
         || keys::due_at(&Due::Object { bucket: name.bucket.clone(), key: name.key.clone() });
     let is_deleted = current.is_none()
         && source.get(&purge())?.is_some()
-        && crate::metadata::trash::own_period(source, &name.bucket)?.is_none();
+        && crate::metadata::trash::own_period(source, &name.bucket)?.is_none()
+        && !is_held_by_backup(source, &name)?;
     Ok(row.content.map(|content| NamedContent {
         name: ContentName::Version { name, version: row.version, current },
         root: content.root,
@@ -157,6 +158,14 @@ fn version_entry(
         upload: content.upload,
         is_deleted,
     }))
+}
+
+/// Returns whether a deleted document keeps its history for as long as its renamed backup exists.
+fn is_held_by_backup(source: &dyn Source, name: &ObjectName) -> Result<bool, ApplyError> {
+    let Some(marker) = super::versions(source, &name.bucket, &name.key, None, 1)?.pop() else {
+        return Ok(false);
+    };
+    Ok(source.get(&crate::metadata::files::rows::held_marker(marker.version))?.is_some())
 }
 
 fn name_in(key: &[u8]) -> Result<ObjectName, ApplyError> {
