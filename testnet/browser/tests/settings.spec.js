@@ -152,7 +152,7 @@ test("a user works in the one folder that a policy allows", async ({
   await ui.click("Sign out");
   await expect(ui.button("Sign in")).toBeVisible();
 
-  expectedErrors.push(/status of 403.*objects\/homes\?.*prefix=home(%2Fines)?\)/);
+  expectedErrors.push(/status of 403.*objects\/homes\?.*prefix=home(%2Fines)?&metadata=true\)/);
   await ui.signIn("files", {}, token);
   await ui.page.getByRole("link", { name: "homes" }).click();
   await ui.link("home/").click();
