@@ -187,7 +187,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         },
         start_options,
     );
-    let node = match (started.await, set_aside) {
+    let node = match (Box::pin(started).await, set_aside) {
         (Err(fault), Some(set_aside)) if fault.kind == Kind::Denied => {
             disk.close().await;
             set_aside.undo()?;
