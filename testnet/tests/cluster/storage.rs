@@ -17,8 +17,9 @@ fn a_seed_determines_the_run() {
 fn every_operation_succeeds_and_every_deadline_passes() {
     let (options, mut missing) =
         (Options::default(), BTreeSet::from_iter(Workload::Storage.expected_counts()));
-    // The `simulation` step of `testnet/test` runs the seeds before these.
-    for seed in 21..=80 {
+    // The `simulation` step of `testnet/test` runs seeds 1 to 20. Seed 2 is repeated here, because
+    // few runs see a multipart upload expire.
+    for seed in [2].into_iter().chain(21..=80) {
         let outcome = run(seed, &options).unwrap();
         assert_eq!(outcome.violations, [], "{}", outcome.summary);
         missing.retain(|name| !outcome.counts.contains_key(name));
