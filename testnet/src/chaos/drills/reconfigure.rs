@@ -63,16 +63,19 @@ pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
         for peer in ALL {
             pause(STEP).await;
             if released.is_some() && peer > 0 {
-                site.client.run(&[0], &CODE_BUCKET).await?.expect(4)?;
                 let refused = site.client.run(&[0], &["cluster", "upgrade"]).await?.expect(4)?;
                 let settings = site.client.json(&[0], &["cluster", "config"]).await?;
                 if settings["feature_level"] == 1 {
                     refused.expect_one_line(&["p2 runs version 0.1.0"])?;
+                    site.client.run(&[0], &CODE_BUCKET).await?.expect(4)?;
                     site.client.run(&[0], &["gc", "--pause"]).await?.expect(4)?;
-                } else {
+                } else if settings["feature_level"] == 2 {
                     refused.expect_one_line(&["p2 runs version 0.2.0"])?;
+                    site.client.run(&[0], &CODE_BUCKET).await?.expect(4)?;
                     let quota = ["user", "quota", "admin", "--buckets", "1"];
                     site.client.run(&[0], &quota).await?.expect(4)?;
+                } else {
+                    refused.expect_one_line(&["p2 runs version 0.3.0"])?;
                 }
             }
             site.stop(peer, Signal::TERM).await?;
