@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Fault, Kind};
 use crate::format::{FormatError, decode, encode};
+use crate::level::FeatureLevel;
 use crate::limits::{
     ADDRESS_BYTES_MAX, CLUSTER_PEERS_MAX, JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX,
     NAME_BYTES_MAX, PEER_ADDRESSES_MAX, TICKET_ADDRESSES_MAX,
 };
-use crate::metadata::FeatureLevel;
 use crate::topology::Zone;
 use crate::wire::is_address;
 use crate::{Cid, ClusterId, Codec, PeerId, WallTime};

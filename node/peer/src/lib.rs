@@ -25,10 +25,10 @@ pub mod store;
 pub mod work;
 
 pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
-pub use compat::flows::{self, Planted};
+pub use compat::flows;
 pub use compat::names::root::*;
 pub use compat::paths::{foreground, memory, peer_key};
 pub use meta::membership_record::lock_out_released_build;
-pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, StartOptions};
+pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartOptions};
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

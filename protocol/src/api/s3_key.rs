@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The region that peers report. They accept signatures for any region.
-pub const S3_REGION: &str = "us-east-1";
+pub use crate::metadata::s3::S3_REGION;
 
 /// A new S3 key. Response to `POST s3-keys`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

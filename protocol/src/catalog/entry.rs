@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::CatalogError;
-use super::key::{ClusterKey, PublicKey, Signed};
+use crate::cluster_key::{ClusterKey, PublicKey, Signed};
 use crate::format::{blob, encode};
 use crate::limits::{CATALOG_ENTRY_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, CATALOG_TYPE_BYTES_MAX};
 use crate::metadata::{BucketName, ContentType, ObjectKey, ObjectVersion, Published, Tags};

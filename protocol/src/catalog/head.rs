@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::CatalogError;
-use super::key::{ClusterKey, PublicKey, Signed};
+use crate::cluster_key::{ClusterKey, PublicKey, Signed};
 use crate::format::{blob, decode, encode};
 use crate::limits::{
     ADDRESS_BYTES_MAX, CATALOG_CONTACTS_MAX, CATALOG_EXPIRY, CATALOG_HEAD_BYTES_MAX,

@@ -9,7 +9,6 @@ mod entry;
 mod eviction;
 mod head;
 mod heads;
-mod key;
 mod message;
 mod pace;
 mod provide;
@@ -20,13 +19,13 @@ mod relay;
 mod sources;
 mod state;
 
+pub use crate::cluster_key::{ClusterKey, ClusterSeed, PublicKey, SIGNATURE_BYTES};
 #[doc(hidden)]
 pub use crate::compat::catalog::*;
 pub use changes::{RemainingEntries, Tally};
 pub use entry::{Entry, EntryId, SignedEntry};
 pub use head::{CatalogVersion, Head};
 pub use heads::Heads;
-pub use key::{ClusterKey, ClusterSeed, PublicKey, SIGNATURE_BYTES};
 pub use message::{OverlayRequest, OverlayResponse};
 pub use pace::{next_issued, refresh_period};
 pub use provide::{ProviderKey, provide_pause};

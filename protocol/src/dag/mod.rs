@@ -21,6 +21,7 @@ pub mod pb;
 mod reader;
 #[cfg(test)]
 mod reader_test;
+mod roots;
 pub mod symlink;
 mod traversal;
 mod unixfs;
@@ -35,4 +36,5 @@ pub use error::DagError;
 pub use file::{Block, FileBuilder, Root};
 pub use leaves::{Leaf, LeafStep, Leaves};
 pub use reader::{BlockRequest, ByteRange, Reader};
+pub use roots::ContentRoots;
 pub use traversal::{Selection, Traversal, child_blocks};

@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 
+use super::RowKey;
 use super::*;
 use crate::cid::Codec;
 use crate::placement::Partition;
-use crate::repair::RowKey;
 use crate::{Cid, OwnerId};
 
 #[test]

@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 
+use super::RowKey;
 use crate::placement::Partition;
-use crate::repair::RowKey;
 use crate::{Cid, OwnerId};
 
 /// Size of a block in a key: digest and codec.

@@ -22,6 +22,7 @@
 //! without reading its file.
 
 mod key;
+mod row_key;
 mod value;
 
 #[doc(hidden)]
@@ -32,6 +33,7 @@ pub use key::{
     reference_in, reference_keys, references_from, references_of, references_within, root_keys,
     rooted_by, roots_of, segment_in, segment_key,
 };
+pub use row_key::RowKey;
 pub use value::{
     BlockEntry, BlockLocation, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, Totals, WEIGHT_KEY,
     decode_number, encode_number, footprint, small_checksum, verified_checksum, verified_record,

@@ -6,7 +6,7 @@ use super::refusal::{Bounded, Need};
 use super::testing::{World, bucket, found, member, user};
 use super::value::{Member, MemberState, Role, TicketState};
 use super::{Effect, Outcome, Refusal, query};
-use crate::catalog::{ClusterKey, ClusterSeed};
+use crate::cluster_key::{ClusterKey, ClusterSeed};
 use crate::limits::{TICKET_MEMORY_MS, USER_TOKENS_MAX};
 use crate::topology::{Epoch, ReplicaCount, Topology};
 use crate::{Fault, Kind};
@@ -257,4 +257,13 @@ fn the_catalog_key_must_match_the_cluster_id() {
         assert_eq!(world.system(Op::SetCatalogKey { seed: ClusterSeed(seed) }), Ok(Outcome::Done));
     }
     assert_eq!(query::catalog_key(&world.map).unwrap(), Some(seed));
+}
+
+#[test]
+fn a_secret_is_not_printed() {
+    // No public field contains 200.
+    let seed = [200; 32];
+    let command = format!("{:?}", Op::SetCatalogKey { seed: ClusterSeed(seed) });
+    assert!(command.contains("SetCatalogKey") && !command.contains("200"), "{command}");
+    assert!(!format!("{:?}", ClusterKey::from_seed(seed)).contains("200, 200"));
 }

@@ -18,7 +18,7 @@ use super::name::{
 use super::request::RequestId;
 use super::s3::S3Op;
 use super::value::{Content, DueEntry, Member, Role};
-use crate::catalog::ClusterSeed;
+use crate::cluster_key::ClusterSeed;
 use crate::format::{FormatError, encode};
 use crate::limits::COMMAND_BYTES_MAX;
 use crate::topology::{Epoch, ReplicaCount, Topology, Zone};

@@ -19,7 +19,7 @@ use super::value::{
     Settings, Ticket, TicketState, Token, Totals, Upload, User,
 };
 use super::{LeaseId, MemberState, Outcome, Refusal, Written, decode_answer, encode_answer, keys};
-use crate::catalog::ClusterSeed;
+use crate::cluster_key::ClusterSeed;
 use crate::format::{FormatError, decode, encode};
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer, Weight, Zone};
 use crate::{ClusterId, WallTime};

@@ -21,6 +21,7 @@ mod desired;
 mod effect;
 pub mod feed;
 pub mod files;
+mod gc_backlog;
 mod keys;
 mod lease;
 mod level;
@@ -85,6 +86,7 @@ pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondi
 pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;
 pub use effect::Effect;
+pub use gc_backlog::GcBacklog;
 pub use lease::LeaseId;
 pub use level::{FeatureLevel, UnsupportedLevel};
 pub use name::{

@@ -6,15 +6,9 @@
 //! An inventory omits corrupt blocks, although their references remain. It also omits
 //! [`OwnerId::REPAIR`], under which a peer that lost its index keeps blocks of unknown ownership.
 
+pub use crate::index::RowKey;
 use crate::placement::Partition;
 use crate::{Cid, Codec, OwnerId};
-
-/// A row's identity. Keys sort by block, like partitions and stores, and then by owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RowKey {
-    pub cid: Cid,
-    pub owner: OwnerId,
-}
 
 /// One owner's reference to a stored block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+pub use crate::dag::ContentRoots;
 use crate::dag::DagError;
 use crate::dag::pb::Node;
 use crate::limits::{AUDIT_NODES_MAX, HAS_CIDS_MAX, READ_LINKS_MAX};
@@ -18,28 +19,6 @@ const BATCH_NODES_MAX: usize = 16;
 /// Pending blocks above which a batch has one interior node, so that memory grows with the links on
 /// one path only.
 const PENDING_MAX: usize = 1 << 16;
-
-/// The blocks from which all blocks of some stored content are reachable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ContentRoots {
-    /// The root of its DAG.
-    pub root: Cid,
-    /// The part list of a multipart object, which lies outside the DAG.
-    pub manifest: Option<Cid>,
-}
-
-impl ContentRoots {
-    /// Returns the roots of a DAG alone, without a part list.
-    #[must_use]
-    pub const fn of_dag(root: Cid) -> Self {
-        Self::new(root, None)
-    }
-
-    pub(crate) const fn new(root: Cid, manifest: Option<Cid>) -> Self {
-        Self { root, manifest }
-    }
-}
 
 /// A block of one of the DAGs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{BackupDecryptor, BackupEncryptor, Cipher, DataKey, DecryptError, KeyError, Secret};
-use crate::metadata::s3::hex;
 use crate::record::{RecordError, RecordHeader, StoredHeader, checksum};
 use crate::{Cid, Codec, OwnerId};
 
@@ -35,6 +34,10 @@ fn flips(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
         altered[bit / 8] ^= 1 << (bit % 8);
         altered
     })
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[test]

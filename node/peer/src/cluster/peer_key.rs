@@ -11,9 +11,8 @@ use anyhow::{Context, bail};
 use protocol::metadata::query;
 use protocol::{Fault, Kind};
 
-use crate::env::{Env, Net};
+use crate::env::{Env, Net, SecretKey};
 use crate::meta::{Freshness, Meta};
-use crate::net::identity::SecretKey;
 
 const REMEDY: &str = "restore the file from a copy, or see \"The key file is damaged\" in \
                       docs/operating/recovery.md to give this peer a new key";

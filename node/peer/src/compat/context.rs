@@ -129,7 +129,9 @@ impl<E: Env> Context<E> {
 impl<E: Env> Node<E> {
     /// Returns the argument for the functions in [`crate::flows`]. Prefer [`Self::objects`].
     #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "the downcast cannot fail")]
     pub fn context(&self) -> &Context<E> {
-        &self.compat
+        let build = || Box::new(Context::sharing(&self.subsystems, self.planted)) as _;
+        self.context.get_or_init(build).downcast_ref().expect("only this method sets the view")
     }
 }

@@ -16,8 +16,8 @@ use crate::objects;
 
 pub use super::context::Context;
 pub use super::metrics::FlowMetrics;
-pub use super::planted::Planted;
 pub use crate::federation::Catalogs;
+pub use crate::node::Planted;
 pub use crate::objects::{
     Acquire, Change, Description, Download, EditAt, LockWaits, Root, UploadOptions, Uploaded,
     lock_name,

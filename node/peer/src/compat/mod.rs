@@ -6,7 +6,4 @@ mod methods;
 mod metrics;
 pub(crate) mod names;
 pub(crate) mod paths;
-pub(crate) mod planted;
-#[cfg(test)]
-mod planted_test;
 mod view;

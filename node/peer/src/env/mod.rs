@@ -7,10 +7,12 @@
 //! The module also holds [`MemoryBudget`] and the log limiter, which drivers and services share.
 
 mod disk;
+mod http_webhooks;
 mod log_limiter;
 mod memory;
 mod net;
 pub mod real;
+mod secret_key;
 mod values;
 mod webhook;
 
@@ -25,15 +27,16 @@ pub use disk::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
     Space, Volume,
 };
+pub use http_webhooks::check_webhook;
 pub(crate) use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
     Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
     NetEvent,
 };
+pub use secret_key::SecretKey;
 pub use values::ValueCipher;
 pub use webhook::WebhookClient;
-pub use webhook::check_webhook;
 
 /// The most bytes that are hashed on an async thread.
 const INLINE_HASH_BYTES_MAX: usize = 32 << 10;

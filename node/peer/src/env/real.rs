@@ -13,9 +13,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use super::webhook::HttpWebhooks;
-use super::{Env, WebhookClient};
+use super::http_webhooks::HttpWebhooks;
 use crate::disk::RealDisk;
+use crate::env::{Env, WebhookClient};
 use crate::net::RealNet;
 
 /// Concurrent CPU-bound tasks, such as hashing. This covers the cores of a typical machine.

@@ -20,7 +20,7 @@ use protocol::wire::Class;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::identity::{generate, peer_from_libp2p};
+use super::identity::{generate, keypair, peer_from_libp2p};
 use super::sessions::{SessionEvent, Sessions};
 use super::test_peer::{PeerOptions, TestPeer, bare_member, frame, session_event, within_deadline};
 use crate::env::NetEvent;
@@ -166,7 +166,7 @@ async fn invalid_yamux_frame_closes_only_its_connection() {
         b"half",
     ];
     for bytes in frames {
-        let key = generate().keypair();
+        let key = keypair(&generate());
         let mut transport = tcp::tokio::Transport::new(tcp::Config::default())
             .upgrade(Version::V1)
             .authenticate(noise::Config::new(&key).unwrap())

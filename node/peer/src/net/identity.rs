@@ -1,36 +1,12 @@
 //! A peer's Ed25519 key, and conversions between Shoal and libp2p peer ids.
 
-use std::fmt;
-
 use libp2p::identity::Keypair;
 use protocol::PeerId;
 
-/// A peer's Ed25519 secret key. `Debug` redacts it.
-#[derive(Clone)]
-pub struct SecretKey([u8; 32]);
+pub use crate::env::SecretKey;
 
-impl SecretKey {
-    /// Any 32 bytes are a valid key.
-    #[must_use]
-    pub const fn from_bytes(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
-
-    /// Returns the secret bytes. Store them where only this peer can read them.
-    #[must_use]
-    pub const fn as_bytes(&self) -> &[u8; 32] {
-        &self.0
-    }
-
-    pub(super) fn keypair(&self) -> Keypair {
-        Keypair::ed25519_from_bytes(self.0).expect("any 32 bytes are an Ed25519 secret")
-    }
-}
-
-impl fmt::Debug for SecretKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SecretKey(..)")
-    }
+pub(super) fn keypair(key: &SecretKey) -> Keypair {
+    Keypair::ed25519_from_bytes(*key.as_bytes()).expect("any 32 bytes are an Ed25519 secret")
 }
 
 /// Generates a key from the operating system's RNG.
@@ -43,7 +19,7 @@ pub fn generate() -> SecretKey {
     let pair = pair.try_into_ed25519().expect("the key was generated as Ed25519");
     let mut bytes = [0; 32];
     bytes.copy_from_slice(pair.secret().as_ref());
-    SecretKey(bytes)
+    SecretKey::from_bytes(bytes)
 }
 
 /// Returns the peer id of `key`.
@@ -52,7 +28,7 @@ pub fn generate() -> SecretKey {
 /// Never, because an Ed25519 peer id always embeds its public key.
 #[must_use]
 pub fn peer_id_of(key: &SecretKey) -> PeerId {
-    peer_from_libp2p(&key.keypair().public().to_peer_id())
+    peer_from_libp2p(&keypair(key).public().to_peer_id())
         .expect("an Ed25519 peer id embeds its key")
 }
 

@@ -11,7 +11,7 @@ use libp2p::core::muxing::{StreamMuxerBox, StreamMuxerExt as _, SubstreamBox};
 use libp2p::core::transport::{DialOpts, PortUse, Transport as _};
 use protocol::wire::{Class, protocol_name};
 
-use super::identity::{SecretKey, generate, peer_id_of};
+use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::test_peer::{PeerOptions, TestPeer, cluster, frame, within_deadline};
 use super::test_proxy::Proxy;
 use super::transport::{self, TransportOptions};
@@ -57,7 +57,7 @@ async fn non_member_is_never_offered_cluster_protocols() {
     let mut victim = TestPeer::start(PeerOptions::default()).await;
     let (non_member, member) = (generate(), generate());
     let connect = async |key: &SecretKey| {
-        let mut transport = transport::build(&key.keypair(), TransportOptions::fastest()).unwrap();
+        let mut transport = transport::build(&keypair(&key), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let dial = transport.dial(victim.address.parse().unwrap(), options).unwrap();
         within_deadline("a connection", dial).await.unwrap().1

@@ -7,7 +7,7 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Swarm, ping, relay};
 use protocol::wire::Class;
 
-use super::identity::{SecretKey, generate, peer_id_of};
+use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
 use super::test_proxy::Proxy;
 use super::transport::{self, TransportOptions};
@@ -20,7 +20,7 @@ struct Client {
 }
 
 fn client(key: &SecretKey) -> Swarm<Client> {
-    let key = key.keypair();
+    let key = keypair(&key);
     let id = key.public().to_peer_id();
     let (circuits, relay) = relay::client::new(id);
     let transport = transport::with_relay(&key, TransportOptions::fastest(), circuits).unwrap();

@@ -14,7 +14,7 @@ use protocol::{ClusterId, PeerId};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::identity::{SecretKey, generate};
+use super::identity::{SecretKey, generate, keypair};
 use super::outboxes::PerClass;
 use super::sessions::{Admission, SessionEvent, Sessions};
 use super::transport::{self, TransportOptions};
@@ -202,7 +202,7 @@ impl TestPeer {
 /// Returns a swarm that runs only `Sessions` and admits `other`, so that a test can use its streams
 /// directly. It never dials a second connection.
 pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
-    let key = generate().keypair();
+    let key = keypair(&generate());
     let config =
         libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(DEADLINE);
     let mut sessions = Sessions::new(key.public().to_peer_id(), 0);

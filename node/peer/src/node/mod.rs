@@ -3,12 +3,14 @@
 //! [`Node::start`] connects the services. It is generic over the `Env`, so the simulator runs the
 //! same code as the daemon.
 
+mod planted;
 mod restricted;
 mod settings;
 mod start;
 mod subsystems;
 
-use std::sync::Arc;
+use std::any::Any;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -37,6 +39,7 @@ use crate::search::{Scope, Search, Searched};
 use crate::store::Usage;
 use crate::work::FailedJobAction;
 
+pub use planted::Planted;
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
 pub(crate) use subsystems::Subsystems;
 
@@ -44,13 +47,14 @@ pub(crate) use subsystems::Subsystems;
 #[derive(Clone, Debug)]
 pub struct Node<E: Env> {
     cluster: ClusterId,
-    subsystems: Arc<Subsystems<E>>,
+    pub(crate) subsystems: Arc<Subsystems<E>>,
     heal: Heal,
     scrub: Scrub,
     search: Search,
     catalogs: Catalogs,
-    /// Read only by [`Self::context`].
-    pub(crate) compat: Arc<crate::compat::flows::Context<E>>,
+    pub(crate) planted: Planted,
+    /// The view that [`Self::context`] builds on first use. Its type belongs to a higher layer.
+    pub(crate) context: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 impl<E: Env> Node<E> {

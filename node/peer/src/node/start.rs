@@ -122,10 +122,19 @@ impl<E: Env> Node<E> {
         let mut subsystems = Subsystems::new(objects, settings.placements.clone());
         subsystems.repair.conversion_space = conversion_space;
         let subsystems = Arc::new(subsystems);
-        let compat = Arc::new(settings.compat_context(&subsystems));
+        let planted = settings.planted_fields();
         let search = Search::over(settings.index);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
-        let node = Self { cluster, subsystems, heal, scrub, search, catalogs, compat };
+        let node = Self {
+            cluster,
+            subsystems,
+            heal,
+            scrub,
+            search,
+            catalogs,
+            planted,
+            context: Arc::default(),
+        };
         node.start_background(members, opened_at)?;
         node.start_federation(settings.federation)?;
         let healing =

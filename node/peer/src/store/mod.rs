@@ -38,6 +38,7 @@ mod metrics;
 mod model_test;
 mod payload;
 mod placeholder;
+mod planted;
 mod progress;
 mod read;
 #[cfg(test)]
@@ -65,13 +66,13 @@ mod verified_test;
 mod volumes;
 
 pub use crate::compat::names::store::*;
-pub use crate::compat::planted::StorePlanted as Planted;
 pub use delete::{DeletedPartitions, DeletionGuard};
 pub use disks::DiskReport;
 pub use error::StoreError;
 pub use handle::{Store, start};
 pub use inventory::{InventoryPage, InventoryQuery};
 pub use metrics::StoreMetrics;
+pub use planted::StorePlanted as Planted;
 pub use scrub::IndexedBlock;
 pub use settings::{StoreSettings, Usage};
 pub use summary::{RefreshedSummary, SummaryCache};

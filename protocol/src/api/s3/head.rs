@@ -2,15 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{percent_decode_str, utf8_percent_encode};
 
-use super::{Domains, Result};
+use super::{Domains, Result, encode_path};
 use crate::metadata::BucketName;
-
-/// The bytes that Signature Version 4 encodes in a query.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-
-const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
+use crate::metadata::s3::RESERVED;
 
 /// Headers that cannot be repeated, besides most that start with `x-amz-`.
 const SINGLE: [&str; 7] = [
@@ -200,10 +196,4 @@ pub fn encode_query<'a>(params: impl IntoIterator<Item = (&'a str, &'a str)>) ->
     let sorted: BTreeSet<_> =
         params.into_iter().map(|(name, value)| (encode(name), encode(value))).collect();
     sorted.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
-}
-
-/// Percent-encodes every byte of a path except slashes and unreserved characters.
-#[must_use]
-pub fn encode_path(path: &str) -> String {
-    utf8_percent_encode(path, RESERVED_IN_PATH).to_string()
 }

@@ -14,7 +14,6 @@ macro_rules! reject {
 mod body;
 mod chunked;
 pub mod customer_key;
-mod date;
 mod form;
 mod head;
 mod host;
@@ -25,15 +24,16 @@ mod v2;
 mod v4;
 
 pub use body::{BodyDecoder, Trailers};
-pub(crate) use date::extended_format;
-pub use date::parse_date;
 pub use form::{Form, FormReader};
-pub use head::{Head, encode_path, encode_query, parse_query};
+pub use head::{Head, encode_query, parse_query};
 pub use host::Domains;
 pub use policy::Policy;
 pub use references::expand_references;
 pub use signature::Signature;
 pub use v4::ChunkSigner;
+
+pub use crate::date::parse_date;
+pub use crate::metadata::s3::encode_path;
 
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

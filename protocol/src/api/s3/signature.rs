@@ -4,10 +4,10 @@ use core::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 
-use super::date::basic_format;
 use super::v4::{ChunkSigner, Scope};
 use super::{Form, Head, Rejection, Result, v2, v4};
 use crate::WallTime;
+use crate::date::basic_format;
 use crate::metadata::policy::{Header, RequestContext};
 
 /// How far the date of a signed request may be from the peer's clock.

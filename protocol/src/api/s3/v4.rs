@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::{digest, hmac};
 
-use super::date::basic_format;
 use super::signature::{check_expiry, check_skew, is_equal, request_date};
 use super::{Form, Head, Result, Signature, encode_path, number, parse_date};
 use crate::WallTime;
+use crate::date::basic_format;
 use crate::metadata::s3::hex;
 
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";

@@ -2,7 +2,7 @@
 
 use super::step::{Step, Stop, invalid};
 use crate::PeerId;
-use crate::catalog::{ClusterKey, ClusterSeed};
+use crate::cluster_key::{ClusterKey, ClusterSeed};
 use crate::limits::{GRACE_MS_MAX, TOPOLOGIES_KEPT};
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;

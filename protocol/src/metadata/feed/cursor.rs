@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::reset::Reset;
 use super::ring::{Mark, Position};
-use crate::catalog::ClusterSeed;
+use crate::cluster_key::ClusterSeed;
 use crate::metadata::policy::Rights;
 use crate::metadata::{Source, SourceError, UserName, query};
 use crate::{Cid, ClusterId, Codec};

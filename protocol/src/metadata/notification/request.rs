@@ -10,9 +10,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::{Event, WebhookSecret};
-use crate::api::S3_REGION;
-use crate::api::s3::extended_format;
+use crate::date::extended_format;
 use crate::metadata::name::UserName;
+use crate::metadata::s3::S3_REGION;
 use crate::{Prng, WallTime};
 
 const RETRY_MS_MIN: u64 = 250;

@@ -3,10 +3,10 @@
 
 use super::content::{ContentName, NamedContent};
 use crate::OwnerId;
+use crate::dag::ContentRoots;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::Upload;
 use crate::metadata::{keys, s3, table};
-use crate::repair::ContentRoots;
 
 /// Returns the roots of a pin or an object version.
 ///

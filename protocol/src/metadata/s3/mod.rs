@@ -18,6 +18,7 @@ mod packed;
 pub mod query;
 mod refusal;
 mod schema;
+mod uri;
 mod website;
 mod xml;
 
@@ -38,6 +39,8 @@ pub use listing::{Page, PageQuery};
 pub use multipart::{ListedPart, Manifest, Multipart, Part, PartSummary, select_parts};
 pub use refusal::S3Refusal;
 pub use schema::{SchemaError, check_schema};
+pub(crate) use uri::RESERVED;
+pub use uri::encode_path;
 pub use website::{RoutingRule, Scheme, Website};
 pub(crate) use xml::{Token as XmlToken, next_token, split_attribute};
 pub use xml::{XmlError, check_xml, is_xml_char};
@@ -47,6 +50,9 @@ pub use crate::api::s3::Form;
 pub(super) use acl::keeps_acl;
 pub(super) use multipart::Pending;
 pub(super) use packed::PackedAttributes;
+
+/// The region that peers report. They accept signatures for any region.
+pub const S3_REGION: &str = "us-east-1";
 
 const DAY_MS: u64 = 86_400_000;
 

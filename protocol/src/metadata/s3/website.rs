@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::s3::encode_path;
+use super::encode_path;
 use crate::limits::S3_RULES_MAX;
 use crate::metadata::name::ObjectKey;
 

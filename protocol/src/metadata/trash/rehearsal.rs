@@ -5,6 +5,7 @@
 
 use super::TrashOp;
 use super::obstacle::{obstacle_to_time, obstacle_to_version};
+use crate::dag::ContentRoots;
 use crate::metadata::apply::{ApplyError, apply_stamped};
 use crate::metadata::clock::StampedCommand;
 use crate::metadata::command::Op;
@@ -13,7 +14,6 @@ use crate::metadata::refusal::Refusal;
 use crate::metadata::source::{Draft, Source, SourceError};
 use crate::metadata::value::Bucket;
 use crate::metadata::{keys, query, quota, table};
-use crate::repair::ContentRoots;
 
 /// The first log index of a rehearsal, which must exceed that of every applied command.
 const FIRST_INDEX: u64 = 1 << 62;

@@ -58,12 +58,12 @@ mod tests {
     use protocol::ClusterId;
 
     use super::{Admission, Membership};
-    use crate::net::identity::{generate, peer_id_of};
+    use crate::net::identity::{generate, keypair, peer_id_of};
 
     #[test]
     fn admits_only_members() {
         let (member, non_member) = (generate(), generate());
-        let id = |key: &crate::net::identity::SecretKey| key.keypair().public().to_peer_id();
+        let id = |key: &crate::net::identity::SecretKey| keypair(key).public().to_peer_id();
         let cluster = ClusterId::from_bytes([1; 16]);
         let members = BTreeSet::from([peer_id_of(&member)]);
         let listed = Admission::of(Some(Membership { cluster, members }));

@@ -27,7 +27,7 @@ use super::connections::Connections;
 use super::discovery::{DialQueue, OverlayPeers, is_loopback, is_relayed, usable_for_member};
 use super::gossip::{self, GossipValidator};
 use super::guests::{self, GuestBehaviour, GuestClient, GuestServer, Limits, Reply};
-use super::identity::{peer_from_libp2p, peer_to_libp2p};
+use super::identity::{keypair, peer_from_libp2p, peer_to_libp2p};
 use super::latest::Latest;
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
@@ -145,7 +145,7 @@ impl SwarmTask {
         stack: TransportOptions,
         parts: SwarmShared,
     ) -> Result<Self, StartError> {
-        let key = settings.key.keypair();
+        let key = keypair(&settings.key);
         let listen = parse(&settings.listen)?;
         let bootstrap = parse(&settings.bootstrap)?;
         let with_mdns = settings.mdns && !listen.iter().all(is_loopback);

@@ -204,7 +204,7 @@ mod tests {
     use libp2p::core::transport::{DialOpts, PortUse, Transport as _};
 
     use super::{TransportOptions, build};
-    use crate::net::identity::generate;
+    use crate::net::identity::{generate, keypair};
 
     #[tokio::test]
     async fn quic_dial_times_out_before_retransmitting() {
@@ -212,7 +212,7 @@ mod tests {
         silent.set_nonblocking(true).unwrap();
         let port = silent.local_addr().unwrap().port();
         let address: Multiaddr = format!("/ip4/127.0.0.1/udp/{port}/quic-v1").parse().unwrap();
-        let mut transport = build(&generate().keypair(), TransportOptions::fastest()).unwrap();
+        let mut transport = build(&keypair(&generate()), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         assert!(transport.dial(address, options).unwrap().await.is_err());
         // A busy machine may send the handshake twice, with up to two packets each time.

@@ -242,7 +242,7 @@ impl ClientCertVerifier for PeerCertVerifier {
 #[cfg(test)]
 mod tests {
     use super::Tls;
-    use crate::net::identity::generate;
+    use crate::net::identity::{generate, keypair};
     use futures::{AsyncReadExt as _, AsyncWriteExt as _};
     use libp2p::core::upgrade::{InboundConnectionUpgrade as _, OutboundConnectionUpgrade as _};
     use tokio_util::compat::TokioAsyncReadCompatExt as _;
@@ -252,7 +252,7 @@ mod tests {
 
     #[tokio::test]
     async fn interoperates_with_libp2p_as_client_and_server() {
-        let (ours, theirs) = (generate().keypair(), generate().keypair());
+        let (ours, theirs) = (keypair(&generate()), keypair(&generate()));
         for we_dial in [true, false] {
             let tls = Tls::new(&ours).unwrap();
             let other = libp2p::tls::Config::new(&theirs).unwrap();

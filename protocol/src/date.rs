@@ -1,6 +1,5 @@
-//! Parses the date formats that S3 clients send.
+//! Parses and formats the dates in S3 requests and events.
 
-use super::number;
 use crate::WallTime;
 
 const MONTHS: [&str; 12] =
@@ -31,7 +30,7 @@ pub(crate) fn extended_format(time: WallTime) -> String {
 }
 
 /// Formats a time as Signature Version 4 does: `20130524T000000Z`.
-pub(super) fn basic_format(time: WallTime) -> String {
+pub(crate) fn basic_format(time: WallTime) -> String {
     let seconds = i64::try_from(time.as_unix_millis() / 1000).unwrap_or(0).min(SECONDS_MAX);
     let (days, second) = (seconds / 86_400, seconds % 86_400);
     // A year has at most 366 days, so the search starts at or before the right one.
@@ -113,5 +112,6 @@ fn month_start(year: i64, month: i64) -> i64 {
 
 /// Parses a number that is too small to overflow the arithmetic above.
 fn small(digits: &str) -> Option<i64> {
-    u32::try_from(number(digits)?).ok().map(i64::from)
+    let is_unsigned = digits.bytes().all(|byte| byte.is_ascii_digit());
+    digits.parse::<u32>().ok().filter(|_| is_unsigned).map(i64::from)
 }

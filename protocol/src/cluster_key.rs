@@ -18,7 +18,7 @@ pub const SIGNATURE_BYTES: usize = 64;
 /// The type of a signed message. Its prefix prevents a signature from being reused for another
 /// type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Signed {
+pub(crate) enum Signed {
     Head,
     Entry,
 }
@@ -69,7 +69,7 @@ impl ClusterKey {
     }
 
     /// Signs deterministically, so every member produces the same signature. Cost: about 20 µs.
-    pub(super) fn sign(&self, what: Signed, bytes: &[u8]) -> [u8; SIGNATURE_BYTES] {
+    pub(crate) fn sign(&self, what: Signed, bytes: &[u8]) -> [u8; SIGNATURE_BYTES] {
         self.0.sign(&what.message(bytes)).to_bytes()
     }
 }
@@ -92,24 +92,9 @@ impl PublicKey {
 
     /// Returns whether `signature` is valid for `bytes`. Cost: about 50 µs.
     #[must_use]
-    pub(super) fn verify(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
+    pub(crate) fn verify(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
         let Ok(signature) = <[u8; SIGNATURE_BYTES]>::try_from(signature) else { return false };
         let Ok(key) = VerifyingKey::from_bytes(&self.0) else { return false };
         key.verify_strict(&what.message(bytes), &DalekSignature::from_bytes(&signature)).is_ok()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{ClusterKey, ClusterSeed};
-    use crate::metadata::Op;
-
-    #[test]
-    fn a_secret_is_not_printed() {
-        // No public field contains 200.
-        let seed = [200; 32];
-        let command = format!("{:?}", Op::SetCatalogKey { seed: ClusterSeed(seed) });
-        assert!(command.contains("SetCatalogKey") && !command.contains("200"), "{command}");
-        assert!(!format!("{:?}", ClusterKey::from_seed(seed)).contains("200, 200"));
     }
 }
