@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 /// Why a command ended early.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ mod transfer;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::args::{Action, Command, parse};
 use crate::failure::Failure;

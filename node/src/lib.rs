@@ -1,24 +1,22 @@
 //! The services and subsystems of the Shoal daemon, `shoald`.
 //!
-//! This crate is the public face of the internal crates `node-api` and `node-peer`. [`api`] calls
-//! the subsystems ([`objects`], [`repair`], [`search`], [`federation`]), which use services such as
-//! [`store`], [`meta`] and [`peers`]. Policy lives in the `protocol` crate.
+//! [`api`] calls the subsystems ([`objects`], [`repair`], [`search`], [`federation`]), which use
+//! services such as [`store`], [`meta`] and [`peers`]. Policy lives in the `protocol` crate.
+//!
+//! This crate is a facade over internal crates. Every item that it exports stays compatible, so it
+//! exports a new one only when an outside program needs it.
 
-pub use node_api::config;
+mod exports;
+
+pub use exports::api::*;
+pub use exports::drivers::*;
+pub use exports::peer::*;
+pub use exports::runtime::*;
+pub use exports::services::*;
+#[doc(hidden)]
+pub use node_peer::cluster::{StartMode as Entry, has_cluster as is_settled};
 pub use node_peer::{
-    CatalogQuota, Entry, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings,
-    Planted, Root, StartMode, StartOptions, UploadOptions, Uploaded, WorkSettings, cache, disk,
-    env, federation, flows, foreground, has_cluster, index, is_settled, lock_out_released_build,
-    memory, meta, net, node, objects, peer_key, peers, read_peer_key, repair, rpc, search, serve,
-    sessions, store, work,
+    CatalogQuota, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, Root,
+    StartMode, StartOptions, UploadOptions, Uploaded, WorkSettings, has_cluster,
+    lock_out_released_build, read_peer_key,
 };
-
-/// The HTTP interfaces for clients.
-pub mod api {
-    pub use node_api::{http, token};
-}
-
-/// Compatibility path of [`api::token`].
-pub mod access {
-    pub use node_api::token::{hash_of, new_token, text_of};
-}

@@ -1,7 +1,7 @@
 //! The entry point of `shoald`: parses the command line, sets up logging and runs the daemon or an
 //! offline command.
 //!
-//! `daemon::run` starts and stops the drivers and the [`node::Node`] above them.
+//! `daemon::run` starts and stops the drivers and the [`node_peer::Node`] above them.
 #![expect(clippy::disallowed_methods, reason = "process setup runs outside Env")]
 
 mod daemon;
@@ -15,7 +15,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use node::config::{Config, Settings, Source, redact};
+use node_api::config::{Config, Settings, Source, redact};
 
 use daemon::log_targets::LogWriter;
 use daemon::{args, data_dir, run};

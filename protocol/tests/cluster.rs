@@ -5,14 +5,14 @@ use std::fmt::Debug;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ClockReading, Command, Content, ContentType, ControlOp, Draft,
     FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Precondition,
     Principal, Refusal, RequestId, Role, StampedCommand, Tags, apply_stamped, upload_in,
 };
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 
 pub(crate) type Applied = Result<Outcome, Refusal>;
 

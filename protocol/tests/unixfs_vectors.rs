@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol::dag::directory::{self, Entry, Listing};
-use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
-use protocol::limits::DIRECTORY_BYTES_MAX;
-use protocol::{Cid, Codec};
+use protocol_base::dag::directory::{self, Entry, Listing};
+use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
+use protocol_base::limits::DIRECTORY_BYTES_MAX;
+use protocol_base::{Cid, Codec};
 use serde_json::Value;
 
 const VECTORS: &str = include_str!("vectors/unixfs-v1-2025.jsonl");

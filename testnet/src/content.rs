@@ -59,7 +59,7 @@ impl Content {
 #[cfg(test)]
 mod tests {
     use super::Content;
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
 
     #[test]
     fn content_matches_the_cid_vectors() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use futures::StreamExt;
-use protocol::api::{Problem, Stored};
+use protocol_api::{Problem, Stored};
 use reqwest::Method;
 
 use crate::content::Content;

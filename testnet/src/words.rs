@@ -2,7 +2,7 @@
 //!
 //! Words are built from a few syllables, so many are similar. Their frequencies are heavily skewed.
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 /// Size of the vocabulary.
 pub(crate) const WORDS: u64 = 50_000;

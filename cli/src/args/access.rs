@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use protocol::limits::LOGIN_TTL_MS_MAX;
+use protocol_base::limits::LOGIN_TTL_MS_MAX;
 
 use super::value::{duration, identifier};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use protocol::erasure::StorageClass;
-use protocol::limits::TOKEN_TTL_MS_MAX;
-use protocol::timeouts::TimeoutPreset;
+use protocol_base::erasure::StorageClass;
+use protocol_base::limits::TOKEN_TTL_MS_MAX;
+use protocol_base::timeouts::TimeoutPreset;
 
 use super::access::AccountCommand;
 use super::bucket_settings::SettingCommand;

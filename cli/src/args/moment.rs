@@ -40,7 +40,7 @@ fn parse<Z: TimeZone>(text: &str, now: &DateTime<Z>) -> Result<DateTime<Utc>, St
             .to_owned()
     };
     if let Some(age) = text.strip_suffix("ago") {
-        let age = protocol::duration::parse(age).and_then(|age| TimeDelta::from_std(age).ok());
+        let age = protocol_base::duration::parse(age).and_then(|age| TimeDelta::from_std(age).ok());
         return age.and_then(|age| now.to_utc().checked_sub_signed(age)).ok_or_else(invalid);
     }
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn mutated_input_never_panics() {
-        let mut prng = protocol::Prng::new(1);
+        let mut prng = protocol_base::Prng::new(1);
         let seeds = ["90 minutes ago", "yesterday 18:00", "2026-01-02T09:30:00.007+02:00"];
         let alphabet: Vec<char> = "0159:-+. TZä\0".chars().collect();
         for seed in seeds.iter().cycle().take(6000) {

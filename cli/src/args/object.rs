@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use protocol::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, REPLICAS_MAX};
+use protocol_base::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, REPLICAS_MAX};
 
 use super::Pattern;
 use super::moment::Moment;
@@ -359,7 +359,8 @@ pub(super) fn trash_period(text: &str) -> Result<u64, String> {
     if text == "default" {
         return Ok(0);
     }
-    let millis = protocol::duration::parse(text).and_then(|it| u64::try_from(it.as_millis()).ok());
+    let millis =
+        protocol_base::duration::parse(text).and_then(|it| u64::try_from(it.as_millis()).ok());
     millis
         .filter(|it| (KEEP_DELETED_MS_MIN..=KEEP_DELETED_MS_MAX).contains(it))
         .ok_or_else(|| "expected a duration from 1s to 3650d, such as 30d, or `default`".to_owned())

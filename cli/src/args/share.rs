@@ -60,6 +60,6 @@ pub(crate) struct NewShare {
 
 /// The unit is required, because a user who types `7` means days and not seconds.
 fn lifetime(text: &str) -> Result<Duration, String> {
-    protocol::duration::parse(text)
+    protocol_base::duration::parse(text)
         .ok_or_else(|| "expected a duration with a unit, such as 12h or 7d".to_owned())
 }

@@ -7,8 +7,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use protocol::Cid;
-use protocol::api::Source;
+use protocol_api::Source;
+use protocol_base::Cid;
 
 /// The characters to encode in a path segment: all but RFC 3986's unreserved ones.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -235,7 +235,7 @@ fn check_bucket(bucket: &str) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
 
     use super::{BucketPrefix, Destination, Name, Target, segment};
 

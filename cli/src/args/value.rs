@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use protocol::{Cid, byte_count};
+use protocol_base::{Cid, byte_count};
 
 /// The inclusive byte range of `--range`. Without `last`, it extends to the end of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +131,7 @@ fn limit(text: &str, parsed: Option<u64>, expected: &str) -> Result<Limit, Strin
 
 /// Parses a duration such as `500ms`, `90s`, `10m`, `24h` or `7d`. A bare number is seconds.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let parse = protocol::duration::parse;
+    let parse = protocol_base::duration::parse;
     parse(text).or_else(|| parse(&format!("{}s", number(text.trim())?))).ok_or_else(|| {
         "expected a duration, such as 30 (seconds), 500ms, 10m, 24h or 7d".to_owned()
     })
@@ -147,7 +147,7 @@ fn number(digits: &str) -> Option<u64> {
 mod tests {
     use std::time::Duration;
 
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
 
     use super::{Match, Range, Tag, bytes, duration};
 

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::Url;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol::api::{ChangeList, FeedReset, ObjectChange};
-use protocol::{Fault, Kind};
+use protocol_api::{ChangeList, FeedReset, ObjectChange};
+use protocol_base::{Fault, Kind};
 use reqwest::StatusCode;
 
 use crate::args::target::{BucketPrefix, segment};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 /// The retry delay if the peer sends no `Retry-After`.
 const RETRY_DELAY: Duration = Duration::from_millis(250);

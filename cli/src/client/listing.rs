@@ -1,10 +1,10 @@
 //! Fetches paginated listings, one page at a time.
 
-use protocol::api::{
+use protocol_api::{
     AccountList, AuditLog, BrowserSessions, BucketInfoList, Listing, ObjectInfoList, TokenList,
     VersionInfoList, Versions as VersionsPage,
 };
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Reads the metadata of an object or a bucket.
 
-use protocol::api::{BucketInfo, Object, ObjectInfo};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{BucketInfo, Object, ObjectInfo};
+use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::Match;
 use crate::args::target::{Name, segment};

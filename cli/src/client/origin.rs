@@ -2,7 +2,7 @@
 //!
 //! The name travels in headers, which older peers ignore. They would reject a query parameter.
 
-use protocol::api::{OBJECT_HEADER, VERSION_HEADER};
+use protocol_api::{OBJECT_HEADER, VERSION_HEADER};
 
 use crate::args::target::{Name, segment};
 use crate::client::request::ApiRequest;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 

@@ -7,8 +7,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::api::ObjectOp;
-use protocol::{Fault, Kind};
+use protocol_api::ObjectOp;
+use protocol_base::{Fault, Kind};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use protocol::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ pub(crate) async fn check_status(
     operation: &str,
     response: Response,
 ) -> Result<Response, EndpointError> {
-    if response.headers().contains_key(protocol::api::STALE_HEADER) {
+    if response.headers().contains_key(protocol_api::STALE_HEADER) {
         static WARNED: std::sync::Once = std::sync::Once::new();
         peer.stale_reads.fetch_add(1, Ordering::Relaxed);
         WARNED.call_once(|| {
@@ -199,7 +199,7 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
 mod tests {
     use std::time::Duration;
 
-    use protocol::Kind;
+    use protocol_base::Kind;
     use reqwest::StatusCode;
 
     use super::fault_of;

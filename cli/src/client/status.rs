@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use protocol::api::{ClassStatus, Cluster, Health, PeerStatus, RepairStatus, Status, StatusReport};
-use protocol::topology::ReplicaCount;
-use protocol::{Fault, Kind};
+use protocol_api::{ClassStatus, Cluster, Health, PeerStatus, RepairStatus, Status, StatusReport};
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 
 use crate::client::endpoint::{Endpoint, Endpoints, Routing};

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 
 use etcetera::BaseStrategy;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 

@@ -1,7 +1,7 @@
 //! `shoal user` and `shoal key`: manage users and tokens. A new token is printed once and not
 //! stored.
 
-use protocol::api::{
+use protocol_api::{
     Account, AccountList, NewToken, NewUser, SecretDetails, SetQuota, SetUser, Token, TokenDetails,
     TokenList, UserDetails,
 };

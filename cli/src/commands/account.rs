@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use protocol::Fault;
-use protocol::api::{
+use protocol_api::{
     Account, BrowserSession, BrowserSessions, InvitationLink, NewInvitation, SecretText,
     SetPassword, User,
 };
+use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
 

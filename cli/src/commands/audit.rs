@@ -1,6 +1,6 @@
 //! `shoal audit`: prints the log of administrative actions.
 
-use protocol::api::{AuditLog, AuditRecord};
+use protocol_api::{AuditLog, AuditRecord};
 
 use crate::args::AuditArgs;
 use crate::client::endpoint::Endpoints;

@@ -5,9 +5,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 
-use protocol::backup::{BackupDecoder, BackupHeader};
-use protocol::sealing::{BackupEncryptor, SALT_BYTES, Secret};
-use protocol::{Fault, Kind};
+use protocol_base::sealing::{BackupEncryptor, SALT_BYTES, Secret};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::backup::{BackupDecoder, BackupHeader};
 use rustix::rand::{GetRandomFlags, getrandom};
 use serde_json::json;
 use tempfile::NamedTempFile;

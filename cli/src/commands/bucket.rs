@@ -1,7 +1,7 @@
 //! `shoal bucket`: creates, describes, changes and removes buckets.
 
-use protocol::api::{BucketInfo, BucketRequest, LifecycleRuleInfo};
-use protocol::{Fault, Kind};
+use protocol_api::{BucketInfo, BucketRequest, LifecycleRuleInfo};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
@@ -182,7 +182,7 @@ fn versions_kept(info: &BucketInfo) -> String {
 }
 
 fn period(millis: u64) -> String {
-    protocol::duration::format(std::time::Duration::from_millis(millis))
+    protocol_base::duration::format(std::time::Duration::from_millis(millis))
 }
 
 fn or_none(limit: Option<String>) -> String {

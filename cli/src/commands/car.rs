@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use protocol::cid::VersionedCid;
-use protocol::dag::Content;
-use protocol::{Fault, Kind};
+use protocol_base::cid::VersionedCid;
+use protocol_base::dag::Content;
+use protocol_base::{Fault, Kind};
 use serde_json::json;
 
 use super::download::{is_stdout, origin, resolve};

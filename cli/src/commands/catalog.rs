@@ -1,6 +1,6 @@
 //! `shoal catalog`: lists known clusters and the state of their cached catalogs.
 
-use protocol::api::{Clusters, KnownCluster, SearchState};
+use protocol_api::{Clusters, KnownCluster, SearchState};
 
 use crate::args::CatalogCommand;
 use crate::client::endpoint::Endpoints;
@@ -96,7 +96,7 @@ fn cells(cluster: &KnownCluster) -> [String; 7] {
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{Clusters, KnownCluster, OwnCatalog, SearchState};
+    use protocol_api::{Clusters, KnownCluster, OwnCatalog, SearchState};
 
     use super::lines;
 

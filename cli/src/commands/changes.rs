@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use protocol::api::{FeedReset, ObjectChange};
+use protocol_api::{FeedReset, ObjectChange};
 use serde_json::json;
 
 use crate::args::changes::ChangesArgs;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use protocol::api::{BucketInfo, ClassList, ClassPreview, Conversion};
-use protocol::erasure::StorageClass;
-use protocol::{Fault, Kind};
+use protocol_api::{BucketInfo, ClassList, ClassPreview, Conversion};
+use protocol_base::erasure::StorageClass;
+use protocol_base::{Fault, Kind};
 
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::read_bucket;

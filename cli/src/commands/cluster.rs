@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use protocol::api::{
+use protocol_api::{
     Capacity, CapacityState, Cluster, CreateInvite, Invited, Invites, Peer, SetClusterSettings,
     SetPeer, Status,
 };
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::Instant;
@@ -307,8 +307,8 @@ fn row(peer: Peer) -> [String; 8] {
 
 #[cfg(test)]
 mod tests {
-    use protocol::Kind;
-    use protocol::api::Peer;
+    use protocol_api::Peer;
+    use protocol_base::Kind;
 
     use super::{choose, row};
 

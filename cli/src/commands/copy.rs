@@ -1,8 +1,8 @@
 //! `shoal cp` and `shoal mv`, for one object or a folder. No content is transferred.
 
 use futures::stream::{self, StreamExt};
-use protocol::api::{Object, ObjectOp};
-use protocol::{Fault, Kind};
+use protocol_api::{Object, ObjectOp};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 

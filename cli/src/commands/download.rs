@@ -9,10 +9,10 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use protocol::api::{FileAttributes, Object};
-use protocol::dag::{ByteRange, Content};
-use protocol::limits::DOWNLOAD_WINDOW_BYTES;
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{FileAttributes, Object};
+use protocol_base::dag::{ByteRange, Content};
+use protocol_base::limits::DOWNLOAD_WINDOW_BYTES;
+use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::target::{BucketPrefix, Target};
 use crate::args::{Cat, Download, JOBS_DEFAULT, Range};

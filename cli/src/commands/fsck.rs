@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::api::{FsckPage, FsckProblem, FsckState};
-use protocol::{Fault, Kind};
+use protocol_api::{FsckPage, FsckProblem, FsckState};
+use protocol_base::{Fault, Kind};
 use serde_json::json;
 
 use crate::client::endpoint::Endpoints;

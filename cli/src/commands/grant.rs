@@ -1,6 +1,6 @@
 //! `shoal grant`: lists, gives and revokes access to buckets.
 
-use protocol::api::{GROUP_PREFIX, Grant, GrantAccess, GrantDetails, Grants, SetGrant};
+use protocol_api::{GROUP_PREFIX, Grant, GrantAccess, GrantDetails, Grants, SetGrant};
 use reqwest::Method;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! `shoal group`: manages groups and their members.
 
-use protocol::api::{Group, GroupDetails, Groups, NewGroup};
+use protocol_api::{Group, GroupDetails, Groups, NewGroup};
 use reqwest::Method;
 use serde_json::json;
 

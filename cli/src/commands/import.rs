@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use protocol::api::{Imported, Object, ObjectOp, UploadBegun};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{Imported, Object, ObjectOp, UploadBegun};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
 use crate::args::target::{Name, Target};

@@ -2,10 +2,10 @@
 //!
 //! Each page is printed before the next is requested, so a large bucket needs little memory.
 
-use protocol::api::{
+use protocol_api::{
     Bucket, BucketInfo, BucketInfoList, ObjectInfo, ObjectInfoList, VersionInfoList,
 };
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use protocol::Fault;
-use protocol::api::{Login, SecretDetails, SecretText, User};
+use protocol_api::{Login, SecretDetails, SecretText, User};
+use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
 

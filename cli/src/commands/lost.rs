@@ -3,8 +3,8 @@
 //! `shoal rm` is not enough for that, because a trash period or versioning keeps the lost version.
 #![expect(clippy::disallowed_methods, reason = "the client runs outside Env")]
 
-use protocol::api::{FsckProblem, FsckState, Object};
-use protocol::{Fault, Kind};
+use protocol_api::{FsckProblem, FsckState, Object};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::timeout;
 

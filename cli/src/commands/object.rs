@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use protocol::api::{Object, ObjectOp};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{Object, ObjectOp};
+use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::target::Name;
 use crate::args::{Restore, Tag, Tags};

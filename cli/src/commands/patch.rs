@@ -5,11 +5,11 @@
 
 use std::path::Path;
 
-use protocol::api::Object;
+use protocol_api::Object;
 use reqwest::Method;
 use serde::Deserialize;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::args::target::Name;
 use crate::args::{Append, Match, Write};

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{
+use protocol_api::{
     BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent, VersionInfoList,
 };
-use protocol::metadata::{BucketName, DIRECTORY_TYPE};
-use protocol::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
 use reqwest::Method;
 use serde::Serialize;
 

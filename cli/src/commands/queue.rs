@@ -1,7 +1,7 @@
 //! `shoal queue`: shows a peer's job queue, and retries or discards failed jobs.
 
-use protocol::Kind;
-use protocol::api::{DeadLetter, Moved, Queue};
+use protocol_api::{DeadLetter, Moved, Queue};
+use protocol_base::Kind;
 use reqwest::Method;
 
 use crate::args::{JobSelection, QueueCommand};
@@ -173,7 +173,7 @@ fn failed_job_line(job: &DeadLetter) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{DeadLetter, Moved, Queue};
+    use protocol_api::{DeadLetter, Moved, Queue};
 
     use super::lines;
 

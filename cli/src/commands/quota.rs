@@ -1,6 +1,6 @@
 //! `shoal user quota`: shows or changes what a user may store.
 
-use protocol::api::{QuotaReport, SetQuota, UserDetails};
+use protocol_api::{QuotaReport, SetQuota, UserDetails};
 use reqwest::Method;
 
 use crate::args::target::segment;

@@ -1,8 +1,8 @@
 //! `shoal rm`: removes objects, versions, folders and pins, and empties the trash.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{Deleted, Listing, TrashRequest};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{Deleted, Listing, TrashRequest};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! `shoal repair`, `shoal scrub` and `shoal gc`: show repair and scrub progress, and start a scrub
 //! or garbage collection.
 
-use protocol::api::{RepairReport, RepairStatus, ScrubProgress};
+use protocol_api::{RepairReport, RepairStatus, ScrubProgress};
 use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
@@ -230,7 +230,7 @@ fn summary(status: &RepairStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{RepairStatus, ScrubProgress};
+    use protocol_api::{RepairStatus, ScrubProgress};
 
     use super::{scrub_summary, summary};
 

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Once;
 use std::time::Duration;
 
-use protocol::api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
-use protocol::{Fault, Kind};
+use protocol_api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! `shoal key create --s3`: creates an S3 access key and prints its credentials.
 
-use protocol::api::{NewToken, S3KeySecret};
+use protocol_api::{NewToken, S3KeySecret};
 use reqwest::Method;
 
 use crate::client::endpoint::Endpoints;

@@ -1,9 +1,9 @@
 //! `shoal search`: searches names and tags, and prints the hits and any gaps in the results.
 
-use protocol::api::{Found, Hit, Marked, SearchState, Searched};
-use protocol::catalog::refresh_period;
-use protocol::limits::SEARCH_HITS_MAX;
-use protocol::{Fault, Kind};
+use protocol_api::{Found, Hit, Marked, SearchState, Searched};
+use protocol_base::limits::SEARCH_HITS_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_federation::catalog::refresh_period;
 
 use crate::args::Search;
 use crate::client::endpoint::Endpoints;
@@ -197,7 +197,7 @@ fn no_results_message(found: &Found) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{Found, Hit, Mark, Marked, SearchState, Searched};
+    use protocol_api::{Found, Hit, Mark, Marked, SearchState, Searched};
 
     use super::{cluster, query, row, warnings};
     use crate::args::Search;

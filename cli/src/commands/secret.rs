@@ -3,7 +3,7 @@
 
 use std::io::{self, IsTerminal};
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 

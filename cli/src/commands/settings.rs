@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use protocol::api::{
+use protocol_api::{
     Cluster, ClusterEncryption, ClusterSettings, SetClusterSettings, SetEncryption, SetGc,
 };
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -164,7 +164,7 @@ fn print(
     });
     let mut fields = vec![
         ("Replicas", settings.replicas.to_string()),
-        ("Grace period", protocol::duration::format(Duration::from_millis(settings.grace_ms))),
+        ("Grace period", protocol_base::duration::format(Duration::from_millis(settings.grace_ms))),
         ("Timeouts", settings.timeouts.to_string()),
         ("Garbage collection", gc_state(settings).to_owned()),
         ("Feature level", settings.feature_level.to_string()),

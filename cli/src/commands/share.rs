@@ -1,6 +1,6 @@
 //! `shoal share`: creates, lists and revokes share links.
 
-use protocol::api::{CreateShare, DropLimits, ShareInfo, ShareList};
+use protocol_api::{CreateShare, DropLimits, ShareInfo, ShareList};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::api::{ContentInfo, Object, ObjectInfo, Versions};
-use protocol::dag::{Content, DagError, LeafStep, Leaves};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{ContentInfo, Object, ObjectInfo, Versions};
+use protocol_base::dag::{Content, DagError, LeafStep, Leaves};
+use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::Stat;
 use crate::args::target::{Name, Target};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::args::Common;
 use crate::args::sync::SyncArgs;

@@ -1,7 +1,7 @@
 //! `shoal ls --deleted`, and the requests that other commands send to the trash.
 
-use protocol::api::{TrashEntry, TrashList, TrashRequest};
-use protocol::{Fault, Kind};
+use protocol_api::{TrashEntry, TrashList, TrashRequest};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::List;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use futures::stream::{self, StreamExt};
-use protocol::metadata::DIRECTORY_TYPE;
-use protocol::{Codec, Fault, Kind};
+use protocol_base::{Codec, Fault, Kind};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{JOBS_DEFAULT, Labels, Preconditions, Update, Upload};

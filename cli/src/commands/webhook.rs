@@ -3,8 +3,8 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use protocol::api::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList};
-use protocol::{Fault, Kind};
+use protocol_api::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use clap::builder::styling::Style;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use protocol::api::{Object, ObjectStatus};
-use protocol::{Cid, Fault};
+use protocol_api::{Object, ObjectStatus};
+use protocol_base::{Cid, Fault};
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr;
 
@@ -379,7 +379,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::{Highlighter, ObjectRow, escaped, plain};
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
 
     #[test]
     fn object_row_has_all_documented_fields() {

@@ -1,7 +1,7 @@
 //! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
 
-use protocol::api::{ClassStatus, DiskStatus, Peer, PeerStats, PeerStatus, Status};
-use protocol::byte_count;
+use protocol_api::{ClassStatus, DiskStatus, Peer, PeerStats, PeerStatus, Status};
+use protocol_base::byte_count;
 
 use super::layout::{elide, prose_width, wrap};
 use crate::failure::Failure;

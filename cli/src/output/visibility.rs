@@ -1,6 +1,6 @@
 //! Labels for the public access and object lock of versions and buckets.
 
-use protocol::api::{BucketInfo, ObjectInfo};
+use protocol_api::{BucketInfo, ObjectInfo};
 
 /// Returns a short label for each way in which a version is public.
 pub(crate) fn public_labels(info: &ObjectInfo) -> Vec<&'static str> {

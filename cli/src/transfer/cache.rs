@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy;
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use tempfile::NamedTempFile;
 
 /// Returns the client's cache directory, which may not exist.

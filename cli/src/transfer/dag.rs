@@ -1,9 +1,9 @@
 //! Measures a DAG from its root block, and reports malformed DAGs.
 
 use bytes::Bytes;
-use protocol::dag::DagError;
-use protocol::dag::pb::Node;
-use protocol::{Cid, Codec, Fault};
+use protocol_base::dag::DagError;
+use protocol_base::dag::pb::Node;
+use protocol_base::{Cid, Codec, Fault};
 
 /// Returns a block's number of links, and the size of its DAG according to those links.
 ///

@@ -11,7 +11,7 @@ pub(crate) mod scan;
 pub(crate) mod sync;
 pub(crate) mod upload;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 /// The most attempts to transfer one file of a tree. The client retries if the file changes while
 /// it is read, or if a peer fails.

@@ -4,11 +4,11 @@ use std::fs::{File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
-use protocol::api::{
+use protocol_api::{
     ClusterSettings, FileAttributes, InvalidAttribute, ObjectDetails, ObjectOp, ObjectRequest,
 };
-use protocol::metadata::FeatureLevel;
-use protocol::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::FeatureLevel;
 use reqwest::Method;
 use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-use protocol::api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
-use protocol::metadata::DIRECTORY_TYPE;
-use protocol::{Cid, Fault, Kind};
+use protocol_api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use super::filter::Filter;
 use super::report::Report;

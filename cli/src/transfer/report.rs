@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use futures::future;
 use futures::stream::{self, StreamExt};
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use serde::Serialize;
 
 use crate::failure::Failure;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use walkdir::{DirEntry, WalkDir};
 
 use super::blocking;

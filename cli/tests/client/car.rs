@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use protocol::{Cid, Codec, car};
+use protocol_base::{Cid, Codec, car};
 
 use crate::folders::Fixture;
 use crate::{MIB, assert_exit, bytes_of, command, json, names_in, text};

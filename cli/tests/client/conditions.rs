@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use protocol::Cid;
+use protocol_base::Cid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

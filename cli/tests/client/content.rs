@@ -5,8 +5,8 @@ use std::io::Write;
 use std::process::Stdio;
 
 use bytes::Bytes;
-use protocol::dag::pb::{Link, Node};
-use protocol::{Cid, Codec};
+use protocol_base::dag::pb::{Link, Node};
+use protocol_base::{Cid, Codec};
 use serde_json::Value;
 
 use crate::fake::{self, FakePeer, OnContent, problem};

@@ -8,8 +8,8 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use protocol::dag::{Chunker, FileBuilder, Root, Splitter};
-use protocol::{Cid, Codec};
+use protocol_base::dag::{Chunker, FileBuilder, Root, Splitter};
+use protocol_base::{Cid, Codec};
 
 /// What the peer does with uploaded content.
 #[derive(Clone, Debug, Default)]

@@ -4,7 +4,7 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 
 use crate::fake::{LOST, OnContent, refused};
 use crate::folders::Fixture;

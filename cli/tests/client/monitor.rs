@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use protocol::api::{Health, Peer, PeerStatus, Queue, RepairStatus, Status};
+use protocol_api::{Health, Peer, PeerStatus, Queue, RepairStatus, Status};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 

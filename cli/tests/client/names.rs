@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use protocol::Cid;
+use protocol_base::Cid;
 use serde_json::{Value, json};
 
 use crate::fake::{FakePeer, LOST, OnContent, object, refused};
@@ -247,7 +247,7 @@ fn stat_counts_total_and_new_blocks() {
     assert_eq!((&row["owner"], &row["tags"]["a"]), (&json!("admin"), &json!("1")));
     let shown = text(&shoal(&[&peer.url], &["stat", "b/k"], home.path()));
     assert!(shown.contains("new blocks     2, ") && shown.contains("version        7"), "{shown}");
-    let leaf = Cid::of(protocol::Codec::Raw, &bytes[..MIB]);
+    let leaf = Cid::of(protocol_base::Codec::Raw, &bytes[..MIB]);
     assert_eq!(peer.requests_with(&leaf.to_string()), 0, "leaves are not fetched");
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use serde_json::{Value, json};
 
 use crate::fake::{object, refused};

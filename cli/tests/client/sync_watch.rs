@@ -339,5 +339,9 @@ fn rejects_wrong_arguments() {
         assert_eq!(output.status.code(), Some(2), "{options}");
     }
     let missing = f.run("sync missing shoal://b/p --watch");
-    assert_exit(&missing, protocol::Kind::NotFound.exit_status().into(), "cannot list missing");
+    assert_exit(
+        &missing,
+        protocol_base::Kind::NotFound.exit_status().into(),
+        "cannot list missing",
+    );
 }

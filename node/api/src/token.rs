@@ -1,6 +1,6 @@
 //! Generates and hashes API tokens. The metadata stores only their hashes.
 
-use protocol::invite::secret_hash;
+use protocol_base::invite::secret_hash;
 
 /// Makes a token recognisable to people and to secret scanners.
 const PREFIX: &str = "shoal_";
@@ -9,7 +9,7 @@ const PREFIX: &str = "shoal_";
 #[must_use]
 pub fn new_token() -> String {
     let mut bytes = [0; 32];
-    node_peer::env::real::fill(&mut bytes);
+    node_drivers::env::real::fill(&mut bytes);
     text_of(&bytes)
 }
 

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use node::Node;
-use node::api::token;
-use node::env::real::RealEnv;
-use node::meta::Freshness;
-use protocol::metadata::{
+use node_api::token;
+use node_drivers::env::real::RealEnv;
+use node_peer::Node;
+use node_services::meta::Freshness;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{
     Actor, Label, Op, Role, Source, SourceError, Token, User, UserName, query,
 };
-use protocol::{Fault, Kind};
 use tracing::{error, info, warn};
 
 use super::data_dir::{ADMIN_TOKEN, write_atomically};

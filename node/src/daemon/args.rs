@@ -7,8 +7,8 @@ use anyhow::Context;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
 use clap_complete::Shell;
 use etcetera::BaseStrategy;
-use node::config::{self, Config, Layer, SETTINGS, Source};
-use protocol::invite::Ticket;
+use node_api::config::{self, Config, Layer, SETTINGS, Source};
+use protocol_base::invite::Ticket;
 use toml::Value;
 
 use super::{move_blocks, print_line, recover, remove_disk};

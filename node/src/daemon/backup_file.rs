@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Read;
 
 use anyhow::ensure;
-use protocol::backup::{BackupDecoder, BackupHeader, Rows};
-use protocol::sealing::{BACKUP_MAGIC, BackupDecryptor, DataKey, Secret};
+use protocol_base::sealing::{BACKUP_MAGIC, BackupDecryptor, DataKey, Secret};
+use protocol_metadata::backup::{BackupDecoder, BackupHeader, Rows};
 
 /// Bytes read at a time.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -10,9 +10,9 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use node::config::Config;
-use node::disk::{DiskOptions, VolumeOptions};
-use protocol::sealing::Cipher;
+use node_api::config::Config;
+use node_drivers::disk::{DiskOptions, VolumeOptions};
+use protocol_base::sealing::Cipher;
 use rustix::fs::Access;
 
 use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
-use node::api::token;
-use node::net::identity::{self, SecretKey};
-use protocol::sealing::Cipher;
+use node_api::token;
+use node_drivers::net::identity::{self, SecretKey};
+use protocol_base::sealing::Cipher;
 use rustix::fs::Mode;
 
 use super::file_system;
@@ -100,7 +100,7 @@ impl DataDir {
                 )
             });
         }
-        if let Some(key) = node::read_peer_key(&self.path)? {
+        if let Some(key) = node_peer::read_peer_key(&self.path)? {
             return Ok(key);
         }
         let key = identity::generate();

@@ -9,8 +9,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use node::config::Config;
-use node::disk::VolumeOptions;
+use node_api::config::Config;
+use node_drivers::disk::VolumeOptions;
 use tracing::{error, info, warn};
 
 use super::blocks_dir::{self, MARKER, SEGMENTS};

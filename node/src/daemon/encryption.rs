@@ -9,10 +9,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
-use node::config::Config;
-use node::net::identity::SecretKey;
-use protocol::metadata::FeatureLevel;
-use protocol::sealing::{Cipher, DataKey, KeyError, SEAL_BYTES, Secret};
+use node_api::config::Config;
+use node_drivers::net::identity::SecretKey;
+use protocol_base::sealing::{Cipher, DataKey, KeyError, SEAL_BYTES, Secret};
+use protocol_metadata::metadata::FeatureLevel;
 use rustix::fs::Mode;
 use tracing::warn;
 

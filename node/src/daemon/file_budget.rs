@@ -1,8 +1,8 @@
 //! Divides the process's file descriptors so that connections cannot starve storage.
 
-use node::api::http::{ErrorFormat, ServerOptions};
-use node::disk::TABLE_FILES_MAX;
-use protocol::limits::STORE_FILES_OPEN_MAX;
+use node_api::http::{ErrorFormat, ServerOptions};
+use node_drivers::disk::TABLE_FILES_MAX;
+use protocol_base::limits::STORE_FILES_OPEN_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{debug, warn};
 

@@ -10,11 +10,11 @@ use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::{Context, bail};
-use node::Node;
-use node::env::real::RealEnv;
-use node::meta::Freshness;
-use protocol::ClusterId;
-use protocol::metadata::{Effect, FeatureLevel, query};
+use node_drivers::env::real::RealEnv;
+use node_peer::Node;
+use node_services::meta::Freshness;
+use protocol_base::ClusterId;
+use protocol_metadata::metadata::{Effect, FeatureLevel, query};
 use tracing::warn;
 
 use super::data_dir::write_atomically;
@@ -104,7 +104,7 @@ pub(crate) async fn update(
 ) -> anyhow::Result<FeatureLevel> {
     let level = node.meta().read(Freshness::Local, query::level).await?;
     if level > FeatureLevel::RELEASED {
-        node::lock_out_released_build(node.env()).await?;
+        node_peer::lock_out_released_build(node.env()).await?;
     }
     let (dir, cluster) = (dir.to_owned(), node.cluster());
     tokio::task::spawn_blocking(move || record(&dir, cluster, level)).await??;

@@ -28,7 +28,7 @@ mod startup_reserve;
 use std::io::{self, Write};
 
 use anyhow::Context;
-use protocol::WallTime;
+use protocol_base::WallTime;
 use time::OffsetDateTime;
 
 /// Prints a line of an offline command's output.
@@ -44,7 +44,7 @@ pub(crate) fn print_line(text: &str) -> anyhow::Result<()> {
 /// Returns bytes from the operating system's RNG.
 fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    node::env::real::fill(&mut bytes);
+    node_drivers::env::real::fill(&mut bytes);
     bytes
 }
 

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use node::config::Config;
+use node_api::config::Config;
 
 use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;

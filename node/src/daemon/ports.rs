@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::Context;
-use node::config::S3Address;
+use node_api::config::S3Address;
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 

@@ -5,13 +5,13 @@ use std::io::Seek;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
-use node::config::{Config, Settings};
-use node::disk::RealDisk;
-use node::meta::recovery::{self, Inspection, Survivor};
-use node::net::identity::peer_id_of;
-use protocol::PeerId;
-use protocol::backup::{BackupHeader, Rows};
-use protocol::metadata::{DisplayName, FeatureLevel, Member, MemberState};
+use node_api::config::{Config, Settings};
+use node_drivers::disk::RealDisk;
+use node_drivers::net::identity::peer_id_of;
+use node_services::meta::recovery::{self, Inspection, Survivor};
+use protocol_base::PeerId;
+use protocol_metadata::backup::{BackupHeader, Rows};
+use protocol_metadata::metadata::{DisplayName, FeatureLevel, Member, MemberState};
 
 use super::backup_file::{self, BackupKeys};
 use super::blocks_dir::{self, BlocksDir};

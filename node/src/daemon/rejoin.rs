@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use protocol::invite::{Ticket, secret_hash};
+use protocol_base::invite::{Ticket, secret_hash};
 use tracing::info;
 
 use super::data_dir::write_atomically;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
-use node::config::Config;
+use node_api::config::Config;
 
 use super::blocks_dir::{self, SEGMENTS};
 use super::data_dir::DataDir;

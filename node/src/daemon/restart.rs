@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
-use node::disk::index_marked_corrupt;
+use node_drivers::disk::index_marked_corrupt;
 
 /// The state of the block index when this process started.
 pub(crate) struct IndexWatch {

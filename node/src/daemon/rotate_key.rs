@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use node::config::Config;
-use protocol::sealing::Cipher;
+use node_api::config::Config;
+use protocol_base::sealing::Cipher;
 
 use super::data_dir::DataDir;
 use super::encryption::{self, KeyFile};

@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::future::join_all;
-use node::api::http::{self, Api, HealthSocket, RouterOptions, ServerCertificate};
-use node::api::token;
-use node::config::{Config, S3Address, Settings};
-use node::disk::RealDisk;
-use node::env::Disk;
-use node::env::real::RealEnv;
-use node::index::Index;
-use node::net::{NetOptions, NetSettings, RealNet};
-use node::peers::Placements;
-use node::store::StoreSettings;
-use node::{
+use node_api::config::{Config, S3Address, Settings};
+use node_api::http::{self, Api, HealthSocket, RouterOptions, ServerCertificate};
+use node_api::token;
+use node_drivers::disk::RealDisk;
+use node_drivers::env::real::RealEnv;
+use node_drivers::net::{NetOptions, NetSettings, RealNet};
+use node_peer::{
     CatalogQuota, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted,
     StartMode, StartOptions, WorkSettings, has_cluster,
 };
+use node_runtime::env::Disk;
+use node_services::index::Index;
+use node_services::peers::Placements;
+use node_services::store::StoreSettings;
 use prometheus_client::registry::Registry;
-use protocol::metadata::{DisplayName, FeatureLevel};
-use protocol::repair::{BudgetSettings, ScrubSettings};
-use protocol::transfer::ForwardPolicy;
-use protocol::{Fault, Kind, byte_count};
+use protocol_base::{Fault, Kind, byte_count};
+use protocol_blocks::repair::{BudgetSettings, ScrubSettings};
+use protocol_blocks::transfer::ForwardPolicy;
+use protocol_metadata::metadata::{DisplayName, FeatureLevel};
 use rustix::fs::Mode;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};

@@ -10,14 +10,14 @@ use std::{fs, io};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use node::Node;
-use node::env::real::RealEnv;
-use node::env::{Disk, Env};
-use node::meta::{Backup, Freshness};
-use protocol::Fault;
-use protocol::metadata::query;
-use protocol::pacing::ScanPacer;
-use protocol::sealing::BackupEncryptor;
+use node_drivers::env::real::RealEnv;
+use node_peer::Node;
+use node_runtime::env::{Disk, Env};
+use node_services::meta::{Backup, Freshness};
+use protocol_base::Fault;
+use protocol_base::pacing::ScanPacer;
+use protocol_base::sealing::BackupEncryptor;
+use protocol_metadata::metadata::query;
 use tokio::io::AsyncWriteExt;
 use tracing::{debug, info, warn};
 

@@ -10,9 +10,9 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node::env::Space;
-use node::store::StoreSettings;
-use protocol::limits::DISK_RESERVE_BYTES_MAX;
+use node_runtime::env::Space;
+use node_services::store::StoreSettings;
+use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
 use tracing::{debug, warn};
 

@@ -1,7 +1,7 @@
 //! Committing content without sending the blocks that the cluster already has.
 
-use protocol::dag::{Block, FileBuilder};
-use protocol::{Cid, Codec};
+use protocol_base::dag::{Block, FileBuilder};
+use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
-use protocol::metadata::s3::hex;
+use protocol_metadata::metadata::s3::hex;
 use reqwest::RequestBuilder;
 use serde_json::json;
 use sha2::Sha256;

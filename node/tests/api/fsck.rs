@@ -1,6 +1,6 @@
 //! Paging and input checks of `GET /api/v1/fsck`.
 
-use protocol::api::{FsckPage, FsckState};
+use protocol_api::{FsckPage, FsckState};
 use rustix::process::Signal;
 
 use super::daemon::{Daemon, Expect, eventually};
@@ -67,7 +67,7 @@ async fn bad_input_is_refused() {
 async fn a_block_that_never_existed_is_not_data_loss() {
     let daemon = Daemon::start(&["--federate", "false"]).await;
     let root = daemon.put("box/large", &"x".repeat(3 << 20)).await;
-    let absent = protocol::Cid::of(protocol::Codec::Raw, b"absent");
+    let absent = protocol_base::Cid::of(protocol_base::Codec::Raw, b"absent");
     for path in [format!("content/{absent}"), format!("blocks/{absent}?below={root}")] {
         daemon.admin(&format!("GET /api/v1/{path}")).expect(404).await;
     }

@@ -1,10 +1,10 @@
 //! The IPFS gateway: formats, browser responses and access control.
 
 use bytes::Bytes;
-use protocol::car::{CarDecoder, CarItem};
-use protocol::dag::Block;
-use protocol::dag::directory::{self, Entry};
-use protocol::{Cid, Codec};
+use protocol_base::car::{CarDecoder, CarItem};
+use protocol_base::dag::Block;
+use protocol_base::dag::directory::{self, Entry};
+use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::json;
 

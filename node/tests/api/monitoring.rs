@@ -1,6 +1,6 @@
 //! Status, events, metrics, request ids and the loss of quorum.
 
-use protocol::api::{HealthState, Status};
+use protocol_api::{HealthState, Status};
 use rustix::process::Signal;
 
 use super::daemon::{Daemon, Expect, eventually};

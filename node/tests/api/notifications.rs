@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::serve::Listener;
-use protocol::metadata::notification::WebhookSecret;
+use protocol_metadata::metadata::notification::WebhookSecret;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -1,7 +1,7 @@
 //! What restricted users can do, and token expiry.
 
-use protocol::dag::FileBuilder;
-use protocol::{Cid, Codec};
+use protocol_base::dag::FileBuilder;
+use protocol_base::{Cid, Codec};
 use serde_json::json;
 
 use super::daemon::{Daemon, Expect, User, eventually};

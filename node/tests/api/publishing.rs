@@ -1,9 +1,9 @@
 //! Public buckets, and directory trees as objects.
 
 use futures::{StreamExt as _, stream};
-use protocol::dag::directory::{self, Entry};
-use protocol::limits::BUCKET_SCAN_STEP;
-use protocol::{Cid, Codec};
+use protocol_base::dag::directory::{self, Entry};
+use protocol_base::limits::BUCKET_SCAN_STEP;
+use protocol_base::{Cid, Codec};
 use serde_json::json;
 
 use super::daemon::{Daemon, Expect, eventually};

@@ -1,7 +1,7 @@
 //! User quotas on every path that stores data.
 
-use protocol::dag::FileBuilder;
-use protocol::{Cid, Codec};
+use protocol_base::dag::FileBuilder;
+use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 

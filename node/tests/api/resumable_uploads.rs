@@ -1,6 +1,6 @@
 //! Uploading a file in parts and joining them.
 
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! S3 request bodies: forms and `aws-chunked` uploads stream, and nothing unverified is committed.
 
-use protocol::metadata::s3::hex;
+use protocol_metadata::metadata::s3::hex;
 use reqwest::RequestBuilder;
 use sha2::{Digest, Sha256};
 use time::Duration;

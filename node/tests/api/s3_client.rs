@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::metadata::s3::hex;
+use protocol_metadata::metadata::s3::hex;
 use reqwest::{Client, RequestBuilder};
 use serde_json::json;
 use sha2::{Digest, Sha256};

@@ -1,6 +1,6 @@
 //! Nothing that one request stores can make a later S3 request fail.
 
-use protocol::metadata::s3::is_xml_char;
+use protocol_metadata::metadata::s3::is_xml_char;
 
 use super::daemon::Expect;
 use super::s3::{complete, fails, part, start, start_upload};

@@ -1,6 +1,6 @@
 //! Policy conditions on how an S3 request was signed.
 
-use protocol::metadata::s3::hex;
+use protocol_metadata::metadata::s3::hex;
 use sha2::{Digest as _, Sha256};
 use time::Duration;
 

@@ -1,8 +1,8 @@
 //! Tests that failed uploads free their space, that the status reports usable space, and that a
 //! refused write names its cause.
 
-use protocol::api::{CapacityState, HealthState, Status};
-use protocol::{Cid, Codec, Prng};
+use protocol_api::{CapacityState, HealthState, Status};
+use protocol_base::{Cid, Codec, Prng};
 use rustix::process::Signal;
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::api::http::{ServerOptions, serve_with};
+use node_api::http::{ServerOptions, serve_with};
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use protocol::compression::compress;
-use protocol::sealing::{Cipher, DataKey, Secret};
-use protocol::{Cid, Codec, Prng};
+use protocol_base::compression::compress;
+use protocol_base::sealing::{Cipher, DataKey, Secret};
+use protocol_base::{Cid, Codec, Prng};
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
@@ -169,7 +169,7 @@ fn an_altered_record_and_an_altered_small_block_are_detected_and_repaired() {
     stop(joiner);
     let data = dirs[1].path().join("data");
     flip(&data.join("segments/0000000001.segment"), 5_000);
-    let small = protocol::index::block_key(&Cid::of(Codec::Raw, objects[0].1.as_bytes()));
+    let small = protocol_base::index::block_key(&Cid::of(Codec::Raw, objects[0].1.as_bytes()));
     alter_value(&data.join("index"), "small", Some(&small));
 
     let joiner = Daemon::start(dirs[1].path(), "true", &[WITH_KEY, &["--cache", "0"]].concat());

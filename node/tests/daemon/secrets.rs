@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use protocol::api::Invited;
+use protocol_api::Invited;
 
 use super::process::{Daemon, shoald};
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use node::config::{SETTINGS, reference};
+use node_api::config::{SETTINGS, reference};
 
 use super::process::shoald;
 

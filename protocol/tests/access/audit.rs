@@ -1,7 +1,7 @@
 //! Tests of the audit log.
 
-use protocol::limits::AUDIT_LOG_ENTRIES;
-use protocol::metadata::{Access, AuditEntry, query};
+use protocol_base::limits::AUDIT_LOG_ENTRIES;
+use protocol_metadata::metadata::{Access, AuditEntry, query};
 
 use crate::cluster::{Cluster, grant, restrict, token};
 

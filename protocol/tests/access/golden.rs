@@ -1,7 +1,7 @@
 //! Golden vectors for the commands, refusals and rows of feature level 2. They must never change.
 
-use protocol::WallTime;
-use protocol::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};
 
 use crate::cluster::{Cluster, create_restricted, grant, name, restrict, revoke, token};
 

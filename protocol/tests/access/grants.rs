@@ -1,8 +1,8 @@
 //! Tests of what grants allow, and what stays hidden without one.
 
-use protocol::Kind;
-use protocol::limits::GRANTS_MAX;
-use protocol::metadata::{Access, Op, Precondition, Refusal, query};
+use protocol_base::Kind;
+use protocol_base::limits::GRANTS_MAX;
+use protocol_metadata::metadata::{Access, Op, Precondition, Refusal, query};
 
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, revoke};
 

@@ -1,10 +1,10 @@
 //! Tests of public buckets: visibility, the catalog scan and the catalog's size limit.
 
 use bytes::Bytes;
-use protocol::WallTime;
-use protocol::format::encode;
-use protocol::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
-use protocol::metadata::{
+use protocol_base::WallTime;
+use protocol_base::format::encode;
+use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
+use protocol_metadata::metadata::{
     Access, AccessOp, Actor, Bounded, Catalog, Command, Content, ContentType, FeatureLevel,
     ObjectName, Op, Precondition, Refusal, RequestId, Tags, query, upload_in,
 };

@@ -1,7 +1,7 @@
 //! Tests of S3 access keys.
 
-use protocol::format::encode;
-use protocol::metadata::{
+use protocol_base::format::encode;
+use protocol_metadata::metadata::{
     CreateS3Key, Op, Refusal, S3AccessKey, S3Credentials, S3SecretKey, query,
 };
 

@@ -1,7 +1,7 @@
 //! Tests of token expiry.
 
-use protocol::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX};
-use protocol::metadata::{Actor, Op, Refusal, query};
+use protocol_base::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX};
+use protocol_metadata::metadata::{Actor, Op, Refusal, query};
 
 use crate::cluster::{Cluster, name, token};
 

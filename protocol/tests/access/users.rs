@@ -1,6 +1,6 @@
 //! Tests of restricting, removing and recreating users.
 
-use protocol::metadata::{Access, ListQuery, Op, Refusal, Role, query};
+use protocol_metadata::metadata::{Access, ListQuery, Op, Refusal, Role, query};
 
 use crate::cluster::{Cluster, create_restricted, grant, name, object, restrict, root, token};
 

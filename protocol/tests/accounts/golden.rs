@@ -1,11 +1,11 @@
 //! Golden vectors for the commands, refusals and rows of passwords, sessions and groups. They must
 //! never change.
 
-use protocol::WallTime;
-use protocol::format::encode;
-use protocol::metadata::accounts::{AccountRefusal, GroupOp, LoginOp};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{Access, Op, Refusal};
+use protocol_base::WallTime;
+use protocol_base::format::encode;
+use protocol_metadata::metadata::accounts::{AccountRefusal, GroupOp, LoginOp};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{Access, Op, Refusal};
 
 use super::{
     accept, add_member, bearer, cluster, create_group, grant_group, invite, open, set_password,

@@ -1,8 +1,8 @@
 //! Tests of groups and their grants.
 
-use protocol::limits::{BUCKET_GROUPS_MAX, USER_GROUPS_MAX};
-use protocol::metadata::accounts::{self, AccountRefusal, GroupOp};
-use protocol::metadata::{Access, Op, Refusal};
+use protocol_base::limits::{BUCKET_GROUPS_MAX, USER_GROUPS_MAX};
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupOp};
+use protocol_metadata::metadata::{Access, Op, Refusal};
 
 use super::{add_member, cluster, create_group, grant_group, row_count};
 use crate::cluster::{Cluster, create_restricted, grant, name};

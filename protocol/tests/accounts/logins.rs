@@ -1,8 +1,8 @@
 //! Tests of passwords, invitations and sessions.
 
-use protocol::limits::{LOGIN_TTL_MS_MAX, USER_SESSIONS_MAX};
-use protocol::metadata::accounts::{self, AccountRefusal, LoginOp};
-use protocol::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, Refusal, query};
+use protocol_base::limits::{LOGIN_TTL_MS_MAX, USER_SESSIONS_MAX};
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, LoginOp};
+use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, Refusal, query};
 
 use super::{HASH, accept, bearer, cluster, invite, open, row_count, set_password};
 use crate::cluster::{Applied, Cluster, create_restricted, name, token};

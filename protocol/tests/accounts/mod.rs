@@ -4,8 +4,8 @@ mod golden;
 mod groups;
 mod logins;
 
-use protocol::metadata::accounts::{GroupGrant, GroupOp, LoginOp, PasswordHash};
-use protocol::metadata::{Access, Actor, Label, Op};
+use protocol_metadata::metadata::accounts::{GroupGrant, GroupOp, LoginOp, PasswordHash};
+use protocol_metadata::metadata::{Access, Actor, Label, Op};
 
 use crate::cluster::{Cluster, name};
 

@@ -6,8 +6,8 @@ mod steps;
 use std::collections::BTreeSet;
 
 use cases::world::{Work, World};
-use protocol::metadata::s3::{BucketChange, VersionChange};
-use protocol::metadata::{BucketSetting, FeatureLevel, Op};
+use protocol_metadata::metadata::s3::{BucketChange, VersionChange};
+use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

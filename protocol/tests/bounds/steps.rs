@@ -1,8 +1,8 @@
 //! Tests that bounded commands and pages still complete, and that level 3 keeps its results.
 
-use protocol::limits::{KEEP_VERSIONS_MAX, LIST_ROWS_MAX};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{
+use protocol_base::limits::{KEEP_VERSIONS_MAX, LIST_ROWS_MAX};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{
     FeatureLevel, ObjectName, Op, Outcome, Principal, meter, query, s3, share,
 };
 

@@ -1,8 +1,8 @@
 //! What a change of class makes pending, and what a conversion changes.
 
-use protocol::limits::CLASS_SCAN_STEP;
-use protocol::metadata::s3::{Origin, PutObject};
-use protocol::metadata::{ObjectVersion, UploadForm};
+use protocol_base::limits::CLASS_SCAN_STEP;
+use protocol_metadata::metadata::s3::{Origin, PutObject};
+use protocol_metadata::metadata::{ObjectVersion, UploadForm};
 
 use super::*;
 
@@ -93,7 +93,7 @@ fn a_grace_period_moves_to_the_new_upload() {
     settle(&mut cluster);
     assert!(is_dead(&cluster, old));
     let due = query::due(&cluster.state, WallTime::from_unix_millis(u64::MAX >> 1), 50).unwrap();
-    let new = protocol::metadata::Due::Upload(upload_of(&cluster, "docs/b"));
+    let new = protocol_metadata::metadata::Due::Upload(upload_of(&cluster, "docs/b"));
     assert!(due.iter().any(|entry| entry.due == new), "{due:?}");
 }
 

@@ -1,13 +1,13 @@
 //! Golden vectors for the commands, refusals, rows and messages of storage classes. They must never
 //! change.
 
-use protocol::limits::CLASS_SCAN_STEP;
-use protocol::metadata::s3::hex;
-use protocol::metadata::{Command, RequestId};
-use protocol::repair::{InventoryRequest, Restore};
-use protocol::topology::Epoch;
-use protocol::wire::{Message, Request};
-use protocol::work::{Job, JobId, JobKind, Row, RowState};
+use protocol_base::limits::CLASS_SCAN_STEP;
+use protocol_base::topology::Epoch;
+use protocol_base::wire::{Message, Request};
+use protocol_blocks::repair::{InventoryRequest, Restore};
+use protocol_blocks::work::{Job, JobId, JobKind, Row, RowState};
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::{Command, RequestId};
 
 use super::*;
 

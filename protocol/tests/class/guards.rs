@@ -1,8 +1,8 @@
 //! The classes and the changes of the cluster that are refused.
 
-use protocol::erasure::Point;
-use protocol::metadata::FeatureLevel;
-use protocol::topology::ReplicaCount;
+use protocol_base::erasure::Point;
+use protocol_base::topology::ReplicaCount;
+use protocol_metadata::metadata::FeatureLevel;
 
 use super::*;
 

@@ -5,13 +5,13 @@ mod golden;
 mod guards;
 mod random;
 
-use protocol::erasure::{Coding, StorageClass};
-use protocol::metadata::{
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::topology::Zone;
+use protocol_base::{OwnerId, PeerId, WallTime};
+use protocol_metadata::metadata::{
     Actor, ClassOp, Content, ContentType, Label, Member, MemberState, ObjectName, Op,
     PendingVersion, Precondition, Refusal, Tags, UploadState, query,
 };
-use protocol::topology::Zone;
-use protocol::{OwnerId, PeerId, WallTime};
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

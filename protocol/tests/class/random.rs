@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use protocol::Prng;
-use protocol::metadata::UploadForm;
-use protocol::metadata::query::{ContentName, NamedContent};
+use protocol_base::Prng;
+use protocol_metadata::metadata::UploadForm;
+use protocol_metadata::metadata::query::{ContentName, NamedContent};
 
 use super::*;
 

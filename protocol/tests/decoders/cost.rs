@@ -1,10 +1,10 @@
 //! Tests that parsers refuse small inputs whose cost would grow faster than their size, and still
 //! accept the largest inputs that clients send.
 
-use protocol::api::dav::{IfHeader, PropertyQuery};
-use protocol::api::s3::{Policy, Signature};
-use protocol::metadata::BucketName;
-use protocol::metadata::s3::{CorsRule, check_schema};
+use protocol_api::dav::{IfHeader, PropertyQuery};
+use protocol_api::s3::{Policy, Signature};
+use protocol_metadata::metadata::BucketName;
+use protocol_metadata::metadata::s3::{CorsRule, check_schema};
 
 use super::s3_request::{CHUNKED_PUT, NOW, form_with_policy, parse};
 

@@ -1,10 +1,10 @@
 //! Checks for the WebDAV parsers. `testnet/fuzz` includes this file too.
 
-use protocol::api::dav::{
+use protocol_api::dav::{
     DavPath, Holder, IfHeader, LockRequest, Properties, PropertyQuery, PropertyUpdate,
     ResourceState, lock_seconds,
 };
-use protocol::metadata::{LockName, UserName};
+use protocol_metadata::metadata::{LockName, UserName};
 
 pub(crate) fn bodies() -> Vec<Vec<u8>> {
     [

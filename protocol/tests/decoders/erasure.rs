@@ -2,9 +2,9 @@
 //! fuzz targets. Each returns whether its input was accepted.
 
 use bytes::Bytes;
-use protocol::erasure::{Fragment, StorageClass, decodings};
-use protocol::repair::InventoryRequest;
-use protocol::{Cid, Codec};
+use protocol_base::erasure::{Fragment, StorageClass, decodings};
+use protocol_base::{Cid, Codec};
+use protocol_blocks::repair::InventoryRequest;
 
 /// The first byte is the number of equal parts into which the rest is cut, as other peers' responses.
 /// If `k` of them decode, they are the fragments of the result, apart from its padding.

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use protocol::metadata::feed::Cursor;
+use protocol_metadata::metadata::feed::Cursor;
 
 /// Parses the input as it is, and also with a valid checksum, which a fuzzer cannot guess.
 pub(crate) fn check_cursor(input: &[u8]) -> bool {

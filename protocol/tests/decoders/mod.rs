@@ -16,28 +16,28 @@ mod values;
 
 use bytes::Bytes;
 use core::fmt::Debug;
-use protocol::api::RangeHeader;
-use protocol::catalog;
-use protocol::dag::pb::Node;
-use protocol::dag::{ByteRange, Reader, directory};
-use protocol::format;
-use protocol::index;
-use protocol::invite::{
+use protocol_api::RangeHeader;
+use protocol_base::dag::pb::Node;
+use protocol_base::dag::{ByteRange, Reader, directory};
+use protocol_base::format;
+use protocol_base::index;
+use protocol_base::invite::{
     JoinRequest, Ticket, WELCOME_PEERS_MAX, decode_answer as decode_welcome,
     encode_answer as encode_welcome,
 };
-use protocol::metadata::{
+use protocol_base::record::StoredHeader;
+use protocol_base::topology::Zone;
+use protocol_base::wire::{Frame, FrameHeader, Message};
+use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, Prng};
+use protocol_blocks::repair;
+use protocol_blocks::work;
+use protocol_federation::catalog;
+use protocol_federation::search::{Query, Statistics, Summary, SummaryQuery};
+use protocol_metadata::metadata::{
     BucketName, Command, DisplayName, ObjectKey, Pin, Tag, Totals, User, decode_answer,
     encode_answer, s3,
 };
-use protocol::raft::{self, RaftEnvelope, Record};
-use protocol::record::StoredHeader;
-use protocol::repair;
-use protocol::search::{Query, Statistics, Summary, SummaryQuery};
-use protocol::topology::Zone;
-use protocol::wire::{Frame, FrameHeader, Message};
-use protocol::work;
-use protocol::{Cid, ClusterId, Codec, OwnerId, PeerId, Prng};
+use protocol_metadata::raft::{self, RaftEnvelope, Record};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -1,11 +1,13 @@
 //! Checks of bucket policies, networks and sealed part lists, shared with the fuzz targets. Each
 //! returns whether its input was accepted.
 
-use protocol::api::s3::customer_key::{Nonce, SealedManifest};
-use protocol::metadata::policy::{self, Network};
-use protocol::metadata::s3::{Manifest, PartSummary};
-use protocol::metadata::{Actor, BucketName, BucketSetting, Command, Op, RequestId, SettingOp};
-use protocol::{OwnerId, WallTime};
+use protocol_api::s3::customer_key::{Nonce, SealedManifest};
+use protocol_base::{OwnerId, WallTime};
+use protocol_metadata::metadata::policy::{self, Network};
+use protocol_metadata::metadata::s3::{Manifest, PartSummary};
+use protocol_metadata::metadata::{
+    Actor, BucketName, BucketSetting, Command, Op, RequestId, SettingOp,
+};
 
 pub(crate) fn policies() -> Vec<Vec<u8>> {
     let read = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}"#;

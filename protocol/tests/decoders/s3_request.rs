@@ -4,12 +4,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use protocol::WallTime;
-use protocol::api::s3::{
+use protocol_api::s3::{
     BodyDecoder, ChunkSigner, Domains, Form, FormReader, Head, Policy, Rejection, Signature,
     Trailers, expand_references, parse_date,
 };
-use protocol::metadata::BucketName;
+use protocol_base::WallTime;
+use protocol_metadata::metadata::BucketName;
 
 /// The secret key and the time of the examples in the S3 reference.
 pub(crate) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";

@@ -2,26 +2,26 @@
 
 use bytes::Bytes;
 use core::time::Duration;
-use protocol::catalog::{
+use protocol_base::dag::{FileBuilder, directory};
+use protocol_base::erasure::{Coding, Fragment, Point, StorageClass};
+use protocol_base::format::{self, Blob};
+use protocol_base::index;
+use protocol_base::invite::{JoinRequest, Ticket, Welcome, encode_answer as encode_welcome};
+use protocol_base::placement::Partition;
+use protocol_base::record::{RecordHeader, StoredHeader};
+use protocol_base::topology::{Epoch, Zone};
+use protocol_base::wire::{FrameHeader, GossipEntry, GossipState, Message, Notice, Reply, Request};
+use protocol_base::{Cid, ClusterId, Codec, Fault, OwnerId, PeerId, WallTime};
+use protocol_blocks::repair;
+use protocol_federation::catalog::{
     CatalogVersion, ClusterKey, Entry, EntryId, Head, OverlayRequest, OverlayResponse,
     RemainingEntries, SignedEntry,
 };
-use protocol::dag::{FileBuilder, directory};
-use protocol::erasure::{Coding, Fragment, Point, StorageClass};
-use protocol::format::{self, Blob};
-use protocol::index;
-use protocol::invite::{JoinRequest, Ticket, Welcome, encode_answer as encode_welcome};
-use protocol::metadata::{
+use protocol_federation::search::SummaryBuilder;
+use protocol_metadata::metadata::{
     BucketName, ContentType, DisplayName, ObjectKey, Role, Tags, Totals, User, UserName,
 };
-use protocol::placement::Partition;
-use protocol::raft::{self, Appended, Content, LogId, RaftEnvelope, RaftRequest, Record};
-use protocol::record::{RecordHeader, StoredHeader};
-use protocol::repair;
-use protocol::search::SummaryBuilder;
-use protocol::topology::{Epoch, Zone};
-use protocol::wire::{FrameHeader, GossipEntry, GossipState, Message, Notice, Reply, Request};
-use protocol::{Cid, ClusterId, Codec, Fault, OwnerId, PeerId, WallTime};
+use protocol_metadata::raft::{self, Appended, Content, LogId, RaftEnvelope, RaftRequest, Record};
 use serde::Serialize;
 
 pub(super) fn summaries() -> Vec<Vec<u8>> {
@@ -34,8 +34,10 @@ pub(super) fn summaries() -> Vec<Vec<u8>> {
 
 /// Returns the golden vectors of one kind. Each line has a kind, a name and hexadecimal bytes.
 pub(super) fn golden(kind: &str) -> Vec<Vec<u8>> {
-    let (metadata, work) =
-        (include_str!("../../src/metadata/golden.txt"), include_str!("../../src/work/golden.txt"));
+    let (metadata, work) = (
+        include_str!("../../metadata/src/metadata/golden.txt"),
+        include_str!("../../blocks/src/work/golden.txt"),
+    );
     let lines = metadata.lines().chain(work.lines());
     let of_kind = lines.filter(|line| line.split(' ').next() == Some(kind));
     let digits = of_kind.filter_map(|line| line.split(' ').nth(2));
@@ -276,7 +278,7 @@ pub(super) fn heads() -> Vec<Vec<u8>> {
         Request::RepairStatus,
         Request::GetBlocks { cids: vec![cid; 2] },
         Request::PutBlocks {
-            blocks: vec![protocol::wire::OwnedBlock { cid, owner, bytes: Bytes::new() }; 2],
+            blocks: vec![protocol_base::wire::OwnedBlock { cid, owner, bytes: Bytes::new() }; 2],
         },
     ];
     let replies = [
@@ -285,7 +287,7 @@ pub(super) fn heads() -> Vec<Vec<u8>> {
         Ok(Reply::Held { held: vec![true, false], bytes: vec![300, 0] }),
         Ok(Reply::Block(Bytes::new())),
         Ok(Reply::Blocks(vec![Some(Bytes::new()), None])),
-        Ok(Reply::Stored(vec![Some(protocol::wire::BlockOutcome::Stored), None])),
+        Ok(Reply::Stored(vec![Some(protocol_base::wire::BlockOutcome::Stored), None])),
         Ok(Reply::Meta { body: Bytes::new() }),
         Ok(Reply::Inventory { body: Bytes::new() }),
         Ok(Reply::RepairStatus { body: Bytes::new() }),
@@ -488,5 +490,5 @@ pub(super) fn settings() -> Vec<Vec<u8>> {
 
 pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
     let settings = repair::ScrubSettings::default();
-    vec![repair::Scrub::new(protocol::Instant::ZERO, settings).encode().to_vec()]
+    vec![repair::Scrub::new(protocol_base::Instant::ZERO, settings).encode().to_vec()]
 }

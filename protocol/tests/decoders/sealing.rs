@@ -2,7 +2,9 @@
 //! accepted, which only the one valid input may be.
 
 use bytes::Bytes;
-use protocol::sealing::{BackupDecryptor, BackupEncryptor, Cipher, DataKey, DecryptError, Secret};
+use protocol_base::sealing::{
+    BackupDecryptor, BackupEncryptor, Cipher, DataKey, DecryptError, Secret,
+};
 
 const DATA_KEY: DataKey = DataKey::from_bytes([1; 32]);
 

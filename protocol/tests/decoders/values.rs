@@ -1,13 +1,13 @@
 //! Checks of search queries, settings and small stored values, shared with the fuzz targets. Each
 //! returns whether its input was accepted.
 
-use protocol::catalog::ClusterRecord;
-use protocol::cid::VersionedCid;
-use protocol::metadata::{Outcome, Refusal};
-use protocol::repair::{Scrub, ScrubSettings};
-use protocol::search::{Query, SummaryQuery};
-use protocol::timeouts::TimeoutPreset;
-use protocol::{Instant, PeerId, address, byte_count};
+use protocol_base::cid::VersionedCid;
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::{Instant, PeerId, address, byte_count};
+use protocol_blocks::repair::{Scrub, ScrubSettings};
+use protocol_federation::catalog::ClusterRecord;
+use protocol_federation::search::{Query, SummaryQuery};
+use protocol_metadata::metadata::{Outcome, Refusal};
 
 /// The part of a query that is sent to other clusters has no condition that the query lacks.
 pub(crate) fn check_query(input: &[u8]) -> bool {

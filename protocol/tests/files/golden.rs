@@ -1,9 +1,9 @@
 //! Golden vectors for the file table, the mark of a drive and `Follow`. They must never change.
 
-use protocol::WallTime;
-use protocol::metadata::s3::{Versioning, hex};
-use protocol::metadata::share::Scope;
-use protocol::metadata::{Actor, Command, Op, RequestId, StampedCommand};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::{Versioning, hex};
+use protocol_metadata::metadata::share::Scope;
+use protocol_metadata::metadata::{Actor, Command, Op, RequestId, StampedCommand};
 
 use super::{Drive, follow};
 use crate::cluster::name;

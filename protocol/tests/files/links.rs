@@ -1,10 +1,10 @@
 //! A link follows its file or folder, or ends. It never leads to another one.
 
-use protocol::limits::{SAVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
-use protocol::metadata::s3::Versioning;
-use protocol::metadata::share::{Scope, ShareOp, Volume, query};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{Access, Op, files};
+use protocol_base::limits::{SAVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
+use protocol_metadata::metadata::s3::Versioning;
+use protocol_metadata::metadata::share::{Scope, ShareOp, Volume, query};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{Access, Op, files};
 
 use super::{Drive, MODES, follow, in_box};
 use crate::cluster::grant;

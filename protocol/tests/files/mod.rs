@@ -6,14 +6,14 @@ mod saves;
 
 use std::sync::Arc;
 
-use protocol::metadata::policy::{self, RequestContext};
-use protocol::metadata::s3::{BucketChange, S3Op, Versioning};
-use protocol::metadata::share::{self, NewShare, Scope, ShareOp, ShareSecret};
-use protocol::metadata::{
+use protocol_base::{Cid, WallTime};
+use protocol_metadata::metadata::policy::{self, RequestContext};
+use protocol_metadata::metadata::s3::{BucketChange, S3Op, Versioning};
+use protocol_metadata::metadata::share::{self, NewShare, Scope, ShareOp, ShareSecret};
+use protocol_metadata::metadata::{
     BucketSetting, Content, ContentType, ControlOp, FeatureLevel, Label, ObjectName, Op,
     Precondition, SettingOp, Tags, query,
 };
-use protocol::{Cid, WallTime};
 use serde_json::json;
 
 use crate::cluster::{Cluster, name, object, root};

@@ -1,9 +1,9 @@
 //! Each save adds one version under the document's name, and nothing else loses a version.
 
-use protocol::limits::{HELD_PURGE_DELAY_MS, SAVE_MS_MAX};
-use protocol::metadata::s3::{S3Op, VersionChange, Versioning};
-use protocol::metadata::trash::{self, RevertAction, TrashOp};
-use protocol::metadata::{Access, Label, Op, Precondition, query};
+use protocol_base::limits::{HELD_PURGE_DELAY_MS, SAVE_MS_MAX};
+use protocol_metadata::metadata::s3::{S3Op, VersionChange, Versioning};
+use protocol_metadata::metadata::trash::{self, RevertAction, TrashOp};
+use protocol_metadata::metadata::{Access, Label, Op, Precondition, query};
 
 use super::{Drive, MODES, contents, in_box};
 use crate::cluster::{grant, name, root};

@@ -1,13 +1,13 @@
 //! Which event each command causes.
 
-use protocol::metadata::notification::Rule;
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::notification::Rule;
+use protocol_metadata::metadata::s3::{
     BucketChange, Condition, Expiration, Expiry, LifecycleRule, NewObject, Origin, PutObject, S3Op,
     S3Outcome, VersionChange, VersionId,
 };
-use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{
+use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{
     Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Precondition, Tags,
 };
 

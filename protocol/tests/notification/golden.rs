@@ -1,13 +1,13 @@
 //! Golden vectors for the commands, refusals, rows and requests of notifications. They must never
 //! change.
 
-use protocol::metadata::notification::{
+use protocol_base::{Prng, WallTime};
+use protocol_metadata::metadata::notification::{
     NotificationOp, NotificationRefusal, Rule, SignedRequest, WebhookChange, WebhookSecret,
     retry_delay,
 };
-use protocol::metadata::s3::hex;
-use protocol::metadata::{Actor, Command, Op, Refusal, RequestId};
-use protocol::{Prng, WallTime};
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::{Actor, Command, Op, Refusal, RequestId};
 use serde_json::{Value, json};
 
 use super::{create, queued, rule, set_rules, webhook};

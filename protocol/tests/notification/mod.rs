@@ -5,8 +5,8 @@ mod golden;
 mod outbox;
 mod settings;
 
-use protocol::metadata::Op;
-use protocol::metadata::notification::{
+use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::notification::{
     Event, NotificationOp, Outbox, Rule, Webhook, WebhookSecret, query,
 };
 

@@ -1,9 +1,9 @@
 //! The life of webhooks, rules and backlogs.
 
-use protocol::metadata::notification::{
+use protocol_metadata::metadata::notification::{
     NotificationOp, NotificationRefusal, Rule, Webhook, WebhookChange, query,
 };
-use protocol::metadata::{Access, Op, Refusal};
+use protocol_metadata::metadata::{Access, Op, Refusal};
 
 use super::{
     acknowledge, cluster, create, drain, outbox, queued, remove, rows, rule, set_rules, webhook,

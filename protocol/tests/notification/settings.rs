@@ -1,8 +1,8 @@
 //! URL-encoded filters and `Authorization` headers, which need feature level 4.
 
-use protocol::metadata::notification::{Authorization, NotificationOp, Rule, query};
-use protocol::metadata::s3::hex;
-use protocol::metadata::{BucketSetting, ControlOp, FeatureLevel, Op, SettingOp, policy};
+use protocol_metadata::metadata::notification::{Authorization, NotificationOp, Rule, query};
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::{BucketSetting, ControlOp, FeatureLevel, Op, SettingOp, policy};
 use serde_json::json;
 
 use super::{cluster, drain, remove, rows, rule, set_rules, webhook};

@@ -1,12 +1,12 @@
 //! Every command needs exactly its actions, through either API.
 
-use protocol::metadata::policy::{Acl, Header, Ownership};
-use protocol::metadata::s3::{
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::policy::{Acl, Header, Ownership};
+use protocol_metadata::metadata::s3::{
     BucketChange, NativePut, NewObject, Part, Retention, RetentionMode, UserMetadata,
     VersionChange, VersionId, Website,
 };
-use protocol::metadata::{Access, AccessOp, ClassOp, Content, ContentType, query};
-use protocol::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::{Access, AccessOp, ClassOp, Content, ContentType, query};
 
 use super::*;
 use crate::cluster::{grant, object, revoke, root};

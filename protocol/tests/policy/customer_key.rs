@@ -1,9 +1,9 @@
 //! The ciphers for customer keys. Stored objects depend on the known answers, which were computed
 //! with OpenSSL's AES and Python's HMAC.
 
-use protocol::api::s3::customer_key::{CustomerKey, Nonce, ObjectKey, SealedManifest};
-use protocol::metadata::s3::{Algorithm, Checksum, Manifest, PartSummary, hex};
-use protocol::{OwnerId, Prng};
+use protocol_api::s3::customer_key::{CustomerKey, Nonce, ObjectKey, SealedManifest};
+use protocol_base::{OwnerId, Prng};
+use protocol_metadata::metadata::s3::{Algorithm, Checksum, Manifest, PartSummary, hex};
 
 const CUSTOMER: CustomerKey = CustomerKey::new([1; 32]);
 const SEALED: &str =

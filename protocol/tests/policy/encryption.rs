@@ -1,9 +1,9 @@
 //! Required encryption, and how commands treat an object that has a customer key.
 
-use protocol::metadata::s3::{Attributes, UserMetadata};
-use protocol::metadata::{AccessOp, Label, Member, MemberState, query};
-use protocol::topology::Zone;
-use protocol::{PeerId, WallTime};
+use protocol_base::topology::Zone;
+use protocol_base::{PeerId, WallTime};
+use protocol_metadata::metadata::s3::{Attributes, UserMetadata};
+use protocol_metadata::metadata::{AccessOp, Label, Member, MemberState, query};
 
 use super::*;
 use crate::cluster::root;

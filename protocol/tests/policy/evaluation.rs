@@ -1,7 +1,7 @@
 //! How statements, conditions, roles and grants combine.
 
-use protocol::metadata::Access;
-use protocol::metadata::policy::Header;
+use protocol_metadata::metadata::Access;
+use protocol_metadata::metadata::policy::Header;
 
 use super::*;
 use crate::cluster::{grant, root};

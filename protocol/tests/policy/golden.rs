@@ -1,14 +1,14 @@
 //! Golden vectors for the commands, log entries, refusals and rows of policies, websites and
 //! encryption. They must never change.
 
-use protocol::api::s3::customer_key::{Nonce, SealedManifest};
-use protocol::metadata::policy::{Acl, Header, Ownership, PublicAccessBlock};
-use protocol::metadata::s3::{
+use protocol_api::s3::customer_key::{Nonce, SealedManifest};
+use protocol_base::{OwnerId, WallTime};
+use protocol_metadata::metadata::policy::{Acl, Header, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::s3::{
     Algorithm, Attributes, Checksum, Manifest, PartSummary, RoutingRule, Scheme, VersionId,
     Website, hex,
 };
-use protocol::metadata::{ClockReading, Command, RequestId, StampedCommand};
-use protocol::{OwnerId, WallTime};
+use protocol_metadata::metadata::{ClockReading, Command, RequestId, StampedCommand};
 
 use super::encryption::join;
 use super::*;

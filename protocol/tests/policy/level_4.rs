@@ -1,8 +1,8 @@
 //! Conditions mean what they mean in IAM, and no command skips one. Level 3 keeps its results.
 
-use protocol::metadata::policy::Header;
-use protocol::metadata::s3::{NewObject, UserMetadata, hex};
-use protocol::metadata::{Command, ControlOp, FeatureLevel, RequestId, StampedCommand};
+use protocol_metadata::metadata::policy::Header;
+use protocol_metadata::metadata::s3::{NewObject, UserMetadata, hex};
+use protocol_metadata::metadata::{Command, ControlOp, FeatureLevel, RequestId, StampedCommand};
 
 use super::commands::{begin_upload, complete, put_part};
 use super::*;
@@ -115,7 +115,11 @@ fn an_unmet_condition_allows_no_part_completion_or_change_of_metadata() {
             set_metadata,
             set_object("a", None, None),
         ] {
-            assert_eq!(cluster.refusal("ann", op).kind(), protocol::Kind::Denied, "{condition}");
+            assert_eq!(
+                cluster.refusal("ann", op).kind(),
+                protocol_base::Kind::Denied,
+                "{condition}"
+            );
         }
     }
 }

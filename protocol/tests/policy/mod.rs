@@ -13,9 +13,9 @@ mod website;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::metadata::policy::{self, Action, Operation, RequestContext, Rights};
-use protocol::metadata::s3::{Origin, PutObject, S3Op, query as s3_query};
-use protocol::metadata::{
+use protocol_metadata::metadata::policy::{self, Action, Operation, RequestContext, Rights};
+use protocol_metadata::metadata::s3::{Origin, PutObject, S3Op, query as s3_query};
+use protocol_metadata::metadata::{
     Actor, BucketSetting, ObjectName, Op, Precondition, Refusal, Role, SettingOp, SettingRefusal,
     Tags,
 };

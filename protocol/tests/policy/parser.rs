@@ -1,7 +1,7 @@
 //! The parser accepts what real tools send, and refuses everything that would not be enforced.
 
-use protocol::limits::POLICY_BYTES_MAX;
-use protocol::metadata::policy::{Network, Policy};
+use protocol_base::limits::POLICY_BYTES_MAX;
+use protocol_metadata::metadata::policy::{Network, Policy};
 
 use super::*;
 

@@ -1,8 +1,10 @@
 //! Canned ACLs, public access blocks and ownership controls.
 
-use protocol::metadata::AccessOp;
-use protocol::metadata::policy::{Acl, Ownership, PublicAccessBlock};
-use protocol::metadata::s3::{BucketChange, VersionChange, Website, is_public_read, version_acl};
+use protocol_metadata::metadata::AccessOp;
+use protocol_metadata::metadata::policy::{Acl, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::s3::{
+    BucketChange, VersionChange, Website, is_public_read, version_acl,
+};
 
 use super::*;
 use crate::s3::store::{configure, create, delete};

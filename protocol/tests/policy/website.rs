@@ -1,7 +1,7 @@
 //! Website settings and their routing rules.
 
-use protocol::api::s3::Domains;
-use protocol::metadata::s3::{RoutingRule, Scheme, Website};
+use protocol_api::s3::Domains;
+use protocol_metadata::metadata::s3::{RoutingRule, Scheme, Website};
 
 use super::*;
 

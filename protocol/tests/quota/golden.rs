@@ -1,9 +1,9 @@
 //! Golden vectors for the commands, refusals and rows of user quotas. They must never change.
 
-use protocol::WallTime;
-use protocol::limits::USAGE_COUNT_STEP;
-use protocol::metadata::s3::hex;
-use protocol::metadata::{Actor, Command, Op, QuotaOp, Refusal, RequestId, upload_in};
+use protocol_base::WallTime;
+use protocol_base::limits::USAGE_COUNT_STEP;
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::{Actor, Command, Op, QuotaOp, Refusal, RequestId, upload_in};
 
 use super::{charge, pin, put, raise_level, set_quota};
 use crate::cluster::{Cluster, name};

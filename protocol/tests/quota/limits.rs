@@ -1,7 +1,7 @@
 //! Tests of which commands a quota rejects and which it still allows.
 
-use protocol::metadata::s3::{Origin, PutObject};
-use protocol::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
+use protocol_metadata::metadata::s3::{Origin, PutObject};
+use protocol_metadata::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
 
 use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, root};

@@ -4,12 +4,12 @@ mod golden;
 mod limits;
 mod usage;
 
-use protocol::metadata::s3::{Part, S3Op};
-use protocol::metadata::{
+use protocol_base::{OwnerId, WallTime};
+use protocol_metadata::metadata::s3::{Part, S3Op};
+use protocol_metadata::metadata::{
     Content, ContentType, ControlOp, FeatureLevel, ObjectName, Op, Precondition, QuotaOp, Tags,
     Usage, query,
 };
-use protocol::{OwnerId, WallTime};
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

@@ -1,8 +1,8 @@
 //! Tests of usage accounting across deletion, purging, bucket modes, upgrade and recovery.
 
-use protocol::limits::{S3_UPLOAD_IDLE_MS, USAGE_COUNT_STEP};
-use protocol::metadata::s3::S3Op;
-use protocol::metadata::{
+use protocol_base::limits::{S3_UPLOAD_IDLE_MS, USAGE_COUNT_STEP};
+use protocol_metadata::metadata::s3::S3Op;
+use protocol_metadata::metadata::{
     Actor, ControlOp, FeatureLevel, Member, ObjectName, Op, Precondition, QuotaOp, Refusal, Usage,
     query,
 };

@@ -1,11 +1,11 @@
 //! Tests that a wall-clock jump never shortens a grace period, retention period or lifecycle age.
 
-use protocol::WallTime;
-use protocol::metadata::s3::{
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Expiration, LifecycleRule, LifecycleScan, Period, Retention,
     RetentionMode, S3Refusal, VersionChange, VersionId, query as s3_query,
 };
-use protocol::metadata::{
+use protocol_metadata::metadata::{
     Actor, ClockReading, Command, DueEntry, Op, Precondition, RequestId, StampedCommand, Tags,
     query,
 };

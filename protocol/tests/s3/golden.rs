@@ -1,8 +1,8 @@
 //! Golden vectors for S3 commands, results and rows. They must never change.
 
-use protocol::WallTime;
-use protocol::metadata::s3::*;
-use protocol::metadata::{
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::*;
+use protocol_metadata::metadata::{
     Actor, Command, Content, Due, DueEntry, Op, Precondition, Refusal, RequestId, Tags,
     encode_answer, upload_in,
 };

@@ -1,9 +1,9 @@
 //! Tests of lifecycle rules: what the scan proposes, and what the state machine then removes.
 
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::s3::{
     BucketChange, Expiration, LifecycleRule, LifecycleScan, RuleFilter, S3Op, VersionChange, query,
 };
-use protocol::metadata::{Actor, Op};
+use protocol_metadata::metadata::{Actor, Op};
 
 use super::store::{DAY_MS, change, configure, key};
 use crate::cluster::Cluster;

@@ -1,9 +1,9 @@
 //! Tests of object lock under S3 and native commands.
 
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Period, Retention, RetentionMode, S3Refusal, VersionChange,
 };
-use protocol::metadata::{Access, Op, Precondition, Refusal};
+use protocol_metadata::metadata::{Access, Op, Precondition, Refusal};
 
 use super::store::{DAY_MS, change, configure, delete};
 use crate::cluster::{Applied, Cluster, grant, name};

@@ -1,8 +1,8 @@
 //! Tests of replacing an object's user metadata.
 
-use protocol::format::encode;
-use protocol::metadata::s3::{S3Op, S3Refusal, UserMetadata, VersionChange};
-use protocol::metadata::{Op, Precondition, Refusal};
+use protocol_base::format::encode;
+use protocol_metadata::metadata::s3::{S3Op, S3Refusal, UserMetadata, VersionChange};
+use protocol_metadata::metadata::{Op, Precondition, Refusal};
 
 use super::store::{change, key};
 use crate::cluster::Cluster;

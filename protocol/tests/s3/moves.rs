@@ -1,7 +1,7 @@
 //! Tests of object moves and shared content at feature level 3.
 
-use protocol::metadata::s3::{Assembly, VersionChange, VersionId};
-use protocol::metadata::{ObjectName, Op, Precondition, Refusal, query};
+use protocol_metadata::metadata::s3::{Assembly, VersionChange, VersionId};
+use protocol_metadata::metadata::{ObjectName, Op, Precondition, Refusal, query};
 
 use super::store::{DAY_MS, change, delete};
 use crate::cluster::{Applied, Cluster, name, object, root};

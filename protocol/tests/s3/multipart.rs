@@ -1,11 +1,11 @@
 //! Tests of when the parts of a multipart upload are kept and when they are freed.
 
-use protocol::limits::{S3_PART_BYTES_MIN, S3_UPLOAD_IDLE_MS};
-use protocol::metadata::s3::{
+use protocol_base::limits::{S3_PART_BYTES_MIN, S3_UPLOAD_IDLE_MS};
+use protocol_base::{OwnerId, WallTime};
+use protocol_metadata::metadata::s3::{
     ListedPart, Origin, Part, PutObject, S3Op, S3Refusal, hex, query, select_parts,
 };
-use protocol::metadata::{Op, Refusal};
-use protocol::{OwnerId, WallTime};
+use protocol_metadata::metadata::{Op, Refusal};
 
 use super::store::key;
 use crate::cluster::{Cluster, name, root};

@@ -1,8 +1,8 @@
 //! Tests of S3 request parsing and authentication, using the S3 reference's example signatures.
 
-use protocol::WallTime;
-use protocol::api::s3::{BodyDecoder, Head, Policy, Rejection, Signature, parse_date};
-use protocol::metadata::BucketName;
+use protocol_api::s3::{BodyDecoder, Head, Policy, Rejection, Signature, parse_date};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::BucketName;
 
 use crate::decoders::s3_request::{
     CHUNKED_PUT, NOW, decode, decode_form, form_with_policy, parse, verify,
@@ -150,7 +150,7 @@ fn the_host_and_path_give_one_bucket_and_key() {
         assert_eq!(code(parse(request)), "InvalidBucketName", "{request}");
     }
     let headers = [("x-amz-meta-a", &b"\xff"[..])];
-    let domains = protocol::api::s3::Domains::new(&[]);
+    let domains = protocol_api::s3::Domains::new(&[]);
     assert_eq!(code(Head::parse("PUT", "/box/a", headers, &domains)), "InvalidArgument");
     assert_eq!(Signature::of_request(&parse("GET /").unwrap(), NOW).map(|s| s.is_none()), Ok(true));
 }

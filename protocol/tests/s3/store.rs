@@ -1,11 +1,11 @@
 //! Helpers that build S3 commands for the bucket `box`, which `bob` owns.
 
-use protocol::OwnerId;
-use protocol::metadata::s3::{
+use protocol_base::OwnerId;
+use protocol_metadata::metadata::s3::{
     Attributes, BucketChange, Condition, NewObject, Origin, PageQuery, PutObject, S3Op, S3Outcome,
     Version, VersionChange, VersionId, query as s3_query,
 };
-use protocol::metadata::{Actor, Label, ObjectName, Op, Outcome, UploadState, query};
+use protocol_metadata::metadata::{Actor, Label, ObjectName, Op, Outcome, UploadState, query};
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

@@ -1,10 +1,10 @@
 //! Tests of bucket modes, version ids, conditions, and their effect on native commands.
 
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::s3::{
     Condition, EtagMatch, Origin, PageQuery, PutObject, S3Refusal, UserMetadata, VersionChange,
     VersionId, query,
 };
-use protocol::metadata::{Access, Content, ContentType, Op, Precondition, Refusal, Tags};
+use protocol_metadata::metadata::{Access, Content, ContentType, Op, Precondition, Refusal, Tags};
 
 use super::store::{DAY_MS, change, create, delete, id_of, key};
 use crate::cluster::{Cluster, grant, name, object, root};

@@ -1,8 +1,8 @@
 //! The command that keeps the date of a drop box's file.
 
-use protocol::metadata::s3::{self, UserMetadata};
-use protocol::metadata::share::ShareOp;
-use protocol::metadata::{ControlOp, FeatureLevel, Op};
+use protocol_metadata::metadata::s3::{self, UserMetadata};
+use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::{ControlOp, FeatureLevel, Op};
 
 use super::{cluster, drop_box, link, receive};
 use crate::cluster::object;

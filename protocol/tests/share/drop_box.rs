@@ -1,10 +1,10 @@
 //! What a drop box accepts, and where it puts it.
 
-use protocol::Kind;
-use protocol::limits::{DROP_NAME_BYTES_MAX, DROP_PREFIX_BYTES_MAX};
-use protocol::metadata::policy::PublicAccessBlock;
-use protocol::metadata::share::{NewShare, ShareOp, ShareRefusal, Volume};
-use protocol::metadata::{Access, ListQuery, Op, Precondition, QuotaOp, Refusal, query};
+use protocol_base::Kind;
+use protocol_base::limits::{DROP_NAME_BYTES_MAX, DROP_PREFIX_BYTES_MAX};
+use protocol_metadata::metadata::policy::PublicAccessBlock;
+use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal, Volume};
+use protocol_metadata::metadata::{Access, ListQuery, Op, Precondition, QuotaOp, Refusal, query};
 
 use super::{
     cluster, create, deny_insecure, drop_box, folder, link, new_link, receive, refused, set_block,

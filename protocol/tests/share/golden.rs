@@ -1,9 +1,9 @@
 //! Golden vectors for the commands, refusals and rows of share links. They must never change.
 
-use protocol::WallTime;
-use protocol::metadata::s3::hex;
-use protocol::metadata::share::{NewShare, ShareOp, ShareRefusal};
-use protocol::metadata::{Actor, Command, Op, PasswordHash, Refusal, RequestId};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal};
+use protocol_metadata::metadata::{Actor, Command, Op, PasswordHash, Refusal, RequestId};
 
 use super::{cluster, create, drop_box, file, folder, new_link, receive, stored};
 use crate::cluster::name;

@@ -1,10 +1,10 @@
 //! Who can create and revoke a link, and when it stops working.
 
-use protocol::limits::{SHARE_MEMORY_MS, USER_SHARES_MAX};
-use protocol::metadata::policy::{PublicAccessBlock, RequestContext};
-use protocol::metadata::share::{Inactive, NewShare, Scope, ShareOp, ShareRefusal, query};
-use protocol::metadata::{Access, Op, PasswordHash, Refusal, query as native};
-use protocol::{Kind, WallTime};
+use protocol_base::limits::{SHARE_MEMORY_MS, USER_SHARES_MAX};
+use protocol_base::{Kind, WallTime};
+use protocol_metadata::metadata::policy::{PublicAccessBlock, RequestContext};
+use protocol_metadata::metadata::share::{Inactive, NewShare, Scope, ShareOp, ShareRefusal, query};
+use protocol_metadata::metadata::{Access, Op, PasswordHash, Refusal, query as native};
 
 use super::{
     cluster, create, deny_insecure, drop_box, file, folder, has_rows, ids, inactive, link,

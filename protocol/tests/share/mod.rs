@@ -7,12 +7,14 @@ mod lifetime;
 
 use std::sync::Arc;
 
-use protocol::metadata::policy::{self, PublicAccessBlock};
-use protocol::metadata::share::query::{self, Index};
-use protocol::metadata::share::{
+use protocol_metadata::metadata::policy::{self, PublicAccessBlock};
+use protocol_metadata::metadata::share::query::{self, Index};
+use protocol_metadata::metadata::share::{
     Inactive, NewShare, Scope, Share, ShareOp, ShareRefusal, ShareSecret, Volume,
 };
-use protocol::metadata::{BucketSetting, Content, ContentType, Label, Op, Role, SettingOp};
+use protocol_metadata::metadata::{
+    BucketSetting, Content, ContentType, Label, Op, Role, SettingOp,
+};
 use serde_json::json;
 
 use crate::cluster::{Applied, Cluster, name, root};

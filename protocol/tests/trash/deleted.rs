@@ -1,9 +1,11 @@
 //! Trash periods, listings, and restoring or discarding a deleted object.
 
-use protocol::limits::{PURGE_STEP, TRASH_SCAN_KEYS};
-use protocol::metadata::s3::{BucketChange, Expiration, LifecycleRule, S3Refusal, VersionChange};
-use protocol::metadata::trash::{self, Deleted, Page, Scope, TrashOp, TrashRefusal};
-use protocol::metadata::{Access, BucketSetting, Op, Outcome, Refusal, SettingOp, query};
+use protocol_base::limits::{PURGE_STEP, TRASH_SCAN_KEYS};
+use protocol_metadata::metadata::s3::{
+    BucketChange, Expiration, LifecycleRule, S3Refusal, VersionChange,
+};
+use protocol_metadata::metadata::trash::{self, Deleted, Page, Scope, TrashOp, TrashRefusal};
+use protocol_metadata::metadata::{Access, BucketSetting, Op, Outcome, Refusal, SettingOp, query};
 
 use super::{cluster, delete, everything, keep_deleted, limit, run, versions, write};
 use crate::cluster::{Cluster, grant, name, object};
@@ -75,7 +77,7 @@ fn time_left_runs_between_ticks_and_ignores_a_jump_of_the_wall_clock() {
     cluster.now = cluster.now.after_millis(60_000);
     assert_eq!(left(&cluster, "docs"), [Some(DAY_MS - 60_000)]);
     cluster.now = cluster.now.after_millis(400 * DAY_MS);
-    assert_eq!(left(&cluster, "docs"), [Some(DAY_MS - protocol::limits::CLOCK_TICK_MS)]);
+    assert_eq!(left(&cluster, "docs"), [Some(DAY_MS - protocol_base::limits::CLOCK_TICK_MS)]);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Golden vectors for the commands, refusals and rows of the trash. They must never change.
 
-use protocol::WallTime;
-use protocol::metadata::s3::hex;
-use protocol::metadata::trash::{TrashOp, TrashRefusal};
-use protocol::metadata::{BucketSetting, Precondition};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
+use protocol_metadata::metadata::{BucketSetting, Precondition};
 use serde::Serialize;
 
 use super::{delete, keep_deleted, rename, tag, write};

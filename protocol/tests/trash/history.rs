@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use protocol::WallTime;
-use protocol::metadata::s3::{self, S3Op, UserMetadata, VersionChange};
-use protocol::metadata::trash::{self, TrashOp, TrashRefusal};
-use protocol::metadata::{
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::{self, S3Op, UserMetadata, VersionChange};
+use protocol_metadata::metadata::trash::{self, TrashOp, TrashRefusal};
+use protocol_metadata::metadata::{
     Access, Actor, ListQuery, NamedObject, ObjectName, Op, Precondition, Refusal, Tag, Tags, query,
 };
 

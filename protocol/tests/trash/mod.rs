@@ -5,8 +5,8 @@ mod golden;
 mod history;
 mod obstacles;
 
-use protocol::metadata::trash::{Scope, TrashOp};
-use protocol::metadata::{
+use protocol_metadata::metadata::trash::{Scope, TrashOp};
+use protocol_metadata::metadata::{
     BucketSetting, Content, ContentType, ObjectName, ObjectVersion, Op, Precondition, SettingOp,
     Tags, query,
 };

@@ -1,7 +1,7 @@
 //! From level 4, a restore gives no file the name of a folder.
 
-use protocol::metadata::trash::{TrashOp, TrashRefusal};
-use protocol::metadata::{ControlOp, FeatureLevel, ObjectName, Op};
+use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
+use protocol_metadata::metadata::{ControlOp, FeatureLevel, ObjectName, Op};
 
 use super::{cluster, delete, run, write};
 use crate::cluster::object;

@@ -1,7 +1,7 @@
 //! `metadata::decode_answer`: accepted input survives a round trip.
 #![no_main]
 
-use protocol::metadata::{decode_answer, encode_answer};
+use protocol_metadata::metadata::{decode_answer, encode_answer};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(answer) = decode_answer(input) {

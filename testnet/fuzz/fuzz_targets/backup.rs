@@ -1,8 +1,8 @@
 //! `backup::BackupDecoder`: the result does not depend on how the input is split.
 #![no_main]
 
-use protocol::backup::{BackupDecoder, BackupError, BackupHeader, MAGIC};
-use protocol::record::checksum;
+use protocol_metadata::backup::{BackupDecoder, BackupError, BackupHeader, MAGIC};
+use protocol_base::record::{checksum};
 
 fn read(file: &[u8], chunk_bytes: usize) -> Result<BackupHeader, BackupError> {
     let mut decoder = BackupDecoder::default();

@@ -1,8 +1,8 @@
 //! `car::CarDecoder` and `car::CarInventory`: the result does not depend on how the input is split.
 #![no_main]
 
-use protocol::car::{self, CarDecoder, CarError, CarInventory, CarItem, CarSummary};
-use protocol::{Cid, Codec};
+use protocol_base::car::{self, CarDecoder, CarError, CarInventory, CarItem, CarSummary};
+use protocol_base::{Cid, Codec};
 
 fn read(file: &[u8], chunk_bytes: usize) -> Result<CarSummary, CarError> {
     let (mut decoder, mut inventory) = (CarDecoder::default(), CarInventory::new(Vec::new()));

@@ -1,7 +1,7 @@
 //! Catalog requests and responses from other clusters: accepted input survives a round trip.
 #![no_main]
 
-use protocol::catalog::{Head, OverlayRequest, OverlayResponse};
+use protocol_federation::catalog::{Head, OverlayRequest, OverlayResponse};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _is_signed = Head::checked(input).is_ok();

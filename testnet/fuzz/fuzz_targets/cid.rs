@@ -1,7 +1,7 @@
 //! CIDs in text and binary form: accepted input survives a round trip.
 #![no_main]
 
-use protocol::Cid;
+use protocol_base::{Cid};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(cid) = Cid::from_bytes(input) {

@@ -2,11 +2,11 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol::dag::pb::Node;
-use protocol::dag::symlink;
+use protocol_base::dag::pb::{Node};
+use protocol_base::dag::{symlink};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    let cid = protocol::Cid::of(protocol::Codec::DagPb, input);
+    let cid = protocol_base::Cid::of(protocol_base::Codec::DagPb, input);
     if let Ok(Some(target)) = symlink::target(cid, &Bytes::copy_from_slice(input)) {
         let block = symlink::build(&target);
         assert_eq!(symlink::target(block.cid, &block.bytes), Ok(Some(target)));

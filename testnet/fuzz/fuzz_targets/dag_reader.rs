@@ -2,8 +2,8 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol::dag::{ByteRange, Reader};
-use protocol::{Cid, Codec};
+use protocol_base::dag::{ByteRange, Reader};
+use protocol_base::{Cid, Codec};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let root = Cid::of(Codec::DagPb, input);

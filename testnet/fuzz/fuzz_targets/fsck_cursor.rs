@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol::metadata::BucketName;
-use protocol::metadata::query::{ContentCursor, ContentPage, contents};
+use protocol_metadata::metadata::{BucketName};
+use protocol_metadata::metadata::query::{ContentCursor, ContentPage, contents};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Ok(text) = core::str::from_utf8(input) else { return };

@@ -2,8 +2,8 @@
 //! survives a round trip.
 #![no_main]
 
-use protocol::api::{RangeHeader, parse_digests};
-use protocol::metadata::Tag;
+use protocol_api::{RangeHeader, parse_digests};
+use protocol_metadata::metadata::{Tag};
 
 libfuzzer_sys::fuzz_target!(|input: (u64, &str)| {
     let (size, text) = input;

@@ -2,12 +2,9 @@
 //! bytes.
 #![no_main]
 
-use protocol::Instant;
-use protocol::index::{
-    BlockEntry, Segment, Totals, block_in, block_key, decode_number, encode_number, reference_in,
-    reference_keys, segment_in, segment_key,
-};
-use protocol::repair::{Scrub, ScrubSettings};
+use protocol_base::{Instant};
+use protocol_base::index::{BlockEntry, Segment, Totals, block_in, block_key, decode_number, encode_number, reference_in, reference_keys, segment_in, segment_key};
+use protocol_blocks::repair::{Scrub, ScrubSettings};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Some(cid) = block_in(input) {

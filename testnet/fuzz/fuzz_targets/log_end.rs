@@ -1,7 +1,7 @@
 //! `log_end::log_end`: the part before any corruption is itself a valid log.
 #![no_main]
 
-use protocol::log_end::{LogEnd, WalPosition, log_end, log_end_after_sync, valid_length};
+use protocol_base::log_end::{LogEnd, WalPosition, log_end, log_end_after_sync, valid_length};
 
 /// Makes a record of every other piece between 0xfe bytes, because the fuzzer cannot guess a
 /// checksum. The pieces in between stay as they are.

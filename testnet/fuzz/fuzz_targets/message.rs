@@ -4,7 +4,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol::wire::{Frame, FrameHeader, Message};
+use protocol_base::wire::{Frame, FrameHeader, Message};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Some((first, head)) = input.split_first() else { return };

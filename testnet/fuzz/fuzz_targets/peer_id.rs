@@ -1,7 +1,7 @@
 //! IDs in text form: accepted input survives a round trip.
 #![no_main]
 
-use protocol::{ClusterId, OwnerId, PeerId};
+use protocol_base::{ClusterId, OwnerId, PeerId};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let text = String::from_utf8_lossy(input);

@@ -3,10 +3,7 @@
 
 use std::fmt::Debug;
 
-use protocol::raft::{
-    Ballot, Identity, LogId, Marks, Progress, RaftEnvelope, RaftResponse, Record, decode, encode,
-    open,
-};
+use protocol_metadata::raft::{Ballot, Identity, LogId, Marks, Progress, RaftEnvelope, RaftResponse, Record, decode, encode, open};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -2,7 +2,7 @@
 //! `compression::decompress`: a block has the declared length.
 #![no_main]
 
-use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
+use protocol_base::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
 
 /// The bytes between the magic number and the checksum.
 const FIELD_BYTES: usize = RECORD_HEADER_BYTES - RECORD_MAGIC.len() - size_of::<u64>();
@@ -20,7 +20,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     encrypted.extend(seal);
     if let Some((length, frame)) = input.split_first_chunk() {
         let length = u16::from_le_bytes(*length);
-        let block = protocol::compression::decompress(frame, length.into());
+        let block = protocol_base::compression::decompress(frame, length.into());
         assert!(block.is_none_or(|block| block.len() == usize::from(length)));
     }
     for bytes in [input, &sealed, &encrypted] {

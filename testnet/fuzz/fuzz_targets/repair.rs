@@ -5,7 +5,7 @@
 #[path = "../../../protocol/tests/decoders/erasure.rs"]
 mod erasure;
 
-use protocol::repair::{InventoryResponse, RepairStatus};
+use protocol_blocks::repair::{InventoryResponse, RepairStatus};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     erasure::check_class_request(input);

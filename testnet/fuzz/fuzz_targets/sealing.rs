@@ -4,7 +4,7 @@
 #[path = "../../../protocol/tests/decoders/sealing.rs"]
 mod sealing;
 
-use protocol::record::checksum;
+use protocol_base::record::{checksum};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     sealing::check_secret(input);

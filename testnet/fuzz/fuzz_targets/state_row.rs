@@ -4,12 +4,9 @@
 
 use std::fmt::Debug;
 
-use protocol::format::{decode, encode};
-use protocol::metadata::{
-    Bucket, Due, DueEntry, Lease, Lock, LockWaiter, Member, ObjectVersion, Pin, Session, Settings,
-    Ticket, Token, Totals, Upload, User,
-};
-use protocol::topology::Topology;
+use protocol_base::format::{decode, encode};
+use protocol_metadata::metadata::{Bucket, Due, DueEntry, Lease, Lock, LockWaiter, Member, ObjectVersion, Pin, Session, Settings, Ticket, Token, Totals, Upload, User};
+use protocol_base::topology::{Topology};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

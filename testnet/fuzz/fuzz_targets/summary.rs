@@ -1,7 +1,7 @@
 //! Decodes a summary of another cluster's catalog, and matches a query against it.
 #![no_main]
 
-use protocol::search::{Query, Statistics, Summary, SummaryQuery};
+use protocol_federation::search::{Query, Statistics, Summary, SummaryQuery};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Ok(summary) = Summary::decode(input.to_vec().into()) else { return };

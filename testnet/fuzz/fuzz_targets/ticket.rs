@@ -1,7 +1,7 @@
 //! `invite::Ticket::from_text`: accepted input survives a round trip.
 #![no_main]
 
-use protocol::invite::Ticket;
+use protocol_base::invite::{Ticket};
 
 libfuzzer_sys::fuzz_target!(|input: &str| {
     if let Ok(ticket) = Ticket::from_text(input) {

@@ -2,7 +2,7 @@
 //! trip.
 #![no_main]
 
-use protocol::invite::{WELCOME_PEERS_MAX, decode_answer, encode_answer};
+use protocol_base::invite::{WELCOME_PEERS_MAX, decode_answer, encode_answer};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let mut answer = decode_answer(input);

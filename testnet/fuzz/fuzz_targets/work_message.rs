@@ -1,7 +1,7 @@
 //! `work::Message::decode`: accepted input survives a round trip.
 #![no_main]
 
-use protocol::work::Message;
+use protocol_blocks::work::{Message};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(message) = Message::decode(input) {

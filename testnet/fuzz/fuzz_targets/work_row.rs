@@ -1,7 +1,7 @@
 //! `work::Row::decode`: accepted input survives a round trip.
 #![no_main]
 
-use protocol::work::Row;
+use protocol_blocks::work::{Row};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(row) = Row::decode(input) {

@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
-use protocol::backup::{BackupEncoder, BackupHeader};
-use protocol::invite::secret_hash;
-use protocol::metadata::{
+use protocol_base::invite::secret_hash;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, ClusterId, Codec, PeerId, WallTime};
+use protocol_metadata::backup::{BackupEncoder, BackupHeader};
+use protocol_metadata::metadata::{
     self, Actor, BucketName, Content, ContentType, DisplayName, Draft, FeatureLevel, Member,
     MemberState, ObjectKey, Op, Precondition, RequestId, Tags, UserName, upload_in,
 };
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, ClusterId, Codec, PeerId, WallTime};
 use serde::Serialize;
 use tokio::process::Command;
 

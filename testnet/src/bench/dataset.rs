@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::RepairStatus;
+use protocol_api::RepairStatus;
 
 use crate::chaos::wait::until;
 use crate::content::Content;

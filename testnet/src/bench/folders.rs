@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use protocol::api::Listing;
+use protocol_api::Listing;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use futures::future::try_join_all;
-use protocol::Prng;
-use protocol::api::{Listing, ObjectOp, Source};
+use protocol_api::{Listing, ObjectOp, Source};
+use protocol_base::Prng;
 use reqwest::Method;
 use serde::Serialize;
 

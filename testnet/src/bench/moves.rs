@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use protocol::api::Peer;
+use protocol_api::Peer;
 use reqwest::Method;
 use serde::Serialize;
 use tokio::sync::Mutex;

@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::Prng;
+use protocol_base::Prng;
 use reqwest::Method;
 use serde::Serialize;
 

@@ -5,7 +5,7 @@
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::api::Secret;
+use protocol_api::Secret;
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use cases::world::{Work, World};
-use protocol::metadata::FeatureLevel;
+use protocol_metadata::metadata::FeatureLevel;
 use serde::Serialize;
 
 use super::report::{Table, progress};

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use protocol::Prng;
+use protocol_base::Prng;
 use serde::Serialize;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;

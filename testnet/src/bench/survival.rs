@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
-use protocol::Prng;
+use protocol_base::Prng;
 use serde::Serialize;
 
 use super::client;

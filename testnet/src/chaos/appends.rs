@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
 use futures::future::{try_join, try_join_all};
-use protocol::Prng;
-use protocol::api::Object;
+use protocol_api::Object;
+use protocol_base::Prng;
 use reqwest::Method;
 
 use super::context::{Ctx, TestCluster};

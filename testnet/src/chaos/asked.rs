@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::{Found, SearchState};
+use protocol_api::{Found, SearchState};
 use reqwest::Method;
 
 use super::catalogs::{known_cluster, put, search};

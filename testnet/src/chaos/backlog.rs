@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::Cid;
-use protocol::api::RepairStatus;
+use protocol_api::RepairStatus;
+use protocol_base::Cid;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};

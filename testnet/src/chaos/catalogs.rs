@@ -3,8 +3,8 @@
 //! Private objects are never visible to the other cluster, and unpublished objects disappear.
 
 use anyhow::{Context, ensure};
-use protocol::Cid;
-use protocol::api::{Clusters, Found, Hit, KnownCluster, Object, SearchState};
+use protocol_api::{Clusters, Found, Hit, KnownCluster, Object, SearchState};
+use protocol_base::Cid;
 use reqwest::Method;
 
 use super::client::shoal;

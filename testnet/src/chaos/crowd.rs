@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use futures::StreamExt;
 use futures::future::try_join_all;
-use protocol::limits::CHUNK_BYTES;
+use protocol_base::limits::CHUNK_BYTES;
 use reqwest::{Body, Method};
 use tokio::sync::Barrier;
 

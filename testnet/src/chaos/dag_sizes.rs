@@ -4,8 +4,8 @@
 //! directory is computed from its blocks.
 
 use anyhow::{Context, ensure};
-use protocol::api::Problem;
-use protocol::{Cid, Codec};
+use protocol_api::Problem;
+use protocol_base::{Cid, Codec};
 use reqwest::Method;
 
 use super::outcome::send;

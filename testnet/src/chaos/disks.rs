@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use protocol::Cid;
-use protocol::api::DiskState::{self, Drained, Failed, Full, Missing, Online};
-use protocol::api::{PeerStatus, Status};
+use protocol_api::DiskState::{self, Drained, Failed, Full, Missing, Online};
+use protocol_api::{PeerStatus, Status};
+use protocol_base::Cid;
 
 use super::client::{shoal, shoald};
 use super::context::{Ctx, TestCluster};

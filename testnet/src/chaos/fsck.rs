@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
-use protocol::api::{FsckProblem, FsckState, HealthState, Object, Status};
-use protocol::{Cid, Codec};
+use protocol_api::{FsckProblem, FsckState, HealthState, Object, Status};
+use protocol_base::{Cid, Codec};
 use reqwest::Method;
 use serde::Deserialize;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::RepairStatus;
+use protocol_api::RepairStatus;
 
 use super::context::{Ctx, TestCluster};
 use super::scale::scaled;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
-use protocol::api::DeadLetter;
-use protocol::{Cid, Codec};
+use protocol_api::DeadLetter;
+use protocol_base::{Cid, Codec};
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};

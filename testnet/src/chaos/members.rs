@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use protocol::api::Peer;
-use protocol::limits::VOTER_AWAY;
+use protocol_api::Peer;
+use protocol_base::limits::VOTER_AWAY;
 use reqwest::Method;
 
 use super::context::{Ctx, TestCluster};

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::{Link, Status};
+use protocol_api::{Link, Status};
 
 use super::context::{Ctx, TestCluster};
 use super::heal::REPAIR_TIMEOUT;

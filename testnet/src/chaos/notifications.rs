@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use protocol::api::{SavedWebhook, WebhookList, WebhookStatus};
-use protocol::metadata::notification::WebhookSecret;
+use protocol_api::{SavedWebhook, WebhookList, WebhookStatus};
+use protocol_metadata::metadata::notification::WebhookSecret;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use protocol::api::{Problem, Queue};
+use protocol_api::{Problem, Queue};
 use reqwest::RequestBuilder;
 use serde::de::DeserializeOwned;
 

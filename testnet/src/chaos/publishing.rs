@@ -6,9 +6,9 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use protocol::api::{BucketDetails, Cluster};
-use protocol::limits::{BLOCK_PATH_LENGTH_MAX, BUCKET_SCAN_STEP};
-use protocol::{Cid, Codec};
+use protocol_api::{BucketDetails, Cluster};
+use protocol_base::limits::{BLOCK_PATH_LENGTH_MAX, BUCKET_SCAN_STEP};
+use protocol_base::{Cid, Codec};
 use reqwest::Method;
 
 use super::catalogs::{counts, found_one};

@@ -1,6 +1,6 @@
 //! Helpers for object requests. `put` and `get` return error responses for the scenario to check.
 
-use protocol::api::Object;
+use protocol_api::Object;
 use reqwest::{Method, RequestBuilder};
 
 use super::outcome::{Response, send};

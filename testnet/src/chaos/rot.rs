@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
-use protocol::Cid;
+use protocol_base::Cid;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
@@ -137,7 +137,7 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     drain(ctx, &mut cluster, victim).await?;
     cluster.net().stop(victim)?;
     for start in (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?) {
-        let chunk = Cid::of(protocol::Codec::Raw, &object.slice(start, start + CHUNK_BYTES));
+        let chunk = Cid::of(protocol_base::Codec::Raw, &object.slice(start, start + CHUNK_BYTES));
         if chunk != *lost {
             let range = Some((start, start + CHUNK_BYTES - 1));
             ctx.http.check_range(&url, &cid, object, range).await?;
@@ -177,7 +177,7 @@ async fn damage_some(
     let data_dir = cluster.node(name)?.data_dir.clone();
     let starts = (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?);
     let chunks: BTreeSet<Cid> = starts
-        .map(|start| Cid::of(protocol::Codec::Raw, &object.slice(start, start + CHUNK_BYTES)))
+        .map(|start| Cid::of(protocol_base::Codec::Raw, &object.slice(start, start + CHUNK_BYTES)))
         .collect();
     let mut blocks = BTreeMap::new();
     // Some replicas may still be in flight.
@@ -371,7 +371,7 @@ async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
     let content = Content { seed: 4, size: 8 << 20 };
     let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     let cid = ctx.http.upload(&url, content).await?.cid;
-    let third = Cid::of(protocol::Codec::Raw, &content.slice(2 << 20, 3 << 20));
+    let third = Cid::of(protocol_base::Codec::Raw, &content.slice(2 << 20, 3 << 20));
     let record =
         records(&cluster.node("a0")?.data_dir)?.remove(&third).context("no third chunk")?;
     record.damage(damage, 12_345)?;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::Cid;
-use protocol::api::RepairStatus;
+use protocol_api::RepairStatus;
+use protocol_base::Cid;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
@@ -174,7 +174,7 @@ async fn store(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<Vec<StoredObj
 /// Returns the block of each object.
 fn blocks(objects: &[StoredObject]) -> BTreeMap<Cid, Content> {
     let block = |(_, content): &StoredObject| {
-        (Cid::of(protocol::Codec::Raw, &content.slice(0, content.size)), *content)
+        (Cid::of(protocol_base::Codec::Raw, &content.slice(0, content.size)), *content)
     };
     objects.iter().map(block).collect()
 }

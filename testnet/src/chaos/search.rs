@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, TryStreamExt};
-use protocol::api::{Found, Object, SearchState};
+use protocol_api::{Found, Object, SearchState};
 use reqwest::Method;
 
 use super::catalogs::search;

@@ -1,6 +1,6 @@
 //! Reads and corrupts a peer's segment files directly.
 //!
-//! Records are located by parsing the `protocol::record` format, without the block index.
+//! Records are located by parsing the `protocol_base::record` format, without the block index.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -8,8 +8,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use protocol::Cid;
-use protocol::record::{RECORD_HEADER_BYTES, RecordHeader, checksum};
+use protocol_base::Cid;
+use protocol_base::record::{RECORD_HEADER_BYTES, RecordHeader, checksum};
 
 /// How to corrupt a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

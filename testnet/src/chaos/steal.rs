@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use futures::StreamExt as _;
-use protocol::api::Stored;
+use protocol_api::Stored;
 
 use super::context::{Ctx, TestCluster};
 use super::outcome::queue;

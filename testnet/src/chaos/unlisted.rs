@@ -3,7 +3,7 @@
 //! Private and unpublished content is not found.
 
 use anyhow::{Context, ensure};
-use protocol::api::SearchState;
+use protocol_api::SearchState;
 use reqwest::Method;
 
 use super::catalogs::{put, search};

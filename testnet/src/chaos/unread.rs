@@ -3,7 +3,7 @@
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::limits::{CHUNK_BYTES, TRANSFER_BYTES_MAX};
+use protocol_base::limits::{CHUNK_BYTES, TRANSFER_BYTES_MAX};
 use reqwest::Method;
 
 use super::context::Ctx;

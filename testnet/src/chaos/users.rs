@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::{Listing, Object, Secret, Stored, Tokens, UploadBegun, User, Users, Versions};
-use protocol::{Cid, Codec};
+use protocol_api::{Listing, Object, Secret, Stored, Tokens, UploadBegun, User, Users, Versions};
+use protocol_base::{Cid, Codec};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use tokio::process::Child;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
-use protocol::api::Cluster;
+use protocol_api::Cluster;
 
 use super::wait::{TIMEOUT, until};
 use crate::harness::{NodeState, Testnet};

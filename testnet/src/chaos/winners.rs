@@ -3,7 +3,7 @@
 
 use anyhow::{Context, ensure};
 use futures::future::{try_join, try_join_all};
-use protocol::api::{Deleted, Object};
+use protocol_api::{Deleted, Object};
 
 use reqwest::Method;
 

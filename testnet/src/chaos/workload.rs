@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use protocol::Prng;
+use protocol_base::Prng;
 use reqwest::Method;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use protocol::api::Cluster;
+use protocol_api::Cluster;
 use rustix::process::Signal;
 
 use super::cables::{self, Cables};

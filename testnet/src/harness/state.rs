@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use protocol::api::S3_REGION;
+use protocol_api::S3_REGION;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
-use protocol::api::RepairStatus;
+use protocol_api::RepairStatus;
 
 use super::figure::{Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis};
 use super::series::{Sample, Sampler, Samples};

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::Prng;
+use protocol_base::Prng;
 use tokio::task::JoinSet;
 
 use crate::bench::dataset::StoredObject;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use protocol::Kind;
-use protocol::fault_injection::Bug;
+use protocol_base::Kind;
+use protocol_base::fault_injection::Bug;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;

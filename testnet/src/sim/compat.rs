@@ -1,7 +1,7 @@
 //! Keeps the simulator's released public paths working. New code must use the current names.
 
 use bytes::Bytes;
-use protocol::{Cid, PeerId};
+use protocol_base::{Cid, PeerId};
 
 use super::history::Request;
 use super::properties::Property;

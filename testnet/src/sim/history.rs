@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use protocol::{Cid, Kind};
+use protocol_base::{Cid, Kind};
 
 #[doc(hidden)]
 pub use super::compat::history::*;

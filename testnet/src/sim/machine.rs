@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node_peer::env::{Env, WebhookClient};
-use protocol::{Instant, PeerId, Prng, WallTime};
+use node_runtime::env::{Env, WebhookClient};
+use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
 use super::clock::Clock;

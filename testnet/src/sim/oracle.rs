@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use protocol::dag::{Chunker, FileBuilder, Splitter};
-use protocol::{Cid, Codec, Kind};
+use protocol_base::dag::{Chunker, FileBuilder, Splitter};
+use protocol_base::{Cid, Codec, Kind};
 
 use super::history::{ObservedVersion, Operation, Request, Response};
 use super::lock::lock;

@@ -9,10 +9,10 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use protocol::limits::PARTITIONS;
-use protocol::placement::{Partition, Placement, moved};
-use protocol::topology::{Epoch, ReplicaCount, Topology, TopologyPeer, Zone};
-use protocol::{PeerId, Prng};
+use protocol_base::limits::PARTITIONS;
+use protocol_base::placement::{Partition, Placement, moved};
+use protocol_base::topology::{Epoch, ReplicaCount, Topology, TopologyPeer, Zone};
+use protocol_base::{PeerId, Prng};
 
 const REPLICAS: u8 = 3;
 const PEERS: [usize; 4] = [10, 100, 1_000, 10_000];

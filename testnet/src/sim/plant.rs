@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum as _};
-use protocol::fault_injection::{Bug, inject};
+use protocol_base::fault_injection::{Bug, inject};
 
 use super::command::{self, BugName, ScenarioName, SimArgs};
 use super::consensus;

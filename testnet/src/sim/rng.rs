@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::lock::lock;
 

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node_peer::env::WebhookClient;
-use protocol::{Prng, WallTime};
+use node_runtime::env::WebhookClient;
+use protocol_base::{Prng, WallTime};
 use tokio::sync::Notify;
 
 use super::clock::Clock;

@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{
+use node_runtime::env::{
     Batch, Disk as _, DiskFile as _, Durability, Env as _, Map, Membership, Net as _,
 };
-use protocol::ClusterId;
-use protocol::wire::{Class, Frame};
+use protocol_base::ClusterId;
+use protocol_base::wire::{Class, Frame};
 
 use super::lock::lock;
 use super::{CrashKind, LinkProfile, Machine, SimEnv, World, run};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol::fault_injection::{Bug, inject};
-use protocol::metadata::upload_in;
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_metadata::metadata::upload_in;
 use shoal_testnet::sim::{self, CrashKind, Machine, World};
 
 use super::{block, put, start_store};

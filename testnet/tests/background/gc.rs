@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use node_peer::peers::Placements;
-use node_peer::store::Store;
 use node_peer::{
     Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
 };
-use protocol::OwnerId;
-use protocol::invite::secret_hash;
-use protocol::metadata::{
+use node_services::peers::Placements;
+use node_services::store::Store;
+use protocol_base::OwnerId;
+use protocol_base::invite::secret_hash;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_blocks::repair::ScrubSettings;
+use protocol_blocks::transfer::ForwardPolicy;
+use protocol_metadata::metadata::{
     Actor, BucketName, Content, ContentType, ControlOp, DisplayName, ObjectKey, Op, Outcome,
     Precondition, Tags, UserName, upload_in,
 };
-use protocol::repair::ScrubSettings;
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::transfer::ForwardPolicy;
 use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
 
 use super::{block, holds, put, start_store, store_settings};

@@ -6,9 +6,9 @@ mod partition_deletion;
 mod summary;
 
 use bytes::Bytes;
-use node_peer::store::{self, InventoryQuery, Store, StoreSettings};
-use protocol::repair::Summary;
-use protocol::{Cid, Codec, OwnerId};
+use node_services::store::{self, InventoryQuery, Store, StoreSettings};
+use protocol_base::{Cid, Codec, OwnerId};
+use protocol_blocks::repair::Summary;
 use shoal_testnet::sim::{Machine, SimEnv};
 
 fn store_settings() -> StoreSettings {

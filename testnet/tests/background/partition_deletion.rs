@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use node_peer::store::{DeletedPartitions, DeletionGuard, Store};
-use protocol::OwnerId;
-use protocol::limits::STORE_DROP_ROWS_MAX;
-use protocol::metadata::upload_in;
-use protocol::placement::Partition;
-use protocol::repair::Bucket;
+use node_services::store::{DeletedPartitions, DeletionGuard, Store};
+use protocol_base::OwnerId;
+use protocol_base::limits::STORE_DROP_ROWS_MAX;
+use protocol_base::placement::Partition;
+use protocol_blocks::repair::Bucket;
+use protocol_metadata::metadata::upload_in;
 use shoal_testnet::sim::{self, Machine, SimEnv, World};
 
 use super::{block, full_scan, holds, put, start_store};

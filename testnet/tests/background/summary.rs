@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use node_peer::repair::ScanMetrics;
-use node_peer::store::{DeletionGuard, Store, SummaryCache};
-use protocol::fault_injection::Bugs;
-use protocol::limits::FULL_SCAN_INTERVAL;
-use protocol::metadata::upload_in;
-use protocol::{OwnerId, Prng};
+use node_services::store::{DeletionGuard, Store, SummaryCache};
+use protocol_base::fault_injection::Bugs;
+use protocol_base::limits::FULL_SCAN_INTERVAL;
+use protocol_base::{OwnerId, Prng};
+use protocol_metadata::metadata::upload_in;
 use shoal_testnet::sim::{self, Machine, SimEnv, World};
 
 use super::{block, full_scan, put, start_store};

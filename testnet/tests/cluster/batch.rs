@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_peer::HealSettings;
-use node_peer::peers::Placements;
-use protocol::metadata::FeatureLevel;
-use protocol::topology::ReplicaCount;
-use protocol::{Cid, Codec};
+use node_services::peers::Placements;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Cid, Codec};
+use protocol_metadata::metadata::FeatureLevel;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::catalog::{ClusterStatus, Reachability};
+use protocol_federation::catalog::{ClusterStatus, Reachability};
 use shoal_testnet::sim::properties::Property;
 use shoal_testnet::sim::scenario::catalogs::clients::{OBJECTS, set_public};
 use shoal_testnet::sim::scenario::catalogs::{Options, form_clusters, run};

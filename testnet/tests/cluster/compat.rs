@@ -1,9 +1,9 @@
-//! The `node_peer::flows` adapters work against a running cluster.
+//! The `node_peer::compat::flows` adapters work against a running cluster.
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::flows::{self, Context, Planted, Root, UploadOptions};
-use protocol::{Cid, Codec, OwnerId};
+use node_peer::compat::flows::{self, Context, Planted, Root, UploadOptions};
+use protocol_base::{Cid, Codec, OwnerId};
 use shoal_testnet::sim::scenario::requests::actor;
 
 use super::helpers::on_cluster;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::env::Env as _;
 use node_peer::{Root, UploadOptions};
-use protocol::dag::ByteRange;
-use protocol::topology::ReplicaCount;
-use protocol::{Cid, Fault};
+use node_runtime::env::Env as _;
+use protocol_base::dag::ByteRange;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Cid, Fault};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings::{holders, is_intact};
 use shoal_testnet::sim::scenario::plan::Plan;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use protocol::fault_injection::{Bug, inject};
+use protocol_base::fault_injection::{Bug, inject};
 use shoal_testnet::sim::properties::Violation;
 use shoal_testnet::sim::regressions;
 use shoal_testnet::sim::scenario::{InjectedBug, Options, Outcome, run};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node_peer::peers::Placements;
+use node_services::peers::Placements;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{self, CrashKind, Oracle, World};

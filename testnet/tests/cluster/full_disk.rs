@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::topology::ReplicaCount;
+use protocol_base::topology::ReplicaCount;
 use shoal_testnet::sim::CrashKind;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::host::Host;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use node_peer::{Node, Root};
-use protocol::dag::ByteRange;
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_base::dag::ByteRange;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
 

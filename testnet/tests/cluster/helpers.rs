@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::env::Env as _;
-use node_peer::peers::Placements;
 use node_peer::{Node, UploadOptions};
-use protocol::{Cid, Fault};
+use node_runtime::env::Env as _;
+use node_services::peers::Placements;
+use protocol_base::{Cid, Fault};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;

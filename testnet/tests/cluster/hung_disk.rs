@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
-use protocol::topology::ReplicaCount;
+use protocol_base::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
+use protocol_base::topology::ReplicaCount;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{CrashKind, DiskProfile};
 

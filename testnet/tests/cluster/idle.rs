@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::topology::ReplicaCount;
+use protocol_base::topology::ReplicaCount;
 use shoal_testnet::sim::scenario::plan::Plan;
 
 use super::helpers::{on_cluster, store};

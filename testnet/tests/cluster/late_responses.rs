@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{Env as _, Membership, Net as _, NetEvent};
-use node_peer::rpc::{Handler, Rpc, RpcMetrics, dispatch};
-use protocol::wire::{Class, Frame, Message, Reply, Request};
-use protocol::{ClusterId, Fault, Kind, PeerId};
+use node_runtime::env::{Env as _, Membership, Net as _, NetEvent};
+use node_runtime::rpc::{Handler, Rpc, RpcMetrics, dispatch};
+use protocol_base::wire::{Class, Frame, Message, Reply, Request};
+use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
 use tokio::sync::mpsc;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use protocol::topology::Zone;
+use protocol_base::topology::Zone;
 use shoal_testnet::sim::CrashKind;
 use shoal_testnet::sim::scenario::cluster::Host;
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use node_peer::env::Env as _;
 use node_peer::{Node, Root};
-use protocol::dag::ByteRange;
-use protocol::limits::UNREAD_MAX;
-use protocol::{Fault, Kind};
+use node_runtime::env::Env as _;
+use protocol_base::dag::ByteRange;
+use protocol_base::limits::UNREAD_MAX;
+use protocol_base::{Fault, Kind};
 use shoal_testnet::sim::SimEnv;
 
 use super::helpers::{on_cluster, store};

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
-use node_peer::meta::recovery::{self, Survivor};
 use node_peer::{Node, Root};
-use protocol::dag::ByteRange;
-use protocol::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
+use node_services::meta::recovery::{self, Survivor};
+use protocol_base::dag::ByteRange;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
@@ -167,8 +167,9 @@ fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
             roots.push(store(&node, 4_000).await);
             clock.sleep(SETTLE).await;
             assert_eq!(members(&node).await.len(), 1);
-            let read =
-                move |state: &dyn protocol::metadata::Source| query::pins_of(state, &forked, 1);
+            let read = move |state: &dyn protocol_metadata::metadata::Source| {
+                query::pins_of(state, &forked, 1)
+            };
             assert_eq!(node.meta().read(Freshness::Latest, read).await, Ok(Vec::new()));
 
             // One of them rejoins. It keeps the forked block until garbage collection resumes.

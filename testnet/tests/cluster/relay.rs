@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use node_peer::Node;
-use protocol::topology::ReplicaCount;
-use protocol::transfer::ForwardPolicy;
+use protocol_base::topology::ReplicaCount;
+use protocol_blocks::transfer::ForwardPolicy;
 use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
 

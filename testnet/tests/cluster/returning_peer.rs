@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use protocol::topology::ReplicaCount;
+use protocol_base::topology::ReplicaCount;
 use shoal_testnet::sim::CrashKind;
 use shoal_testnet::sim::scenario::plan::Plan;
 

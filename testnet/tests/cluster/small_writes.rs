@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::meta::Freshness;
 use node_peer::objects::{Change, Description};
 use node_peer::{Node, UploadOptions};
-use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op, Precondition, Source, query};
-use protocol::topology::ReplicaCount;
+use node_services::meta::Freshness;
+use protocol_base::topology::ReplicaCount;
+use protocol_metadata::metadata::{
+    BucketName, ObjectKey, ObjectName, Op, Precondition, Source, query,
+};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use node_peer::Node;
-use node_peer::meta::Freshness;
-use protocol::Fault;
-use protocol::metadata::{Actor, ControlOp, Op, query};
-use protocol::topology::ReplicaCount;
+use node_services::meta::Freshness;
+use protocol_base::Fault;
+use protocol_base::topology::ReplicaCount;
+use protocol_metadata::metadata::{Actor, ControlOp, Op, query};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{CrashKind, DiskProfile, SimEnv};

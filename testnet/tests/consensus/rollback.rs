@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::fault_injection::inject;
+use protocol_base::fault_injection::inject;
 use shoal_testnet::sim::consensus::InjectedBug;
 use shoal_testnet::sim::consensus::clients::{read, write};
 use shoal_testnet::sim::consensus::group::{Group, Host};

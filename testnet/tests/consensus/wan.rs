@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_peer::env::Env as _;
-use node_peer::meta::Meta;
-use protocol::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
-use protocol::timeouts::TimeoutPreset::{self, Lan, Wan};
-use protocol::{Fault, Kind, WallTime};
+use node_runtime::env::Env as _;
+use node_services::meta::Meta;
+use protocol_base::timeouts::TimeoutPreset::{self, Lan, Wan};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use shoal_testnet::sim::consensus::clients::{read, write};
 use shoal_testnet::sim::consensus::group::{Group, Host, run_on};
 use shoal_testnet::sim::consensus::history::History;

@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX};
-use protocol::{Cid, Fault};
+use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX};
+use protocol_base::{Cid, Fault};
 use tokio::time::sleep;
 
 use super::{Endpoints, REQUEST_TIMEOUT, Routing};
@@ -21,7 +21,7 @@ use crate::client::response::{body, verify_block};
 pub(crate) const BLOCK_REQUESTS_MAX: usize = 16;
 
 /// The timeout for a block from a responsive peer, which may queue it behind others on a slow link.
-const QUEUED_BLOCK_TIMEOUT: Duration = protocol::timeouts::QUEUED_REQUEST_TIMEOUT;
+const QUEUED_BLOCK_TIMEOUT: Duration = protocol_base::timeouts::QUEUED_REQUEST_TIMEOUT;
 
 impl Endpoints {
     /// Fetches and verifies a block. After a corrupt response, tries the next endpoint.

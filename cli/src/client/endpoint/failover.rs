@@ -11,7 +11,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use tokio::time::{Instant, sleep};
 
 use super::{Endpoint, Endpoints};
@@ -158,7 +158,7 @@ mod tests {
 
     use std::sync::atomic::Ordering;
 
-    use protocol::{Fault, Kind};
+    use protocol_base::{Fault, Kind};
 
     use super::{Endpoint, Endpoints, Routing};
     use crate::client::error::EndpointError;

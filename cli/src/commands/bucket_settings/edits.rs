@@ -1,7 +1,7 @@
 //! Turns the short flags into changes of a document. A change keeps everything that it does not name.
 
-use protocol::metadata::notification::WebhookName;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::notification::WebhookName;
 use serde_json::{Value, json};
 
 use crate::args::bucket_settings::{

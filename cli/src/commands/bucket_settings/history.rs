@@ -1,8 +1,8 @@
 //! `shoal key create --keep-history`: lets a user write to a bucket without being able to destroy
 //! what it held before. Every step can be repeated, and the user gains access only in the last.
 
-use protocol::api::{Account, BucketInfo, GrantAccess, NewUser, SetGrant};
-use protocol::{Fault, Kind};
+use protocol_api::{Account, BucketInfo, GrantAccess, NewUser, SetGrant};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use protocol::api::documents::PolicySummary;
-use protocol::{Fault, Kind};
+use protocol_api::documents::PolicySummary;
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
 

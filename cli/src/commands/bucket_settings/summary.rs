@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use serde_json::Value;
 
 use super::edits::{CORS_RULES, NOTIFICATION_RULES, STATEMENTS};

@@ -1,7 +1,7 @@
 //! Checks the space that is usable with the cluster's replication factor and zones.
 
-use protocol::api::{CapacityState, Status};
-use protocol::byte_count::format as bytes;
+use protocol_api::{CapacityState, Status};
+use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};

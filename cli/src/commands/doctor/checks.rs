@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::WallTime;
-use protocol::api::{HealthState, Peer, PeerStatus, Status, clock_error};
-use protocol::byte_count::format as bytes;
-use protocol::metadata::FeatureLevel;
+use protocol_api::{HealthState, Peer, PeerStatus, Status, clock_error};
+use protocol_base::WallTime;
+use protocol_base::byte_count::format as bytes;
+use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Check, Finding, capacity, classes, disks, links, timeouts};

@@ -39,7 +39,7 @@ pub(super) fn check(Snapshot { status, classes, .. }: &Snapshot) -> Vec<Finding>
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{CodedClass, Peer, PeerStatus};
+    use protocol_api::{CodedClass, Peer, PeerStatus};
 
     use super::super::Severity::{self, Failure, Warning};
     use super::{Snapshot, check};

@@ -1,7 +1,7 @@
 //! Reports each disk of the peers that have several.
 
-use protocol::api::{DiskState, Status};
-use protocol::byte_count::format as bytes;
+use protocol_api::{DiskState, Status};
+use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::{Check, Finding};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::api::{Link, Status};
+use protocol_api::{Link, Status};
 
 use super::{Check, Finding};
 use crate::output::status::name;

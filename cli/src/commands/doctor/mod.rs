@@ -11,7 +11,7 @@ mod timeouts;
 mod webhooks;
 
 use futures::future::join_all;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use serde::Serialize;
 use serde_json::json;
 

@@ -1,9 +1,9 @@
 //! Tests each `shoal doctor` check on an otherwise healthy cluster with one defect.
 
-use protocol::api::{
+use protocol_api::{
     Capacity, DiskState, DiskStatus, Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status,
 };
-use protocol::topology::ReplicaCount;
+use protocol_base::topology::ReplicaCount;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Finding, Snapshot, checks};
@@ -98,7 +98,7 @@ fn clock_skew_excludes_network_delay() {
 
 #[test]
 fn distant_peers_need_the_wan_preset() {
-    use protocol::timeouts::TimeoutPreset::Wan;
+    use protocol_base::timeouts::TimeoutPreset::Wan;
     fn measure(status: &mut Status, from_b_ms: f64, from_a_ms: f64) {
         for (from, to, rtt_ms) in [(1, "id-a", from_b_ms), (0, "id-b", from_a_ms)] {
             let link =

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use protocol::api::Status;
-use protocol::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
+use protocol_api::Status;
+use protocol_base::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
 
 use super::{Check, Finding, Severity};
 

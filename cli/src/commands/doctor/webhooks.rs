@@ -1,7 +1,7 @@
 //! The `webhooks` check: whether events are delivered, and whether any were dropped.
 
-use protocol::Kind;
-use protocol::api::{WebhookInfo, WebhookList};
+use protocol_api::{WebhookInfo, WebhookList};
+use protocol_base::Kind;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::{Check, Finding};
@@ -68,7 +68,7 @@ fn assess(webhooks: &[WebhookInfo]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use protocol::api::{WebhookInfo, WebhookStatus};
+    use protocol_api::{WebhookInfo, WebhookStatus};
 
     use super::super::Severity::{self, Failure, Warning};
     use super::assess;

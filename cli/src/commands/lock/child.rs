@@ -13,7 +13,7 @@ use std::io::{self, IsTerminal};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use rustix::process::{Pid, Signal as SystemSignal, kill_process, kill_process_group};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;

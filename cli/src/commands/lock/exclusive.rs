@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::lease::Lease;
 use crate::client::endpoint::Endpoints;

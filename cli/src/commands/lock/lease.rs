@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use protocol::api::{Lock as LockView, LockAnswer, LockOp, LockRequest, LockState};
-use protocol::{Fault, Kind};
+use protocol_api::{Lock as LockView, LockAnswer, LockOp, LockRequest, LockState};
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::Instant;
 

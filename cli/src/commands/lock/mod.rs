@@ -20,8 +20,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol::api::{Lock as LockView, LockState};
-use protocol::{Fault, Kind};
+use protocol_api::{Lock as LockView, LockState};
+use protocol_base::{Fault, Kind};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::args::Lock;

@@ -1,7 +1,7 @@
 //! Receives the signals that `shoal lock` forwards. Once the handlers are installed, these signals
 //! no longer end this process.
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use rustix::process::Signal as SystemSignal;
 use tokio::signal::unix::{self, SignalKind};
 

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use protocol::api::{RestoreCheck, RestoreForecast, RestoreStep, TrashRequest};
-use protocol::metadata::trash::{self, Rehearsal, Scope, TrashOp};
-use protocol::metadata::{
+use protocol_api::{RestoreCheck, RestoreForecast, RestoreStep, TrashRequest};
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, ClusterId, Codec, Fault, Kind, PeerId, WallTime};
+use protocol_metadata::metadata::trash::{self, Rehearsal, Scope, TrashOp};
+use protocol_metadata::metadata::{
     Actor, Bucket, BucketName, ClockReading, Command, Content, ControlOp, Draft, FeatureLevel,
     Member, MemberState, ObjectName, Op, Precondition, RequestId, Role, StampedCommand, Tag,
     UserName, apply_stamped, query, upload_in,
 };
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, ClusterId, Codec, Fault, Kind, PeerId, WallTime};
 
 use super::procedure::Changes;
 

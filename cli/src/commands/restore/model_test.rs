@@ -9,10 +9,10 @@ use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use protocol::api::{RestoreCheck, RestoreForecast};
-use protocol::fault_injection::{Bug, inject};
-use protocol::metadata::{FeatureLevel, Op, QuotaOp};
-use protocol::{Cid, Fault, Kind, Prng, WallTime};
+use protocol_api::{RestoreCheck, RestoreForecast};
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::{Cid, Fault, Kind, Prng, WallTime};
+use protocol_metadata::metadata::{FeatureLevel, Op, QuotaOp};
 
 use super::model_bucket::{KEYS, ModelBucket, Tree, bucket, op_of, owner};
 use super::procedure::{Change, RestoreMode, RestoreResult, RestoreSite, restore};

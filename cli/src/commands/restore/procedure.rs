@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt};
-use protocol::api::{RestoreCheck, RestoreForecast, RestoreStep, StepForecast, TrashRequest};
-use protocol::fault_injection::{Bug, Bugs};
-use protocol::metadata::trash::TrashRefusal;
-use protocol::{Fault, Kind};
+use protocol_api::{RestoreCheck, RestoreForecast, RestoreStep, StepForecast, TrashRequest};
+use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::trash::TrashRefusal;
 use serde::Serialize;
 
 /// Concurrent requests. Each waits for a metadata commit.

@@ -8,8 +8,8 @@ mod view;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use protocol::api::StatusReport;
-use protocol::{Fault, Kind};
+use protocol_api::StatusReport;
+use protocol_base::{Fault, Kind};
 use ratatui::crossterm::event;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;

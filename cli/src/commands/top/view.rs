@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use protocol::Fault;
-use protocol::api::{HealthState, PeerStats, PeerStatus, Status};
-use protocol::byte_count::format as bytes;
+use protocol_api::{HealthState, PeerStats, PeerStatus, Status};
+use protocol_base::Fault;
+use protocol_base::byte_count::format as bytes;
 use ratatui::Frame;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::Constraint::{Fill, Length};
@@ -260,7 +260,7 @@ fn details(member: &PeerStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol::Kind;
+    use protocol_base::Kind;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 

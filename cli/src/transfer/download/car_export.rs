@@ -5,10 +5,10 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol::api::FileAttributes;
-use protocol::cid::VersionedCid;
-use protocol::dag::{Selection, Traversal};
-use protocol::{Fault, Kind, car};
+use protocol_api::FileAttributes;
+use protocol_base::cid::VersionedCid;
+use protocol_base::dag::{Selection, Traversal};
+use protocol_base::{Fault, Kind, car};
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt, BufWriter};
 

@@ -1,6 +1,6 @@
 //! Downloads one file. Blocks are fetched in parallel within a bounded window and written in order.
 //!
-//! `protocol::dag::Reader` chooses the blocks, and requests rotate over the endpoints. Every byte
+//! `protocol_base::dag::Reader` chooses the blocks, and requests rotate over the endpoints. Every byte
 //! is verified before it is written. The output of an interrupted download is reused up to the
 //! first leaf that does not match its CID.
 #![expect(
@@ -16,10 +16,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol::api::FileAttributes;
-use protocol::dag::{BlockPaths, BlockRequest, ByteRange, DagError, Reader};
-use protocol::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::FileAttributes;
+use protocol_base::dag::{BlockPaths, BlockRequest, ByteRange, DagError, Reader};
+use protocol_base::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
 use super::partial::PartialFile;

@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use protocol::api::FileAttributes;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::FileAttributes;
+use protocol_base::{Cid, Codec, Fault, Kind};
 use rustix::fs::{CWD, Mode, OFlags, RenameFlags, XattrFlags};
 use rustix::io::Errno;
 
@@ -216,12 +216,12 @@ mod tests {
     use std::fs;
     use std::io::Write;
 
-    use protocol::Kind;
+    use protocol_base::Kind;
 
     use super::{PartialFile, rename_new, rename_new_portably};
 
-    fn open(target: &std::path::Path) -> Result<PartialFile, protocol::Fault> {
-        PartialFile::open(target, "cid", protocol::api::FileAttributes::default())
+    fn open(target: &std::path::Path) -> Result<PartialFile, protocol_base::Fault> {
+        PartialFile::open(target, "cid", protocol_api::FileAttributes::default())
     }
 
     #[test]

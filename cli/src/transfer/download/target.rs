@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::partial::{already_exists, existing};
 use crate::failure::io_fault;

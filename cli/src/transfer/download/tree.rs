@@ -1,7 +1,7 @@
 //! Downloads a directory DAG into a temporary directory beside the target, and renames it into
 //! place.
 //!
-//! The DAG is untrusted. `protocol::dag` rejects names that would leave their directory, every
+//! The DAG is untrusted. `protocol_base::dag` rejects names that would leave their directory, every
 //! entry is created exclusively, and the depth and number of entries are bounded.
 
 use std::ffi::OsStr;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol::dag::directory::{Entry, Listing};
-use protocol::dag::{BlockPaths, ByteRange, Content, symlink};
-use protocol::limits::BLOCK_BYTES_MAX;
-use protocol::{Cid, Fault, Kind};
+use protocol_base::dag::directory::{Entry, Listing};
+use protocol_base::dag::{BlockPaths, ByteRange, Content, symlink};
+use protocol_base::limits::BLOCK_BYTES_MAX;
+use protocol_base::{Cid, Fault, Kind};
 
 use super::fetch::{Fetch, FetchError};
 use super::partial::{parent_of, rename_new, sync_parent};

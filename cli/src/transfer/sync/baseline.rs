@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use protocol::Fault;
+use protocol_base::Fault;
 use serde::{Deserialize, Serialize};
 
 use super::SyncContext;

@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use protocol::dag::{Leaf, LeafStep, Leaves};
-use protocol::limits::BLOCK_BYTES_MAX;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_base::dag::{Leaf, LeafStep, Leaves};
+use protocol_base::limits::BLOCK_BYTES_MAX;
+use protocol_base::{Cid, Codec, Fault, Kind};
 
 use super::SyncContext;
 use super::index::Observation;

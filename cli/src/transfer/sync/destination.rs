@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
 use super::mirror::Side;

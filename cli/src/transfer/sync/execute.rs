@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::lineage::Lineage;
 use super::plan::{

@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use protocol::Fault;
+use protocol_base::Fault;
 
 use super::identity::{Identity, Locations};
 

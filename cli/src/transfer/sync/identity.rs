@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::baseline::{DirectoryId, ROOT};

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use protocol::Cid;
+use protocol_base::Cid;
 use sha2::{Digest, Sha256};
 
 use crate::output;
@@ -181,7 +181,7 @@ mod tests {
     use std::path::Path;
     use std::time::{Duration, UNIX_EPOCH};
 
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
 
     use super::{Index, Observation, Stamp};
 

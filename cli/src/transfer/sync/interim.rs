@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use protocol::api::Versions;
-use protocol::{Fault, Kind};
+use protocol_api::Versions;
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::target::Name;

@@ -8,8 +8,8 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use protocol::api::ClusterSettings;
-use protocol::{Fault, Kind};
+use protocol_api::ClusterSettings;
+use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::SyncOptions;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::SyncContext;
 use super::baseline::{Baseline, Layout, ROOT, enclosing};

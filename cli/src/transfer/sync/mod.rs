@@ -27,7 +27,7 @@ pub(crate) mod watch;
 use std::cell::Cell;
 use std::path::Path;
 
-use protocol::Fault;
+use protocol_base::Fault;
 
 use self::scope::Scope;
 use super::filter::Filter;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use protocol::Fault;
+use protocol_base::Fault;
 
 use super::identity::Locations;
 use super::mirror::Mirror;

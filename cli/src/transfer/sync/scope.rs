@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::Fault;
-use protocol::api::{FileAttributes, ObjectInfo, ObjectInfoList};
+use protocol_api::{FileAttributes, ObjectInfo, ObjectInfoList};
+use protocol_base::Fault;
 
 use super::SyncContext;
 use crate::args::target::BucketPrefix;

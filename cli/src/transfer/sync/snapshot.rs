@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::failure::io_fault;
 use crate::transfer::upload::source::{Source, open_regular};

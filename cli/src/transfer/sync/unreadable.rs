@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::Listing;
-use protocol::{Cid, Fault, Kind};
+use protocol_api::Listing;
+use protocol_base::{Cid, Fault, Kind};
 
 use super::mirror::Side;
 use super::{SyncOptions, lineage};

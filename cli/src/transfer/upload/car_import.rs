@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::stream::{self, TryStreamExt};
-use protocol::Fault;
-use protocol::car::{CarDecoder, CarError, CarInventory, CarItem, CarRoot};
-use protocol::dag::{Block, Content};
+use protocol_base::Fault;
+use protocol_base::car::{CarDecoder, CarError, CarInventory, CarItem, CarRoot};
+use protocol_base::dag::{Block, Content};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::lease::{Lease, commit_timeout};

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcetera::BaseStrategy;
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 
 use crate::output;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use protocol::api::UploadBegun;
-use protocol::dag::{Block, Root};
-use protocol::{Cid, Fault, Kind};
+use protocol_api::UploadBegun;
+use protocol_base::dag::{Block, Root};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
 use super::send::StreamUpload;

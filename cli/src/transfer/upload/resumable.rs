@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::Cluster;
-use protocol::dag::Root;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::Cluster;
+use protocol_base::dag::Root;
+use protocol_base::{Cid, Codec, Fault, Kind};
 
 use super::journal::{Journal, RESUME_WINDOW};
 use super::lease::Lease;

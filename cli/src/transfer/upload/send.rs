@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::dag::{Chunker, Root};
-use protocol::timeouts::transfer_time;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_base::dag::{Chunker, Root};
+use protocol_base::timeouts::transfer_time;
+use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::{Body, Response};
 use serde::Deserialize;
 use serde_json::Value;
@@ -27,7 +27,7 @@ use crate::output::Progress;
 
 /// The most bytes that the client can have sent and the peer not yet replicated: the peer's upload
 /// window, plus the same amount in socket buffers.
-const UNREPLICATED_BYTES_MAX: u64 = 2 * protocol::limits::UPLOAD_WINDOW_BYTES as u64;
+const UNREPLICATED_BYTES_MAX: u64 = 2 * protocol_base::limits::UPLOAD_WINDOW_BYTES as u64;
 
 /// The fields that every response to an upload has.
 #[derive(Debug, Default, Deserialize)]

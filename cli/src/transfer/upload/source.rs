@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use protocol::api::FileAttributes;
-use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::FileAttributes;
+use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use rustix::fs::{Mode, OFlags};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
@@ -291,8 +291,8 @@ mod tests {
     use std::fs::{self, File};
     use std::time::SystemTime;
 
-    use protocol::Kind;
-    use protocol::dag::Chunker;
+    use protocol_base::Kind;
+    use protocol_base::dag::Chunker;
 
     use super::{PIECE_BYTES, Source};
 

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::FutureExt;
-use protocol::api::{Object, ObjectOp, ObjectRequest};
-use protocol::dag::Root;
-use protocol::metadata::{ContentType, Tags};
-use protocol::{Fault, Kind};
+use protocol_api::{Object, ObjectOp, ObjectRequest};
+use protocol_base::dag::Root;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{ContentType, Tags};
 use reqwest::Method;
 use serde_json::Value;
 

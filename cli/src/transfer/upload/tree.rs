@@ -7,11 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{Object, ObjectOp};
-use protocol::dag::directory::{self, Entry};
-use protocol::dag::{Block, Root, symlink};
-use protocol::metadata::DIRECTORY_TYPE;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::{Object, ObjectOp};
+use protocol_base::dag::directory::{self, Entry};
+use protocol_base::dag::{Block, Root, symlink};
+use protocol_base::{Cid, Codec, Fault, Kind};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use super::lease::{Lease, commit_timeout};
 use super::resumable::{self, StagedFile};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use protocol::metadata::UserName;
+use protocol_metadata::metadata::UserName;
 use tokio::sync::Notify;
 
 use super::session_store::SecretHash;

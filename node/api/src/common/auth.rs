@@ -1,5 +1,5 @@
 //! Authentication by bearer token, session cookie or password. Each has an id that commands carry,
-//! so the permission checks in `protocol::metadata` treat them alike.
+//! so the permission checks in `protocol_metadata::metadata` treat them alike.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{
     Actor, Principal, Role, Source, SourceError, User, UserName, accounts, query,
 };
-use protocol::{Fault, Kind, WallTime};
 
 use super::client::context_of;
 use super::passwords::Attempt;
@@ -22,10 +22,10 @@ use super::session_store::{LocalSession, SecretHash};
 use super::{Api, Services, cookie};
 use crate::monitor::outage_reason;
 use crate::token;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::{Freshness, Meta};
+use node_drivers::env::real::RealEnv;
 use node_peer::objects::ObjectContext;
+use node_runtime::env::Env;
+use node_services::meta::{Freshness, Meta};
 
 /// The freshness that `GET` handlers read with. [`guard`] has already waited for every write that
 /// was acknowledged before the request arrived.

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use axum::http::{Extensions, HeaderMap, header};
-use protocol::metadata::policy::{Header, Network, RequestContext};
+use protocol_metadata::metadata::policy::{Header, Network, RequestContext};
 
 use super::headers::list;
 

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use axum::http::{HeaderMap, header};
-use protocol::api::RangeHeader;
-use protocol::api::s3::parse_date;
-use protocol::metadata::s3::{EtagMatch, ReadCondition, ReadVerdict};
-use protocol::metadata::{NoTag, Tag};
-use protocol::{Cid, Fault, Kind, WallTime};
+use protocol_api::RangeHeader;
+use protocol_api::s3::parse_date;
+use protocol_base::{Cid, Fault, Kind, WallTime};
+use protocol_metadata::metadata::s3::{EtagMatch, ReadCondition, ReadVerdict};
+use protocol_metadata::metadata::{NoTag, Tag};
 
 use super::headers::list;
 

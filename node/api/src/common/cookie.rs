@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, header};
-use protocol::{ClusterId, Fault, Kind, PeerId};
+use protocol_base::{ClusterId, Fault, Kind, PeerId};
 
 use super::client::context_of;
 use super::session_store::SecretHash;

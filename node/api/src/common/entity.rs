@@ -6,10 +6,10 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use protocol::api::RangeHeader;
-use protocol::dag::ByteRange;
-use protocol::metadata::{Content, ObjectName};
-use protocol::{Cid, Fault, Kind, WallTime};
+use protocol_api::RangeHeader;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind, WallTime};
+use protocol_metadata::metadata::{Content, ObjectName};
 
 use super::conditions::Validators;
 use super::headers::insert;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
-use protocol::api::FileAttributes;
-use protocol::metadata::{ContentType, FeatureLevel};
-use protocol::{Fault, Kind};
+use protocol_api::FileAttributes;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{ContentType, FeatureLevel};
 
 use super::Api;
 

@@ -12,8 +12,8 @@ use axum::http::Extensions;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use lru::LruCache;
-use protocol::limits::UNREAD_MAX;
-use protocol::{Fault, Instant, Kind};
+use protocol_base::limits::UNREAD_MAX;
+use protocol_base::{Fault, Instant, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
@@ -21,8 +21,8 @@ use super::allowance::{Allowance, Claim, Holder};
 use super::client::{context_of, network_of};
 use super::problem::Failure;
 use crate::token;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env;
 
 const REQUESTS_PER_SECOND: u64 = 1000;
 

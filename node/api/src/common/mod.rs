@@ -23,16 +23,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prometheus_client::registry::Registry;
-use protocol::Instant;
+use protocol_base::Instant;
 use tokio::sync::Semaphore;
 
 use super::monitor::Monitor;
 use allowance::Allowance;
 use cookie::CookieNames;
 use guests::GuestLimits;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_runtime::env::Env;
 use passwords::Passwords;
 use session_store::SessionStore;
 

@@ -7,7 +7,7 @@ use axum::extract::{MatchedPath, Query, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use protocol::metadata::{Match, NoTag, Precondition, RequestId};
+use protocol_metadata::metadata::{Match, NoTag, Precondition, RequestId};
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, RefOr};
 
@@ -189,7 +189,7 @@ fn condition(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Match>, Fa
 pub(crate) fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Failure> {
     let Some(value) = headers.get(&REQUEST_HEADER) else { return Ok(None) };
     let text = text_of(&REQUEST_HEADER, value)?;
-    let id: Result<protocol::OwnerId, _> = text.parse();
+    let id: Result<protocol_base::OwnerId, _> = text.parse();
     match id {
         Ok(id) => Ok(Some(RequestId(*id.as_bytes()))),
         Err(_) => Err(Failure::invalid(format!(
@@ -212,8 +212,8 @@ fn text_of<'a>(name: &HeaderName, value: &'a HeaderValue) -> Result<&'a str, Fai
 mod tests {
     use super::{Params, pairs, precondition};
     use axum::http::HeaderMap;
-    use protocol::metadata::{Match, Tag};
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
+    use protocol_metadata::metadata::{Match, Tag};
 
     fn headers(name: &'static str, value: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();

@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use lru::LruCache;
-use protocol::invite::secret_hash;
-use protocol::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
-use protocol::metadata::PasswordHash;
-use protocol::{Fault, Instant, Kind};
+use protocol_base::invite::secret_hash;
+use protocol_base::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
+use protocol_base::{Fault, Instant, Kind};
+use protocol_metadata::metadata::PasswordHash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use unicode_normalization::UnicodeNormalization;
 
 use super::session_store::SecretHash;
 use super::throttle::{Guesser, Throttle};
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env;
 
 /// The costs of a new hash. An attempt on a subject without a password is checked against this
 /// value, so that it takes equally long.

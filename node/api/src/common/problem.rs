@@ -1,12 +1,12 @@
-//! Renders errors as problem documents (RFC 9457). `protocol::error` maps each kind to its status.
+//! Renders errors as problem documents (RFC 9457). `protocol_base::error` maps each kind to its status.
 
 use std::any::Any;
 
 use axum::Json;
 use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use protocol::api::Problem;
-use protocol::{Fault, Kind};
+use protocol_api::Problem;
+use protocol_base::{Fault, Kind};
 use tracing::error;
 
 /// The longest axum rejection message that is passed on.

@@ -1,14 +1,14 @@
 //! Session state that only this peer has, so that signing in and out needs no quorum.
 //!
-//! Sessions are normally replicated (`protocol::metadata::accounts`). A peer-local one is the
+//! Sessions are normally replicated (`protocol_metadata::metadata::accounts`). A peer-local one is the
 //! fallback without a quorum or below feature level 3.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use lru::LruCache;
-use protocol::Instant;
-use protocol::metadata::UserName;
+use protocol_base::Instant;
+use protocol_metadata::metadata::UserName;
 
 const SESSIONS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 

@@ -9,7 +9,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
-use protocol::{Fault, Instant};
+use protocol_base::{Fault, Instant};
 
 use super::client::network_of;
 use super::session_store::SecretHash;

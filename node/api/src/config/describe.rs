@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use protocol::duration;
+use protocol_base::duration;
 use toml::Value;
 
 use super::settings::{Config, Settings};

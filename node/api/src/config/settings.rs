@@ -5,17 +5,17 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use protocol::ClusterId;
-use protocol::id::IdError;
-use protocol::invite::Ticket;
-use protocol::limits::{
+use protocol_base::ClusterId;
+use protocol_base::id::IdError;
+use protocol_base::invite::Ticket;
+use protocol_base::limits::{
     CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY, REPAIR_RATE,
     REPLICAS_MAX, SCRUB_PASS,
 };
-use protocol::metadata::feed::Ring;
-use protocol::metadata::policy::Network;
-use protocol::timeouts::TimeoutPreset;
-use protocol::topology::{ReplicaCount, Zone};
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_metadata::metadata::feed::Ring;
+use protocol_metadata::metadata::policy::Network;
 use toml::Value;
 
 use super::layers::{Layer, Source};
@@ -23,7 +23,7 @@ use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
 use super::{log_filter, value, website};
-use node_peer::env::MemoryBudget;
+use node_runtime::env::MemoryBudget;
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]
@@ -361,7 +361,7 @@ fn memory(value: &Value) -> Result<MemoryBudget, String> {
 
 fn seconds(value: &Value) -> Result<Duration, String> {
     let time = value::duration(value)?;
-    let shown = protocol::duration::format(time);
+    let shown = protocol_base::duration::format(time);
     if time < SECONDS_MIN { Err(format!("{shown} is below the minimum of 1s")) } else { Ok(time) }
 }
 
@@ -414,7 +414,7 @@ fn networks(value: &Value) -> Result<Vec<Network>, String> {
 fn addresses(value: &Value) -> Result<Vec<String>, String> {
     let addresses = value::texts(value)?;
     for address in &addresses {
-        node_peer::net::check_address(address).map_err(|why| {
+        node_drivers::net::check_address(address).map_err(|why| {
             format!(
                 "{address:?} is not a multiaddress ({why}); use the form /ip4/192.0.2.1/tcp/4779"
             )
@@ -437,7 +437,7 @@ fn announced(value: &Value) -> Result<Vec<String>, String> {
         return Err(format!("{count} addresses were given, but the limit is {ANNOUNCED_MAX}"));
     }
     for address in &addresses {
-        node_peer::net::check_announced(address)
+        node_drivers::net::check_announced(address)
             .map_err(|why| format!("cannot announce {address:?}: {why}"))?;
     }
     Ok(addresses)

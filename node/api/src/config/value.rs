@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use protocol::byte_count;
+use protocol_base::byte_count;
 use toml::Value;
 
 /// Returns a value as it would be typed in a flag.
@@ -39,7 +39,7 @@ pub(super) fn bytes(value: &Value) -> Result<u64, String> {
 
 /// Parses a duration such as `90s` or `10 minutes`.
 pub(super) fn duration(value: &Value) -> Result<Duration, String> {
-    protocol::duration::parse(&literal(value)).ok_or_else(|| {
+    protocol_base::duration::parse(&literal(value)).ok_or_else(|| {
         let expected = "use a whole number and one unit, such as 30s, 90m, 1h or 7d";
         format!("{} is not a duration; {expected}", shown(value))
     })

@@ -1,6 +1,6 @@
 //! The console's files. The browser tests check that this list matches `node/console`.
 
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 
 /// A file embedded in the binary.
 pub(super) struct Asset {

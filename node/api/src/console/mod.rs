@@ -13,9 +13,9 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use protocol::api::Problem;
-use protocol::metadata::s3::ReadVerdict;
-use protocol::{Fault, Kind};
+use protocol_api::Problem;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::s3::ReadVerdict;
 
 use crate::common::conditions;
 use assets::{ASSETS, Asset};

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
-use protocol::api::dav::{DavPath, IfHeader};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{Op, Outcome, Source};
-use protocol::{Kind, WallTime};
+use protocol_api::dav::{DavPath, IfHeader};
+use protocol_base::{Kind, WallTime};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{Op, Outcome, Source};
 
 use super::error::{DavError, Result};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::{Api, Services};
-use node_peer::meta::Freshness;
 use node_peer::objects::{new_request, propose};
+use node_services::meta::Freshness;
 
 /// The value of the `Depth` header.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 //! precondition under which the command commits.
 
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
-use protocol::Kind;
-use protocol::api::dav::{DavPath, ResourceState};
-use protocol::metadata::{Match, Precondition, Tag};
+use protocol_api::dav::{DavPath, ResourceState};
+use protocol_base::Kind;
+use protocol_metadata::metadata::{Match, Precondition, Tag};
 
 use super::call::View;
 use super::error::{DavError, Result};

@@ -2,10 +2,10 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::Kind;
-use protocol::api::dav::DavPath;
-use protocol::metadata::Op;
-use protocol::metadata::policy::Action;
+use protocol_api::dav::DavPath;
+use protocol_base::Kind;
+use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::policy::Action;
 
 use super::call::{Call, Depth, View};
 use super::error::{DavError, Result};

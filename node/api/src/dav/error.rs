@@ -2,9 +2,9 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::api::dav::DavPath;
-use protocol::metadata::{Refusal, SourceError};
-use protocol::{Fault, Kind};
+use protocol_api::dav::DavPath;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{Refusal, SourceError};
 
 use super::multistatus;
 use crate::common::problem::{self, Failure};

@@ -2,9 +2,9 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::Kind;
-use protocol::api::dav::{DavPath, Properties};
-use protocol::metadata::{
+use protocol_api::dav::{DavPath, Properties};
+use protocol_base::Kind;
+use protocol_metadata::metadata::{
     BucketName, BucketSetting, FeatureLevel, Op, Precondition, SettingOp, query,
 };
 use tracing::debug;
@@ -14,7 +14,7 @@ use super::error::{DavError, Result};
 use super::put;
 use super::tree::Tree;
 use crate::common::auth::GUARDED;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// The trash period of a new bucket, as in the console.
 const KEEP_DELETED_MS: u64 = 30 * 86_400_000;

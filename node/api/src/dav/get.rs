@@ -2,9 +2,9 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use protocol::api::dav::DavPath;
-use protocol::metadata::policy::Action;
-use protocol::metadata::{Content, ContentType, Refusal, SettingRefusal};
+use protocol_api::dav::DavPath;
+use protocol_metadata::metadata::policy::Action;
+use protocol_metadata::metadata::{Content, ContentType, Refusal, SettingRefusal};
 
 use super::call::{Call, View};
 use super::error::Result;

@@ -5,16 +5,16 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, stream};
-use protocol::Kind;
-use protocol::api::dav::DavPath;
-use protocol::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
+use protocol_api::dav::DavPath;
+use protocol_base::Kind;
+use protocol_metadata::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
 
 use super::call::{Call, View};
 use super::error::{DavError, Result};
 use super::lock::{self, FileLock};
 use super::multistatus;
 use crate::common::auth::GUARDED;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Commands in flight for one request. They share Raft's syncs.
 const COMMANDS_MAX: usize = 32;

@@ -1,7 +1,7 @@
 //! WebDAV (RFC 4918, classes 1 and 2), which presents buckets as folder trees.
 //!
 //! Each method plans its change on one snapshot of the metadata, and then proposes the same
-//! conditional commands as the native API. `protocol::api::dav` parses the requests.
+//! conditional commands as the native API. `protocol_api::dav` parses the requests.
 
 mod call;
 mod conditions;
@@ -35,8 +35,8 @@ use axum::{Extension, Router};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream};
-use protocol::api::dav::BODY_BYTES_MAX;
-use protocol::{Fault, Kind};
+use protocol_api::dav::BODY_BYTES_MAX;
+use protocol_base::{Fault, Kind};
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
@@ -46,8 +46,8 @@ use super::common::headers::insert;
 use super::common::{Api, Services, auth, basic, body, problem};
 use call::{Call, DavRequest};
 use error::{DavError, Result};
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 pub(crate) const ROUTES: [&str; 3] = ["/dav", "/dav/", "/dav/{*path}"];
 

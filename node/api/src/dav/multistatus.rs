@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, stream};
-use protocol::Fault;
-use protocol::api::dav::{DavPath, escape};
+use protocol_api::dav::{DavPath, escape};
+use protocol_base::Fault;
 
 use super::error::DavError;
 

@@ -6,9 +6,9 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
-use protocol::api::dav::{DavPath, PropertyQuery, escape};
-use protocol::metadata::BucketName;
-use protocol::{Fault, Kind, WallTime};
+use protocol_api::dav::{DavPath, PropertyQuery, escape};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::BucketName;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -19,7 +19,7 @@ use super::multistatus;
 use super::quota::{self, Space};
 use super::tree::Entry;
 use crate::common::auth::GUARDED;
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// The live properties that `allprop` returns.
 const LIVE: [&str; 9] = [

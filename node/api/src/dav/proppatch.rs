@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
-use protocol::Kind;
-use protocol::api::dav::PropertyUpdate;
-use protocol::metadata::policy::Action;
-use protocol::metadata::s3::S3Op;
-use protocol::metadata::{Op, Precondition, Tag};
+use protocol_api::dav::PropertyUpdate;
+use protocol_base::Kind;
+use protocol_metadata::metadata::policy::Action;
+use protocol_metadata::metadata::s3::S3Op;
+use protocol_metadata::metadata::{Op, Precondition, Tag};
 
 use super::call::{Call, View};
 use super::error::{DavError, Result};
 use super::tree::Entry;
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Attempts when other writes keep changing the object between the read and the commit.
 const ATTEMPTS_MAX: usize = 5;

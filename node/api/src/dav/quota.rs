@@ -1,7 +1,7 @@
 //! The used and available space that a drive shows (RFC 4331).
 
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{Access, UserName, query};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{Access, UserName, query};
 
 use super::call::{Call, View};
 use super::error::Result;

@@ -3,8 +3,8 @@
 //! macOS sends `é` as two code points, and most other systems as one. Each name matches exactly if
 //! it can, and otherwise the only equivalent name that the user sees.
 
-use protocol::api::dav::DavPath;
-use protocol::metadata::files;
+use protocol_api::dav::DavPath;
+use protocol_metadata::metadata::files;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 

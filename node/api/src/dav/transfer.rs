@@ -5,10 +5,10 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::Kind;
-use protocol::api::dav::{DavPath, Properties};
-use protocol::metadata::policy::Action;
-use protocol::metadata::{FeatureLevel, Precondition, query};
+use protocol_api::dav::{DavPath, Properties};
+use protocol_base::Kind;
+use protocol_metadata::metadata::policy::Action;
+use protocol_metadata::metadata::{FeatureLevel, Precondition, query};
 
 use super::call::{Call, DavRequest, Depth, View};
 use super::conditions::unchanged;

@@ -3,12 +3,12 @@
 //! A folder exists while any key starts with its prefix. An empty one is the object `PREFIX/`, its
 //! *marker*, which also holds the folder's properties.
 
-use protocol::api::dav::{DavPath, Properties};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{
+use protocol_api::dav::{DavPath, Properties};
+use protocol_base::{Kind, WallTime};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{
     BucketName, Content, ListQuery, Listing, ObjectName, ObjectVersion, Source, Tags, query, s3,
 };
-use protocol::{Kind, WallTime};
 
 use super::call::View;
 use super::error::{DavError, Result};

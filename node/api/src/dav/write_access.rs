@@ -2,8 +2,8 @@
 //! its path, neither of which waits for a commit.
 
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
-use protocol::api::dav::DavPath;
-use protocol::metadata::policy::{Action, Operation};
+use protocol_api::dav::DavPath;
+use protocol_metadata::metadata::policy::{Action, Operation};
 
 use super::call::View;
 use super::error::Result;

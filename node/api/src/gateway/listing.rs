@@ -5,8 +5,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use protocol::Fault;
-use protocol::dag::directory::{Entry, Listing};
+use protocol_base::Fault;
+use protocol_base::dag::directory::{Entry, Listing};
 
 use super::access::BlockReader;
 use super::plain::PAGE_SANDBOX;

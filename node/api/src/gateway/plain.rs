@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use protocol::dag::{ByteRange, Content, symlink};
-use protocol::{Cid, Fault};
+use protocol_base::dag::{ByteRange, Content, symlink};
+use protocol_base::{Cid, Fault};
 
 use super::access::BlockReader;
 use super::request::{GatewayRequest, Target, dag_fault, set_header};

@@ -4,12 +4,12 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use protocol::api::gateway::Format;
-use protocol::cid::VersionedCid;
-use protocol::dag::DagError;
-use protocol::dag::directory::{Lookup, LookupStep};
-use protocol::metadata::s3::ReadVerdict;
-use protocol::{Cid, Fault, Kind};
+use protocol_api::gateway::Format;
+use protocol_base::cid::VersionedCid;
+use protocol_base::dag::DagError;
+use protocol_base::dag::directory::{Lookup, LookupStep};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::s3::ReadVerdict;
 
 use super::access::BlockReader;
 use crate::common::conditions;

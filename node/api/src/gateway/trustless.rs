@@ -7,9 +7,9 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
-use protocol::api::gateway::{CAR_TYPE, DagScope, Format, RAW_TYPE};
-use protocol::dag::{Content, Traversal};
-use protocol::{Cid, Fault, Kind, car};
+use protocol_api::gateway::{CAR_TYPE, DagScope, Format, RAW_TYPE};
+use protocol_base::dag::{Content, Traversal};
+use protocol_base::{Cid, Fault, Kind, car};
 
 use super::PROBE_CID;
 use super::access::BlockReader;
@@ -66,7 +66,7 @@ pub(super) fn car(
     let selection = scope.select(content).map_err(|error| dag_fault(cid, &error))?;
     // The root and a digest of the proof identify the path.
     let proof: Vec<u8> = target.proof.iter().flat_map(|cid| cid.to_bytes()).collect();
-    let digest = Cid::of(protocol::Codec::Raw, &proof);
+    let digest = Cid::of(protocol_base::Codec::Raw, &proof);
     let path: String = digest.digest()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
     let etag = format!("\"{}.car.{path}.{scope}.dups-{}\"", target.cid, flag(duplicates));
     if let Some(response) = request.not_modified(&etag)? {

@@ -1,14 +1,14 @@
 //! The permission checks of native reads.
 
-use protocol::Fault;
-use protocol::metadata::policy::{Operation, Rights};
-use protocol::metadata::{BucketName, Principal, Source, SourceError};
+use protocol_base::Fault;
+use protocol_metadata::metadata::policy::{Operation, Rights};
+use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
 
 use super::missing;
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Why a query in a bucket ended early.
 pub(super) enum Stop {

@@ -1,16 +1,19 @@
 //! Removes S3 `public-read` ACLs, so that unpublishing ends every kind of anonymous access.
 
 use axum::http::HeaderMap;
-use protocol::metadata::policy::{Acl, access_settings};
-use protocol::metadata::s3::{self, BucketChange, S3Op, VersionChange};
-use protocol::metadata::{BucketName, ObjectName, ObjectVersion, Op, Source, check, query};
-use protocol::{Fault, Kind, api};
+use protocol_api as api;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Acl, access_settings};
+use protocol_metadata::metadata::s3::{self, BucketChange, S3Op, VersionChange};
+use protocol_metadata::metadata::{
+    BucketName, ObjectName, ObjectVersion, Op, Source, check, query,
+};
 
 use super::{PAGE_MAX, info, proposed};
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, params};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Stops anonymous listing of a bucket.
 pub(super) async fn revoke_bucket(

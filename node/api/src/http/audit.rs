@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use protocol::api;
-use protocol::metadata::{Actor, AuditEntry, FeatureLevel, Source, query};
+use protocol_api as api;
+use protocol_metadata::metadata::{Actor, AuditEntry, FeatureLevel, Source, query};
 
 use super::{documents, id_of, limit_of};
 use crate::common::Api;

@@ -9,14 +9,15 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures::stream;
-use protocol::limits::UNREAD_MAX;
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_base::limits::UNREAD_MAX;
 use tokio::sync::mpsc;
 
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
 ///

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use protocol::limits::HAS_CIDS_MAX;
-use protocol::metadata::Source;
-use protocol::{Cid, Kind, api};
+use protocol_api as api;
+use protocol_base::limits::HAS_CIDS_MAX;
+use protocol_base::{Cid, Kind};
+use protocol_metadata::metadata::Source;
 
 use super::blocks::object_of;
 use super::named;

@@ -11,9 +11,10 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use percent_encoding::percent_decode;
-use protocol::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX, DISK_RESERVE_BYTES_MAX};
-use protocol::metadata::{ObjectName, Source};
-use protocol::{Cid, Fault, Kind, OwnerId, api};
+use protocol_api as api;
+use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX, DISK_RESERVE_BYTES_MAX};
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{ObjectName, Source};
 
 use super::content::{CidPath, options, parse_cid, stored_document, upload_of};
 use super::named;
@@ -23,8 +24,8 @@ use crate::common::entity::{Entity, Payload};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
-use node_peer::env::{Disk, Env};
 use node_peer::objects::{block_at_path, join_parts};
+use node_runtime::env::{Disk, Env};
 
 /// How long a lease may wait for its commit before the disk is checked.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::metadata::accounts::{self, LoginOp, LoginSession};
-use protocol::metadata::{Label, Op, Refusal, Source, UserName, query};
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::{self, LoginOp, LoginSession};
+use protocol_metadata::metadata::{Label, Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -16,7 +17,7 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// Words of a `User-Agent` header and their meanings. Browsers also name those after them.
 const BROWSERS: [(&str, &str); 7] = [

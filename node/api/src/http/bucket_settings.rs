@@ -8,16 +8,16 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use protocol::api::documents::{
+use protocol_api::documents::{
     self, CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, PolicySummary,
     PublicAccessBlockDocument, VersioningDocument, WebsiteDocument,
 };
-use protocol::api::s3::Rejection;
-use protocol::limits::POLICY_BYTES_MAX;
-use protocol::metadata::notification::{self, NotificationOp, Rule};
-use protocol::metadata::policy::{self, Action, Operation, Rights};
-use protocol::metadata::s3::{BucketChange, S3Op, query};
-use protocol::metadata::{BucketName, BucketSetting, Op, SettingOp, Source, SourceError};
+use protocol_api::s3::Rejection;
+use protocol_base::limits::POLICY_BYTES_MAX;
+use protocol_metadata::metadata::notification::{self, NotificationOp, Rule};
+use protocol_metadata::metadata::policy::{self, Action, Operation, Rights};
+use protocol_metadata::metadata::s3::{BucketChange, S3Op, query};
+use protocol_metadata::metadata::{BucketName, BucketSetting, Op, SettingOp, Source, SourceError};
 use serde::de::DeserializeOwned;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -28,8 +28,8 @@ use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
-use node_peer::meta::Freshness;
 use node_peer::objects::dry_run;
+use node_services::meta::Freshness;
 
 /// Leaves room for the indentation of the largest setting that fits in a command.
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;

@@ -5,20 +5,21 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
-use protocol::erasure::StorageClass;
-use protocol::metadata::policy::Rights;
-use protocol::metadata::{
+use protocol_api as api;
+use protocol_base::erasure::StorageClass;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::Rights;
+use protocol_metadata::metadata::{
     AccessOp, BucketName, BucketSetting, ClassOp, Op, RequestId, SettingOp, Source, UserName,
 };
-use protocol::{Fault, Kind, api};
 
 use super::{PAGE_MAX, access, acl, classes, info, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::meta::Freshness;
 use node_peer::objects::{dry_run, propose};
+use node_services::meta::Freshness;
 
 /// Lists the buckets that the caller can see, sorted by name.
 #[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketInfoList)),

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use protocol::api;
-use protocol::catalog::{ClusterStatus, Reachability};
-use protocol::metadata::{Source, query};
+use protocol_api as api;
+use protocol_federation::catalog::{ClusterStatus, Reachability};
+use protocol_metadata::metadata::{Source, query};
 
 use super::search::{millis, state_of};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::env::Env;
 use node_peer::search::{Part, QueryOutcome};
+use node_runtime::env::Env;
 
 /// Lists the known clusters and the state of their catalogs.
 #[utoipa::path(get, path = "/api/v1/catalog/clusters",

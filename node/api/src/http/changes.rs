@@ -11,10 +11,11 @@ use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::metadata::feed::{Cursor, Page, Position, Reset, Ring, Scope};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{BucketName, ObjectKey, ObjectName, Source, UserName, query};
-use protocol::{Fault, Kind, api};
+use protocol_api as api;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::feed::{Cursor, Page, Position, Reset, Ring, Scope};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Source, UserName, query};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -24,7 +25,7 @@ use crate::common::auth::{self, Caller, Credential, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// The default and maximum wait. It is shorter than the timeouts of common proxies.
 const WAIT_MAX: Duration = Duration::from_secs(25);
@@ -211,7 +212,7 @@ impl Drop for Slot<'_> {
 
 #[cfg(test)]
 mod tests {
-    use protocol::metadata::UserName;
+    use protocol_metadata::metadata::UserName;
 
     use super::{USER_WAITERS_MAX, WAITERS_MAX, Waiters};
 

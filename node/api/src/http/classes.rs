@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use protocol::Fault;
-use protocol::api::{self, ClassFacts, ClassPreview};
-use protocol::erasure::{Coding, StorageClass};
-use protocol::metadata::{FeatureLevel, Source, query};
+use protocol_api::{self as api, ClassFacts, ClassPreview};
+use protocol_base::Fault;
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_metadata::metadata::{FeatureLevel, Source, query};
 
 use crate::common::auth::GUARDED;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Lists the storage classes, each with its overhead and the losses that it would tolerate.
 ///

@@ -6,10 +6,12 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::api;
-use protocol::metadata::{Label, Member, MemberState, Op, Outcome, Source, TicketState, query};
-use protocol::topology::Zone;
-use protocol::{Fault, Kind, PeerId, WallTime};
+use protocol_api as api;
+use protocol_base::topology::Zone;
+use protocol_base::{Fault, Kind, PeerId, WallTime};
+use protocol_metadata::metadata::{
+    Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
+};
 
 use super::{PAGE_MAX, documents, id_of, named, proposed};
 use crate::common::Api;
@@ -18,8 +20,8 @@ use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::monitor::cluster;
 use node_peer::cluster::removal;
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// The default lifetime of a join ticket.
 const TICKET_VALID: Duration = Duration::from_secs(24 * 3600);
@@ -165,7 +167,8 @@ pub(super) async fn invite(
     let expires = WallTime::from_unix_millis(api.node.env().wall().as_unix_millis() + valid_ms);
     let (secret, ticket) = api.node.new_ticket(expires)?;
     let label = named(Label::new(&create.label))?;
-    let op = Op::Invite { secret_hash: protocol::invite::secret_hash(&secret), expires, label };
+    let op =
+        Op::Invite { secret_hash: protocol_base::invite::secret_hash(&secret), expires, label };
     let Outcome::Invited { id } = proposed(&api, &caller, &HeaderMap::new(), op).await? else {
         return Err(documents::unexpected_outcome().into());
     };

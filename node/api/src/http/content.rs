@@ -8,12 +8,12 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use protocol::api;
-use protocol::dag::Chunker;
-use protocol::limits::REPLICAS_MAX;
-use protocol::metadata::{Op, Outcome, Source, UserName, query};
-use protocol::topology::ReplicaCount;
-use protocol::{Cid, Fault, Kind, OwnerId};
+use protocol_api as api;
+use protocol_base::dag::Chunker;
+use protocol_base::limits::REPLICAS_MAX;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{Op, Outcome, Source, UserName, query};
 
 use super::{documents, info, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
@@ -28,7 +28,7 @@ pub(super) type CidPath = Result<Path<String>, PathRejection>;
 
 pub(super) fn parse_cid(path: CidPath) -> Result<Cid, Failure> {
     let Path(text) = path.map_err(|rejection| Failure::invalid(rejection.body_text()))?;
-    text.parse().map_err(|error: protocol::cid::CidError| Failure::invalid(error.to_string()))
+    text.parse().map_err(|error: protocol_base::cid::CidError| Failure::invalid(error.to_string()))
 }
 
 /// Parses the value of a `replicas` parameter.

@@ -6,7 +6,7 @@ use axum::BoxError;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use futures::{TryStreamExt, stream};
-use protocol::api::{DigestAlgorithm, parse_digests};
+use protocol_api::{DigestAlgorithm, parse_digests};
 use sha2::digest::DynDigest;
 
 use crate::common::headers::list;

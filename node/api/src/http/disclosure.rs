@@ -1,15 +1,15 @@
 //! Keeps preconditions, cursors and logs from revealing what their reader may not see.
 
-use protocol::Fault;
-use protocol::api::TrashList;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::trash::Scope;
-use protocol::metadata::{Match, ObjectName, Precondition, Source, Tag, query};
+use protocol_api::TrashList;
+use protocol_base::Fault;
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::trash::Scope;
+use protocol_metadata::metadata::{Match, ObjectName, Precondition, Source, Tag, query};
 
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// The shortest word in a path that may be the secret of a link, or most of one.
 const SECRET_CHARS_MIN: usize = 16;

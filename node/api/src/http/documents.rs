@@ -1,11 +1,11 @@
 //! Converts metadata records to the JSON types of the API.
 
-use protocol::api;
-use protocol::metadata::{
+use protocol_api as api;
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::{
     Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source,
     SourceError, Ticket, Token, User, Written, query,
 };
-use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use protocol::api;
-use protocol::metadata::{Op, SettingOp, Source, query};
+use protocol_api as api;
+use protocol_metadata::metadata::{Op, SettingOp, Source, query};
 
 use super::proposed;
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use node_peer::cluster::all_members;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 type Encryption = Result<Json<api::ClusterEncryption>, Failure>;
 

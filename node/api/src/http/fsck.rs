@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use protocol::api;
-use protocol::metadata::BucketName;
+use protocol_api as api;
+use protocol_metadata::metadata::BucketName;
 
 use super::{limit_of, named};
 use crate::common::Api;

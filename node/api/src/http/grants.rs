@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::Fault;
-use protocol::api::{self, GROUP_PREFIX, GrantAccess};
-use protocol::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupName, GroupOp};
-use protocol::metadata::policy::Action;
-use protocol::metadata::{
+use protocol_api::{self as api, GROUP_PREFIX, GrantAccess};
+use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupName, GroupOp};
+use protocol_metadata::metadata::policy::Action;
+use protocol_metadata::metadata::{
     Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, SourceError, UserName,
     query,
 };

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::metadata::accounts::{AccountRefusal, Group, GroupName, GroupOp, query};
-use protocol::metadata::{Op, Source, UserName};
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::{AccountRefusal, Group, GroupName, GroupOp, query};
+use protocol_metadata::metadata::{Op, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -15,7 +16,7 @@ use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()

@@ -8,7 +8,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use super::digest::Verifier;
 use super::visitor;

@@ -7,15 +7,15 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::text::{encode, encode_registry};
-use protocol::api::clock_error;
-use protocol::metadata::{Source, query};
-use protocol::topology::Topology;
-use protocol::{Fault, Kind};
+use protocol_api::clock_error;
+use protocol_base::topology::Topology;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{Source, query};
 
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// `GET /healthz`: the process serves HTTP.
 pub(super) async fn healthz() -> &'static str {

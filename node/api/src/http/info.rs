@@ -1,13 +1,14 @@
 //! Describes objects and buckets with their visibility, mode, object lock and lifecycle rules.
 
-use protocol::metadata::policy::{Acl, Action, Operation, Rights};
-use protocol::metadata::s3::{
+use protocol_api as api;
+use protocol_base::WallTime;
+use protocol_metadata::metadata::policy::{Acl, Action, Operation, Rights};
+use protocol_metadata::metadata::s3::{
     self, Expiration, LifecycleRule, RetentionMode, RuleFilter, Versioning,
 };
-use protocol::metadata::{
+use protocol_metadata::metadata::{
     NamedObject, ObjectName, ObjectVersion, Pin, Source, SourceError, query, trash,
 };
-use protocol::{WallTime, api};
 
 use super::documents::{self, time_text};
 

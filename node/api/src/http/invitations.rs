@@ -10,11 +10,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::Fault;
-use protocol::api::{self, SecretText};
-use protocol::limits::INVITATION_TTL_MS;
-use protocol::metadata::accounts::{self, AccountRefusal, Invitation, LoginOp};
-use protocol::metadata::{Actor, Op, Source, UserName};
+use protocol_api::{self as api, SecretText};
+use protocol_base::Fault;
+use protocol_base::limits::INVITATION_TTL_MS;
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, Invitation, LoginOp};
+use protocol_metadata::metadata::{Actor, Op, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -24,9 +24,9 @@ use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, passwords};
 use crate::token;
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
 use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(create, revoke))

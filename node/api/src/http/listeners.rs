@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Extension, Json};
-use protocol::api;
+use protocol_api as api;
 
 /// Returns where this peer serves the S3 API and websites.
 ///

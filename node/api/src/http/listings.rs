@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use protocol::api;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::query::ListQuery;
-use protocol::metadata::s3::{self, PageQuery, VersionId};
-use protocol::metadata::{
+use protocol_api as api;
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::query::ListQuery;
+use protocol_metadata::metadata::s3::{self, PageQuery, VersionId};
+use protocol_metadata::metadata::{
     BucketName, ObjectName, ObjectVersion, Source, SourceError, UserName, query,
 };
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::Fault;
-use protocol::api::dav::is_lock_name;
-use protocol::api::{self, LockAnswer, LockOp, LockState};
-use protocol::metadata::{Access, Lock, LockName, Op, Outcome, Source, query};
+use protocol_api::dav::is_lock_name;
+use protocol_api::{self as api, LockAnswer, LockOp, LockState};
+use protocol_base::Fault;
+use protocol_metadata::metadata::{Access, Lock, LockName, Op, Outcome, Source, query};
 
 use super::{documents, limit_of, proposed};
 use crate::common::Api;

@@ -2,16 +2,16 @@
 //!
 //! A bucket that is hidden from the caller is reported as missing.
 
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{
     BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query,
 };
-use protocol::{Fault, Kind};
 
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 pub(super) fn bucket(name: &BucketName) -> Failure {
     not_found(format!("bucket {name} does not exist"))

@@ -1,5 +1,5 @@
 //! The native HTTP API, and the routers that serve it with the other front ends.
-//! `protocol::api` defines the JSON types.
+//! `protocol_api` defines the JSON types.
 
 mod access;
 mod acl;
@@ -64,9 +64,9 @@ use axum::http::HeaderMap;
 use axum::middleware;
 use axum::routing::get;
 use axum::{Extension, Router};
-use protocol::api::{Listener, Listeners};
-use protocol::limits::GUEST_RATE;
-use protocol::metadata::{Op, Outcome, RequestId};
+use protocol_api::{Listener, Listeners};
+use protocol_base::limits::GUEST_RATE;
+use protocol_metadata::metadata::{Op, Outcome, RequestId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -8,13 +8,13 @@ use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use protocol::api::{self, ObjectOp};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{
+use protocol_api::{self as api, ObjectOp};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{
     BucketName, Content, ContentType, ObjectKey, ObjectName, ObjectVersion, Op, Outcome,
     Precondition, Refusal, SettingRefusal, Source, Tags, Written, query,
 };
-use protocol::{Fault, Kind};
 
 use super::{
     access, acl, block_reuse, content, disclosure, documents, info, missing, named, proposed,
@@ -26,11 +26,11 @@ use crate::common::entity::Entity;
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;
 use crate::common::{Api, body, file_details, headers};
-use node_peer::meta::Freshness;
 use node_peer::objects::{
     Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
     refer_with_base, within_quota,
 };
+use node_services::meta::Freshness;
 
 /// Header with the version of an object.
 const VERSION: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
@@ -325,10 +325,10 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
             bucket,
             key,
             content: Content {
-                root: named(cid.parse::<protocol::Cid>())?,
+                root: named(cid.parse::<protocol_base::Cid>())?,
                 size,
                 content_type: content_type_of(name.key.as_str(), content_type)?,
-                upload: named(upload.parse::<protocol::OwnerId>())?,
+                upload: named(upload.parse::<protocol_base::OwnerId>())?,
             },
             tags: tags_of(tags)?,
             public,

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use protocol::Fault;
+use protocol_base::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
 use super::disclosure::without_secrets;
@@ -25,7 +25,7 @@ use crate::common::{Api, Services};
 use crate::dav;
 use crate::monitor::{RouteLabels, is_failure};
 use crate::s3::{OperationName, RequestId};
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 

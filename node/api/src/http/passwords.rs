@@ -9,10 +9,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::api::{self, SecretText};
-use protocol::metadata::accounts::{AccountRefusal, LoginOp};
-use protocol::metadata::{FeatureLevel, Label, Op, Outcome, Principal, Source, UserName};
-use protocol::{Fault, Kind};
+use protocol_api::{self as api, SecretText};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
+use protocol_metadata::metadata::{FeatureLevel, Label, Op, Outcome, Principal, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -22,7 +22,7 @@ use crate::common::auth::{Caller, Credential, unauthorized};
 use crate::common::client::context_of;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, passwords};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(set, remove))

@@ -6,9 +6,10 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::request::Parts;
 use axum::response::Response;
-use protocol::metadata::policy::{Action, Operation, RequestContext, Rights};
-use protocol::metadata::{Source, query, s3};
-use protocol::{Fault, Kind, api};
+use protocol_api as api;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
+use protocol_metadata::metadata::{Source, query, s3};
 
 use super::objects;
 use crate::common::client::context_of;
@@ -17,7 +18,7 @@ use crate::common::guests::{Guest, redact};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Downloads the current version of a published object, without a token.
 ///

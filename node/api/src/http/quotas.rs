@@ -6,14 +6,15 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use protocol::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_metadata::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
 
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Returns a user's quota and usage.
 ///

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use protocol::api;
+use protocol_api as api;
 
 use crate::common::auth::Caller;
 use crate::common::params::Params;

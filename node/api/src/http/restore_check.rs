@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use protocol::Fault;
-use protocol::api::{self, RestoreCheck, TrashRequest};
-use protocol::metadata::policy::Rights;
-use protocol::metadata::trash::Rehearsal;
-use protocol::metadata::{BucketName, Command, Source, StampedCommand};
+use protocol_api::{self as api, RestoreCheck, TrashRequest};
+use protocol_base::Fault;
+use protocol_metadata::metadata::policy::Rights;
+use protocol_metadata::metadata::trash::Rehearsal;
+use protocol_metadata::metadata::{BucketName, Command, Source, StampedCommand};
 
 use super::trash::op_of;
 use super::{access, named};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
 use node_peer::objects::new_request;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 /// Checks changes for `POST /api/v1/trash/{bucket}` in order, and changes nothing.
 ///

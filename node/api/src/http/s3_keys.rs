@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use protocol::api;
-use protocol::metadata::{
+use protocol_api as api;
+use protocol_metadata::metadata::{
     CreateS3Key, Label, Op, Outcome, S3AccessKey, S3Credentials, S3SecretKey, Source, UserName,
     query,
 };
@@ -15,8 +15,8 @@ use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Creates an S3 access key. The secret appears only in this response.
 ///

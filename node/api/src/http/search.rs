@@ -5,20 +5,21 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use protocol::catalog::Reachability;
-use protocol::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
-use protocol::metadata::Source;
-use protocol::search::Query as SearchQuery;
-use protocol::{WallTime, api};
+use protocol_api as api;
+use protocol_base::WallTime;
+use protocol_base::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol_federation::catalog::Reachability;
+use protocol_federation::search::Query as SearchQuery;
+use protocol_metadata::metadata::Source;
 
 use super::documents::time_text;
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::env::Env;
-use node_peer::index::{Page, Visible};
 use node_peer::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
+use node_runtime::env::Env;
+use node_services::index::{Page, Visible};
 
 /// The default page size.
 const HITS: usize = 20;

@@ -9,11 +9,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use axum::{Extension, Json};
-use protocol::api::{self, SecretText};
-use protocol::limits::LOGIN_TTL_MS_MAX;
-use protocol::metadata::accounts::{self, LoginOp};
-use protocol::metadata::{FeatureLevel, Op, Outcome, Source, query};
-use protocol::{Fault, Kind};
+use protocol_api::{self as api, SecretText};
+use protocol_base::limits::LOGIN_TTL_MS_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::accounts::{self, LoginOp};
+use protocol_metadata::metadata::{FeatureLevel, Op, Outcome, Source, query};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -25,8 +25,8 @@ use crate::common::problem::Failure;
 use crate::common::session_store::LocalSession;
 use crate::common::{Api, Services, body, cookie};
 use crate::token;
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Limits on a body that is read before the client is authenticated.
 const BODY_BYTES_MAX: usize = 8192;

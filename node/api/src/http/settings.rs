@@ -6,17 +6,18 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use futures::future::join_all;
-use protocol::limits::{GRACE_MS_MAX, REPLICAS_MAX};
-use protocol::metadata::{ControlOp, FeatureLevel, Member, Op, Refusal, Source, query};
-use protocol::topology::ReplicaCount;
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_base::limits::{GRACE_MS_MAX, REPLICAS_MAX};
+use protocol_base::topology::ReplicaCount;
+use protocol_metadata::metadata::{ControlOp, FeatureLevel, Member, Op, Refusal, Source, query};
 
 use super::{propose, proposed, request_id};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use node_peer::cluster::all_members;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 type Settings = Result<Json<api::ClusterSettings>, Failure>;
 

@@ -6,17 +6,18 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
-use protocol::limits::{DROP_BYTES_DEFAULT, DROP_FILES_DEFAULT, LIST_ROWS_MAX};
-use protocol::metadata::policy::{Action, Operation};
-use protocol::metadata::share::query::{self as share_query, Index};
-use protocol::metadata::share::{
+use protocol_api as api;
+use protocol_base::limits::{DROP_BYTES_DEFAULT, DROP_FILES_DEFAULT, LIST_ROWS_MAX};
+use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::share::query::{self as share_query, Index};
+use protocol_metadata::metadata::share::{
     NewShare, Scope, Share, ShareOp, ShareRefusal, ShareSecret, Volume,
 };
-use protocol::metadata::{
+use protocol_metadata::metadata::{
     BucketName, Command, Label, ListQuery, ObjectKey, Op, Outcome, Refusal, RequestParams, Source,
     SourceError, query,
 };
-use protocol::{Fault, WallTime, api};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -25,8 +26,8 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, folder_links, passwords};
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// It covers a leader election with some margin.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

@@ -7,14 +7,15 @@ use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures::stream;
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
 
 use crate::common::allowance::Holder;
 use crate::common::auth::{Caller, Credential};
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 use crate::monitor::INTERVAL;
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// Returns the health of the cluster and the load of every peer.
 ///

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, header};
 use axum::response::Response;
-use protocol::metadata::{Refusal, SettingRefusal};
-use protocol::{Cid, Codec, Fault, Kind, api};
+use protocol_api as api;
+use protocol_base::{Cid, Codec, Fault, Kind};
+use protocol_metadata::metadata::{Refusal, SettingRefusal};
 
 use super::missing;
 use super::objects::{find_version, name_of, version_of};

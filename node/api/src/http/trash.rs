@@ -6,14 +6,14 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::api::{self, TrashRequest};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
-use protocol::metadata::{
+use protocol_api::{self as api, TrashRequest};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
+use protocol_metadata::metadata::{
     BucketName, FeatureLevel, ObjectKey, ObjectName, Op, Outcome, Precondition, Refusal, Source,
     Tag, query,
 };
-use protocol::{Fault, Kind, WallTime};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use utoipa_axum::router::OpenApiRouter;
@@ -28,9 +28,9 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
 use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 /// How far a client's clock may be ahead before its time counts as a mistake.
 const FUTURE_MAX: Duration = Duration::from_secs(60);

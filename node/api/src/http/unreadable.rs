@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use protocol::api;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{BucketName, ListQuery, Source, query};
-use protocol::repair::ContentRoots;
+use protocol_api as api;
+use protocol_blocks::repair::ContentRoots;
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{BucketName, ListQuery, Source, query};
 
 use super::{access, info, limit_of, named};
 use crate::common::Api;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
-use protocol::metadata::s3::{S3Op, UserMetadata};
-use protocol::metadata::{FeatureLevel, ObjectName, Op};
+use protocol_metadata::metadata::s3::{S3Op, UserMetadata};
+use protocol_metadata::metadata::{FeatureLevel, ObjectName, Op};
 
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;

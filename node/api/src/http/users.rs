@@ -5,12 +5,12 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::api;
-use protocol::metadata::{
+use protocol_api as api;
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::{
     AccessOp, Label, Op, Outcome, Principal, Refusal, Role, Source, SourceError, Token, User,
     UserName, accounts, query,
 };
-use protocol::{Fault, Kind, WallTime};
 
 use super::{documents, id_of, limit_of, named, proposed};
 use crate::common::Api;
@@ -18,8 +18,8 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::token;
-use node_peer::env::Env;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Returns the authenticated user.
 #[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::UserDetails)))]

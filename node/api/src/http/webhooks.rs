@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use protocol::WallTime;
-use protocol::api::{self, SecretText};
-use protocol::metadata::Op;
-use protocol::metadata::notification::query::{self, Status};
-use protocol::metadata::notification::{
+use protocol_api::{self as api, SecretText};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::notification::query::{self, Status};
+use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_DEFAULT, NotificationOp, Webhook, WebhookChange, WebhookName,
     WebhookSecret,
 };
@@ -23,8 +23,9 @@ use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::env::{Env, check_webhook};
-use node_peer::meta::Freshness;
+use node_drivers::env::check_webhook;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Body of `POST webhooks`.
 // The released `api::NewWebhook` and `api::SetWebhook` cannot gain fields.

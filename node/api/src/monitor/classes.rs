@@ -3,14 +3,14 @@
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use protocol::api::{ClassFacts, Peer, PeerStatus, RepairStatus};
+use protocol_api::{ClassFacts, Peer, PeerStatus, RepairStatus};
 
 use super::LOCAL_TIMEOUT;
 use super::gauges::gauge;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::Freshness;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Registers nothing if the local metadata cannot be read in time.
 pub(super) async fn register(

@@ -5,12 +5,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use protocol::api::{DiskState, DiskStatus, Peer, RepairStatus};
+use protocol_api::{DiskState, DiskStatus, Peer, RepairStatus};
 
 use super::process::ProcessUsage;
 use super::{LOCAL_TIMEOUT, Monitor, classes, cluster, webhooks};
-use node_peer::env::{Disk, Env};
-use node_peer::store::DiskReport;
+use node_runtime::env::{Disk, Env};
+use node_services::store::DiskReport;
 
 impl Monitor {
     /// Returns the process, HTTP, cluster, disk and repair metrics. Waits for no other peer.

@@ -1,13 +1,14 @@
 //! The member list, combined from local metadata, the failure detector and Raft.
 
-use protocol::membership::Liveness;
-use protocol::metadata::{Member, MemberState, Source, query};
-use protocol::{Fault, api};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_base::membership::Liveness;
+use protocol_metadata::metadata::{Member, MemberState, Source, query};
 
+use node_drivers::env::real::RealEnv;
 use node_peer::cluster::all_members;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::{Freshness, RaftId};
 use node_peer::node::Node;
+use node_services::meta::{Freshness, RaftId};
 
 /// Returns the cluster as this peer sees it. Needs no quorum.
 pub(crate) async fn cluster(node: &Node<RealEnv>) -> Result<api::Cluster, Fault> {

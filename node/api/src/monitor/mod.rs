@@ -16,13 +16,13 @@ mod webhooks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::api::StatusReport;
-use protocol::{Fault, Instant};
+use protocol_api::StatusReport;
+use protocol_base::{Fault, Instant};
 use tokio::sync::Mutex;
 
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_runtime::env::Env;
 
 pub(crate) use members::cluster;
 pub(crate) use quorum::outage_reason;

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::api::{
+use protocol_api::{
     Capacity, ClassFacts, Health, Peer, PeerStatus, RepairStatus, Status, StatusReport,
 };
-use protocol::metadata::{Source, query};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Fault, PeerId};
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Fault, PeerId};
+use protocol_metadata::metadata::{Source, query};
 
 use super::cluster;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::Freshness;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
-use node_peer::peers::fetch_stats;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::peers::fetch_stats;
 
 /// How long a snapshot waits for a peer.
 const TIMEOUT: Duration = Duration::from_secs(2);

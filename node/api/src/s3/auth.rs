@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use protocol::api::s3::{ChunkSigner, Head, Signature};
-use protocol::metadata::policy::{Acl, Rights};
-use protocol::metadata::query::{self, S3Key};
-use protocol::metadata::{Actor, BucketName, FeatureLevel, Principal, S3AccessKey, Source};
-use protocol::{Fault, Kind};
+use protocol_api::s3::{ChunkSigner, Head, Signature};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Acl, Rights};
+use protocol_metadata::metadata::query::{self, S3Key};
+use protocol_metadata::metadata::{
+    Actor, BucketName, FeatureLevel, Principal, S3AccessKey, Source,
+};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
@@ -15,10 +17,10 @@ use s3s::{S3Result, s3_error};
 use super::error::{Error, Result, error};
 use super::handoff::Received;
 use super::{OperationName, call, screen};
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::Freshness;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 
 /// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
 /// the key is too new for this peer to know it.

@@ -4,12 +4,15 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
-use protocol::metadata::policy::{Acl, Action, Operation, Ownership, RequestContext, Rights};
-use protocol::metadata::s3::{
-    BucketChange, BucketConfig, Condition, EtagMatch, Form, Multipart, S3Op, S3Outcome, S3Refusal,
+use protocol_api::s3::Form;
+use protocol_metadata::metadata::policy::{
+    Acl, Action, Operation, Ownership, RequestContext, Rights,
+};
+use protocol_metadata::metadata::s3::{
+    BucketChange, BucketConfig, Condition, EtagMatch, Multipart, S3Op, S3Outcome, S3Refusal,
     Version, VersionChange, VersionInfo, query as s3_query, version_acl,
 };
-use protocol::metadata::{
+use protocol_metadata::metadata::{
     Actor, Bucket, BucketName, BucketSetting, ObjectKey, ObjectName, Op, Outcome, Principal,
     Refusal, SettingOp, Source, UserName, query,
 };
@@ -23,11 +26,11 @@ use super::ops::read;
 use super::render::Appendix;
 use super::wanted::{self, Wanted};
 use crate::common::client::context_of;
-use node_peer::env::Env as _;
-use node_peer::env::real::RealEnv;
-use node_peer::meta::Freshness;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_peer::objects::s3::{self, Staged};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 #[derive(Clone)]
 pub(super) struct Call {

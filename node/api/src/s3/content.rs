@@ -5,17 +5,17 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
-use protocol::api::s3::customer_key::{Nonce, ObjectKey};
-use protocol::dag::ByteRange;
-use protocol::metadata::s3::{Assembly, PartSummary, S3Refusal, Version};
-use protocol::{Cid, Fault};
+use protocol_api::s3::customer_key::{Nonce, ObjectKey};
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault};
+use protocol_metadata::metadata::s3::{Assembly, PartSummary, S3Refusal, Version};
 use s3s::dto::StreamingBlob;
 
 use super::call::Call;
 use super::error::Result;
-use node_peer::env::Env as _;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::objects::{Root, s3};
+use node_runtime::env::Env as _;
 
 type Pieces = BoxStream<'static, std::result::Result<Bytes, Fault>>;
 
@@ -112,7 +112,7 @@ pub(super) fn cipher(
         while !bytes.is_empty() {
             let Some(&(size, nonce)) = parts.get(index) else {
                 spans.push(Err(Fault::new(
-                    protocol::Kind::Corrupt,
+                    protocol_base::Kind::Corrupt,
                     "the object is longer than its parts",
                 )));
                 break;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
-use protocol::api::s3::parse_query;
-use protocol::limits::{S3_HEADERS_BYTES_MAX, USER_METADATA_BYTES_MAX};
-use protocol::metadata::policy::Acl;
-use protocol::metadata::s3::{
+use protocol_api::s3::parse_query;
+use protocol_base::limits::{S3_HEADERS_BYTES_MAX, USER_METADATA_BYTES_MAX};
+use protocol_metadata::metadata::policy::Acl;
+use protocol_metadata::metadata::s3::{
     Attributes, NewObject, Retention, RetentionMode, UserMetadata, is_xml_char,
 };
-use protocol::metadata::{ContentType, Tags};
+use protocol_metadata::metadata::{ContentType, Tags};
 use s3s::dto::{Metadata, Timestamp, TimestampFormat};
 
 use super::error::{Result, error};

@@ -1,8 +1,8 @@
 //! Builds the XML elements that identify the subject of an S3 error, such as `Key` in `NoSuchKey`.
 
-use protocol::limits::S3_PART_BYTES_MIN;
-use protocol::metadata::Refusal;
-use protocol::metadata::s3::S3Refusal;
+use protocol_base::limits::S3_PART_BYTES_MIN;
+use protocol_metadata::metadata::Refusal;
+use protocol_metadata::metadata::s3::S3Refusal;
 use s3s::S3Error;
 
 use super::call::Call;

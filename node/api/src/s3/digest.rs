@@ -4,7 +4,7 @@ use axum::http::HeaderMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
-use protocol::metadata::s3::{Algorithm, Attributes, Checksum, ChecksumType};
+use protocol_metadata::metadata::s3::{Algorithm, Attributes, Checksum, ChecksumType};
 use s3s::checksum::ChecksumHasher;
 use s3s::dto;
 
@@ -15,7 +15,7 @@ use super::fields::header;
 macro_rules! set_checksum {
     ($output:expr, $checksum:expr) => {
         if let Some((algorithm, text)) = $checksum {
-            use protocol::metadata::s3::Algorithm;
+            use protocol_metadata::metadata::s3::Algorithm;
             *match algorithm {
                 Algorithm::Crc32 => &mut $output.checksum_crc32,
                 Algorithm::Crc32c => &mut $output.checksum_crc32c,
@@ -30,7 +30,7 @@ macro_rules! set_checksum {
 /// Returns the algorithm and text of the first `checksum_*` field that is set.
 macro_rules! get_checksum {
     ($input:expr) => {
-        protocol::metadata::s3::Algorithm::ALL
+        protocol_metadata::metadata::s3::Algorithm::ALL
             .into_iter()
             .zip([
                 &$input.checksum_crc32,

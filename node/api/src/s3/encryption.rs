@@ -5,17 +5,17 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use protocol::api::s3::customer_key::{CustomerKey, ObjectKey};
-use protocol::metadata::s3::Attributes;
-use protocol::metadata::{Refusal, SettingRefusal, query};
+use protocol_api::s3::customer_key::{CustomerKey, ObjectKey};
+use protocol_metadata::metadata::s3::Attributes;
+use protocol_metadata::metadata::{Refusal, SettingRefusal, query};
 
 use super::auth;
 use super::call::Call;
 use super::digest::Hasher;
 use super::error::{Result, error};
 use super::fields::header;
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 const SERVER_SIDE: &str = "x-amz-server-side-encryption";
 const ALGORITHM: &str = "x-amz-server-side-encryption-customer-algorithm";

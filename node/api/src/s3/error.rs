@@ -3,10 +3,10 @@
 use std::iter::successors;
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use protocol::api::s3::Rejection;
-use protocol::metadata::s3::{S3Refusal, SchemaError};
-use protocol::metadata::{Bounded, Refusal, SettingRefusal, SourceError};
-use protocol::{Fault, Kind};
+use protocol_api::s3::Rejection;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::s3::{S3Refusal, SchemaError};
+use protocol_metadata::metadata::{Bounded, Refusal, SettingRefusal, SourceError};
 use s3s::{S3Error, S3ErrorCode as Code, StdError};
 
 /// An S3 error that `?` can convert Shoal's failures into.

@@ -9,14 +9,14 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::request::Parts;
 use futures::{StreamExt as _, stream};
-use protocol::WallTime;
-use protocol::api::S3_REGION;
-use protocol::api::s3::Head;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::feed::{Cursor, Position, Reset, Ring, Scope};
-use protocol::metadata::policy::{Action, Operation, RequestContext};
-use protocol::metadata::s3::{Version, query};
-use protocol::metadata::{BucketName, ObjectKey, ObjectName, Source};
+use protocol_api::S3_REGION;
+use protocol_api::s3::Head;
+use protocol_base::WallTime;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::feed::{Cursor, Position, Reset, Ring, Scope};
+use protocol_metadata::metadata::policy::{Action, Operation, RequestContext};
+use protocol_metadata::metadata::s3::{Version, query};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Source};
 use s3s::dto::TimestampFormat;
 use serde_json::{Value, json};
 
@@ -28,8 +28,8 @@ use super::{OperationName, auth, screen, wanted};
 use crate::common::Api;
 use crate::common::allowance::{Allowance, Claim, Holder};
 use crate::common::client::context_of;
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 const OPERATION: &str = "ListenBucketNotification";
 

@@ -4,10 +4,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
-use protocol::WallTime;
-use protocol::api::s3::parse_date;
-use protocol::metadata::s3::{Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
-use protocol::metadata::{BucketName, UserName};
+use protocol_api::s3::parse_date;
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::{
+    Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo,
+};
+use protocol_metadata::metadata::{BucketName, UserName};
 use s3s::dto::{Owner, Timestamp};
 use time::OffsetDateTime;
 
@@ -201,7 +203,7 @@ pub(super) fn unsigned<S, U: TryFrom<S>>(number: Option<S>, name: &str) -> Resul
 
 #[cfg(test)]
 mod tests {
-    use protocol::WallTime;
+    use protocol_base::WallTime;
     use time::OffsetDateTime;
 
     use super::{TIME_MS_MAX, http_date, timestamp};

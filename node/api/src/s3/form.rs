@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use protocol::api::s3::{Form, FormReader, Head, Policy, Signature, encode_path, encode_query};
+use protocol_api::s3::{Form, FormReader, Head, Policy, Signature, encode_path, encode_query};
 use s3s::dto::{PostObjectInput, PostResponse};
 use s3s::xml::{Serialize as _, Serializer};
 use s3s::{S3 as _, S3Request};
@@ -18,9 +18,9 @@ use super::fields::insert_header;
 use super::handoff::Received;
 use super::intake::{self, Pieces};
 use super::{OperationName, auth, screen, wanted};
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_runtime::env::Env;
 
 const OPERATION: &str = "PostObject";
 

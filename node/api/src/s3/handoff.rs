@@ -11,8 +11,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
-use protocol::api::s3::{Head, parse_date};
-use protocol::metadata::BucketName;
+use protocol_api::s3::{Head, parse_date};
+use protocol_metadata::metadata::BucketName;
 use s3s::dto::Range;
 
 use super::auth::is_read;

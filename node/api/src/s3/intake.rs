@@ -9,18 +9,18 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use protocol::Fault;
-use protocol::api::s3::{BodyDecoder, Head, expand_references};
-use protocol::limits::{POLICY_BYTES_MAX, S3_XML_BYTES_MAX};
-use protocol::metadata::s3::check_schema;
+use protocol_api::s3::{BodyDecoder, Head, expand_references};
+use protocol_base::Fault;
+use protocol_base::limits::{POLICY_BYTES_MAX, S3_XML_BYTES_MAX};
+use protocol_metadata::metadata::s3::check_schema;
 use s3s::StdError;
 
 use super::digest::{Declared, Hasher};
 use super::error::{Error, Result, error};
 use super::fields::insert_header;
 use super::handoff::{Received, TrailerSlot};
-use node_peer::env::Env as _;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env as _;
 
 /// The memory budget for the XML bodies of all requests. Once it is exhausted, the peer rejects
 /// bodies larger than [`GUARANTEED_BYTES`].

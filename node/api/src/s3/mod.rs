@@ -1,6 +1,6 @@
 //! The S3 API.
 //!
-//! `protocol::api::s3` parses and authenticates a request. The `s3s` crate then gets an unsigned,
+//! `protocol_api::s3` parses and authenticates a request. The `s3s` crate then gets an unsigned,
 //! canonical copy, from which it selects the operation and deserializes its input.
 
 mod auth;
@@ -31,7 +31,7 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 
 use auth::Gate;
 use backend::Backend;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 
 pub(crate) use error::error_document;

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use futures::future::join;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use protocol::api::s3::customer_key::{Nonce, ObjectKey};
-use protocol::limits::S3_PUT_BYTES_MAX;
-use protocol::metadata::s3::Algorithm;
-use protocol::{Fault, Kind, OwnerId};
+use protocol_api::s3::customer_key::{Nonce, ObjectKey};
+use protocol_base::limits::S3_PUT_BYTES_MAX;
+use protocol_base::{Fault, Kind, OwnerId};
+use protocol_metadata::metadata::s3::Algorithm;
 use s3s::dto::StreamingBlob;
 use tokio::sync::{mpsc, oneshot};
 
@@ -16,9 +16,9 @@ use super::content::{self, Readable};
 use super::digest::{Declared, Digests, Hasher};
 use super::error::{Error, Result, error};
 use super::handoff::TrailerSlot;
-use node_peer::env::Env;
-use node_peer::env::real::RealEnv;
+use node_drivers::env::real::RealEnv;
 use node_peer::objects::s3::{self, Staged};
+use node_runtime::env::Env;
 
 /// Pieces of a body that may wait for the hasher. The HTTP server reads up to 512 KiB at a time.
 const UNHASHED_PIECES_MAX: usize = 2;

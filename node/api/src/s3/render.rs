@@ -10,7 +10,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use protocol::metadata::s3::is_xml_char;
+use protocol_metadata::metadata::s3::is_xml_char;
 
 use super::OperationName;
 

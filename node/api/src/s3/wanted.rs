@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use axum::http::{Extensions, HeaderMap};
-use protocol::WallTime;
-use protocol::api::s3::{Head, Signature};
-use protocol::metadata::ObjectName;
-use protocol::metadata::policy::{Action, Header, Operation, RequestContext};
+use protocol_api::s3::{Head, Signature};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::ObjectName;
+use protocol_metadata::metadata::policy::{Action, Header, Operation, RequestContext};
 
 use super::error::Result;
 use super::fields::{Params, header};

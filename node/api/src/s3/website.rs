@@ -12,10 +12,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use percent_encoding::percent_decode_str;
-use protocol::api::s3::{Domains, encode_path};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::s3::{self, Attributes, Scheme, Version, Website};
-use protocol::metadata::{BucketName, ObjectKey, ObjectName, Source, SourceError, query};
+use protocol_api::s3::{Domains, encode_path};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::s3::{self, Attributes, Scheme, Version, Website};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Source, SourceError, query};
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::cross_origin;
@@ -26,7 +26,7 @@ use crate::common::guests::{Guest, redact};
 use crate::common::headers::insert;
 use crate::common::problem::{self, Failure};
 use crate::common::{Api, Services};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 struct Sites {
     api: Arc<Api>,

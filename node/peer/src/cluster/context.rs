@@ -1,10 +1,9 @@
 //! The services that membership management depends on.
 
-use protocol::metadata::voters::may_leave;
-
-use crate::env::Env;
-use crate::meta::Meta;
-use crate::peers::Peers;
+use node_runtime::env::Env;
+use node_services::meta::Meta;
+use node_services::peers::Peers;
+use protocol_metadata::metadata::voters::may_leave;
 
 /// Service handles for membership management. Clones share the same services.
 #[derive(Clone, Debug)]

@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
-use protocol::metadata::{Actor, Op, Source, query};
-use protocol::{Fault, Kind};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::store::Store;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{Actor, Op, Source, query};
 use tracing::{debug, info};
 
 use super::ClusterContext;
-use crate::env::Env;
-use crate::meta::Freshness;
-use crate::store::Store;
 
 /// How often the disks are checked. A check does not wake a sleeping device.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -5,22 +5,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::invite::{
+use node_runtime::env::LogLimiter;
+use node_runtime::env::{Env, GuestProtocol, GuestRequest, Net};
+use node_services::meta::{Freshness, Meta};
+use protocol_base::invite::{
     JOIN_ENCRYPTED, JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome, decode_answer,
     encode_answer, secret_hash,
 };
-use protocol::limits::SUPPORTED_PEERS_MAX;
-use protocol::metadata::{
+use protocol_base::limits::SUPPORTED_PEERS_MAX;
+use protocol_base::{ClusterId, Fault, Kind, PeerId};
+use protocol_metadata::metadata::{
     Actor, DisplayName, FeatureLevel, Member, MemberState, Op, Outcome, SettingOp, Source,
     TicketState, query,
 };
-use protocol::{ClusterId, Fault, Kind, PeerId};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
-
-use crate::env::LogLimiter;
-use crate::env::{Env, GuestProtocol, GuestRequest, Net};
-use crate::meta::{Freshness, Meta};
 
 /// Timeout for committing a new member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -79,7 +78,7 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
             }
         }
     }
-    if let Some(clock) = protocol::api::clock_error(env.wall()) {
+    if let Some(clock) = protocol_api::clock_error(env.wall()) {
         last.detail = format!("cannot join the cluster: {clock}");
     }
     Err(last)
@@ -135,7 +134,7 @@ async fn admit<E: Env>(
         capacity_bytes: request.capacity_bytes,
         addresses: request.addresses,
         state: MemberState::Active,
-        joined: protocol::WallTime::default(),
+        joined: protocol_base::WallTime::default(),
     };
     check_level(meta, options.level).await?;
     let (secret_hash, raft_id) = (secret_hash(&request.secret), member.raft_id);

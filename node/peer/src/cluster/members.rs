@@ -8,18 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::limits::CLUSTER_PEERS_MAX;
-use protocol::membership::MemberFacts;
-use protocol::metadata::{self, Actor, Effect, Member, MemberState, Op, SourceError, query};
-use protocol::placement::Placement;
-use protocol::topology::{Epoch, ReplicaCount, Topology};
-use protocol::{ClusterId, Fault, PeerId};
+use node_runtime::env::{Env, Membership, Net};
+use node_services::meta::{Freshness, Meta, RaftId};
+use node_services::peers::Roster;
+use protocol_base::limits::CLUSTER_PEERS_MAX;
+use protocol_base::membership::MemberFacts;
+use protocol_base::placement::Placement;
+use protocol_base::topology::{Epoch, ReplicaCount, Topology};
+use protocol_base::{ClusterId, Fault, PeerId};
+use protocol_metadata::metadata::{
+    self, Actor, Effect, Member, MemberState, Op, SourceError, query,
+};
 use tracing::{debug, info, warn};
 
 use super::ClusterContext;
-use crate::env::{Env, Membership, Net};
-use crate::meta::{Freshness, Meta, RaftId};
-use crate::peers::Roster;
 
 /// Poll interval for the member list, in case a change event is lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

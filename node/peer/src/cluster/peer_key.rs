@@ -8,11 +8,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context, bail};
-use protocol::metadata::query;
-use protocol::{Fault, Kind};
-
-use crate::env::{Env, Net, SecretKey};
-use crate::meta::{Freshness, Meta};
+use node_runtime::env::{Env, Net, SecretKey};
+use node_services::meta::{Freshness, Meta};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::query;
 
 const REMEDY: &str = "restore the file from a copy, or see \"The key file is damaged\" in \
                       docs/operating/recovery.md to give this peer a new key";

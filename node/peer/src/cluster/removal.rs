@@ -8,15 +8,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::membership::Liveness;
-use protocol::metadata::voters::may_leave;
-use protocol::metadata::{Member, MemberState, Op};
-use protocol::{Fault, Kind};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::membership::Liveness;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::voters::may_leave;
+use protocol_metadata::metadata::{Member, MemberState, Op};
 
 use super::ClusterContext;
 use super::members::all_members;
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Timeout for the leader to adjust the voters, which may take several single-member commits.
 const VOTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);

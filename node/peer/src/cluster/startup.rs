@@ -6,20 +6,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{ClusterKey, ClusterSeed};
-use protocol::invite::{JoinOptions, JoinRequest, Ticket};
-use protocol::metadata::{
+use node_runtime::env::{Disk, DiskError, Env, Map};
+use node_services::meta::membership_record::{MembershipRecord, Stage};
+use node_services::meta::{self, Freshness, Meta};
+use protocol_base::invite::{JoinOptions, JoinRequest, Ticket};
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Fault, Kind, PeerId};
+use protocol_federation::catalog::{ClusterKey, ClusterSeed};
+use protocol_metadata::metadata::{
     Actor, Command, ControlOp, DisplayName, Member, MemberState, Op, RequestId, query,
 };
-use protocol::timeouts::TimeoutPreset;
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Fault, Kind, PeerId};
 use tracing::info;
 
 use super::join::request_join;
-use crate::env::{Disk, DiskError, Env, Map};
-use crate::meta::membership_record::{MembershipRecord, Stage};
-use crate::meta::{self, Freshness, Meta};
 
 /// Timeout of each command that the founder proposes after the first.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use protocol::limits::STORE_STALL_MAX;
+use node_runtime::env::Env;
+use node_services::store::Store;
+use protocol_base::limits::STORE_STALL_MAX;
 
 use super::ClusterContext;
-use crate::env::Env;
-use crate::store::Store;
 
 /// How often the store's progress is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

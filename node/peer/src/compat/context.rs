@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use protocol::transfer::ForwardPolicy;
+use node_runtime::cache::BlockCache;
+use node_runtime::env::Env;
+use node_runtime::rpc::Rpc;
+use node_services::meta::Meta;
+use node_services::peers::Peers;
+use node_services::sessions::Sessions;
+use node_services::store::Store;
+use node_services::work::Work;
+use protocol_blocks::transfer::ForwardPolicy;
 
 use super::flows::{FlowMetrics, Planted};
-use crate::cache::BlockCache;
-use crate::env::Env;
-use crate::meta::Meta;
 use crate::node::{Node, Subsystems};
 use crate::objects::{LockWaits, ObjectContext, TransferState};
-use crate::peers::Peers;
-use crate::rpc::Rpc;
-use crate::sessions::Sessions;
-use crate::store::Store;
-use crate::work::Work;
 
 /// The services of one peer. See [`ObjectContext`] for the fields.
 #[derive(Clone, Debug)]
@@ -127,7 +127,7 @@ impl<E: Env> Context<E> {
 }
 
 impl<E: Env> Node<E> {
-    /// Returns the argument for the functions in [`crate::flows`]. Prefer [`Self::objects`].
+    /// Returns the argument for the functions in [`crate::compat::flows`]. Prefer [`Self::objects`].
     #[must_use]
     #[expect(clippy::missing_panics_doc, reason = "the downcast cannot fail")]
     pub fn context(&self) -> &Context<E> {

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
-use protocol::dag::ByteRange;
-use protocol::metadata::{Actor, Op, Outcome, RequestId, Written};
-use protocol::{Cid, Fault, OwnerId};
+use node_runtime::env::Env;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, OwnerId};
+use protocol_metadata::metadata::{Actor, Op, Outcome, RequestId, Written};
 
-use crate::env::Env;
 use crate::objects;
 
 pub use super::context::Context;

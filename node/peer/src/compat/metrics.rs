@@ -1,12 +1,12 @@
 //! `FlowMetrics`: one flat view of the per-subsystem metrics.
 
+use node_runtime::rpc::RequestLatency;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
 use crate::federation::FederationMetrics;
 use crate::objects::ObjectMetrics;
 use crate::repair::GcMetrics;
-use crate::rpc::RequestLatency;
 use crate::search::SearchMetrics;
 
 /// Defines the struct and its conversions from rows of `flat field: type = subsystem field`.

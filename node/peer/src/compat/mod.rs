@@ -4,6 +4,3 @@ mod context;
 pub mod flows;
 mod methods;
 mod metrics;
-pub(crate) mod names;
-pub(crate) mod paths;
-mod view;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, Stream, StreamExt as _};
-use protocol::PeerId;
-use protocol::catalog::{CatalogError, OverlayRequest, OverlayResponse};
+use node_runtime::env::{Env, GuestProtocol, Net};
+use protocol_base::PeerId;
+use protocol_federation::catalog::{CatalogError, OverlayRequest, OverlayResponse};
 
 use super::FederationContext;
-use crate::env::{Env, GuestProtocol, Net};
 
 /// Timeout for a liveness probe. It exceeds the time for which a busy peer holds a request.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use protocol::fault_injection::Bugs;
+use node_runtime::env::Env;
+use node_services::meta::Meta;
+use node_services::peers::Peers;
+use protocol_base::fault_injection::Bugs;
 
 use super::FederationMetrics;
-use crate::env::Env;
-use crate::meta::Meta;
 use crate::objects::ObjectContext;
-use crate::peers::Peers;
 
 /// Service handles for federation. Clones share the same services.
 #[derive(Clone, Debug)]

@@ -10,11 +10,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::catalog::{OverlayRequest, OverlayResponse, SourceOutcome};
-use protocol::dag::{BlockPaths, ByteRange, Reader};
-use protocol::limits::{CHUNK_BYTES, UNREAD_MAX};
-use protocol::transfer::fault_of;
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use protocol_base::dag::{BlockPaths, ByteRange, Reader};
+use protocol_base::limits::{CHUNK_BYTES, UNREAD_MAX};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_blocks::transfer::fault_of;
+use protocol_federation::catalog::{OverlayRequest, OverlayResponse, SourceOutcome};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument, debug};
 
@@ -22,7 +23,6 @@ use super::client::send_request;
 use super::import::ImportTarget;
 use super::sources::{SharedSources, entries_of, sources};
 use super::{Catalogs, FederationContext};
-use crate::env::Env;
 use crate::objects::Download;
 
 /// Concurrent block requests.

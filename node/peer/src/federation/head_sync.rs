@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use protocol::catalog::{Heads, OverlayRequest, OverlayResponse};
-use protocol::format::Blob;
-use protocol::limits::HEADS_PER_RESPONSE_MAX;
+use node_runtime::env::Env;
+use protocol_base::format::Blob;
+use protocol_base::limits::HEADS_PER_RESPONSE_MAX;
+use protocol_federation::catalog::{Heads, OverlayRequest, OverlayResponse};
 
 use super::client::send_request;
-use crate::env::Env;
 
 /// Timeout for a whole sync, so that one peer cannot hold a slot.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,7 +43,11 @@ async fn request_heads<E: Env>(env: &E, contact: String, known: Option<Heads>) -
 }
 
 /// Reconciles heads with the peer and returns the clusters for which it has newer ones.
-async fn newer_clusters<E: Env>(env: &E, contact: &str, known: Heads) -> Vec<protocol::ClusterId> {
+async fn newer_clusters<E: Env>(
+    env: &E,
+    contact: &str,
+    known: Heads,
+) -> Vec<protocol_base::ClusterId> {
     let Ok((mut comparison, mut message)) = known.compare() else { return Vec::new() };
     loop {
         let request = OverlayRequest::CompareHeads { message };

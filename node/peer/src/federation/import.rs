@@ -5,16 +5,16 @@
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::dag::{Audit, AuditError, AuditStep, ByteRange, Content};
-use protocol::limits::BLOCK_PATH_LENGTH_MAX;
-use protocol::metadata::{Actor, ContentType, DIRECTORY_TYPE};
-use protocol::{Cid, Codec, Fault, Kind, OwnerId};
+use node_runtime::env::Env;
+use node_services::index::Document;
+use protocol_base::dag::{Audit, AuditError, AuditStep, ByteRange, Content};
+use protocol_base::limits::BLOCK_PATH_LENGTH_MAX;
+use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{Actor, ContentType, DIRECTORY_TYPE};
 
 use super::fetch::{IN_FLIGHT_MAX, get, open};
 use super::sources::{SharedSources, entries_of, sources};
 use super::{Catalogs, FederationContext};
-use crate::env::Env;
-use crate::index::Document;
 use crate::objects::{UploadOptions, put_block};
 
 /// The upload that stores fetched blocks.

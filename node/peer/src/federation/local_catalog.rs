@@ -8,22 +8,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{
+use node_runtime::env::{Env, Net};
+use node_services::meta::{EffectEvent, Freshness};
+use protocol_base::limits::{
+    CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
+};
+use protocol_base::{Fault, Instant, Kind, WallTime};
+use protocol_federation::catalog::{
     CatalogVersion, ClusterKey, Entry, EntryId, Head, Items, RemainingEntries, SIGNATURE_BYTES,
     SignedEntry, Tally, next_issued, refresh_period,
 };
-use protocol::limits::{
-    CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
-};
-use protocol::metadata::{Catalog, Effect, ObjectVersion, Source, SourceError, query};
-use protocol::{Fault, Instant, Kind, WallTime};
+use protocol_metadata::metadata::{Catalog, Effect, ObjectVersion, Source, SourceError, query};
 use tokio::sync::Mutex as AsyncMutex;
 use tracing::debug;
 
 use super::local_summary::LocalSummary;
 use super::{Catalogs, FederationContext};
-use crate::env::{Env, Net};
-use crate::meta::{EffectEvent, Freshness};
 
 /// How long changes are batched into one announcement.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
@@ -386,7 +386,10 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
 
 /// Sleeps for the batching delay and discards the events that arrived meanwhile. Receiving them one
 /// by one would wake this task on every write.
-async fn debounce<E: Env>(context: &FederationContext<E>, effects: &mut crate::meta::Effects) {
+async fn debounce<E: Env>(
+    context: &FederationContext<E>,
+    effects: &mut node_services::meta::Effects,
+) {
     context.env.sleep_until(context.env.now().after(BATCH_DELAY)).await;
     while effects.try_next().is_some() {}
 }

@@ -8,20 +8,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{Entry, OverlayResponse};
-use protocol::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
-use protocol::metadata::{Catalog, query};
-use protocol::search::SummaryBuilder;
-use protocol::{Fault, Instant};
+use node_runtime::env::Env;
+use node_services::index::Words;
+use node_services::meta::Freshness;
+use protocol_base::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
+use protocol_base::{Fault, Instant};
+use protocol_federation::catalog::{Entry, OverlayResponse};
+use protocol_federation::search::SummaryBuilder;
+use protocol_metadata::metadata::{Catalog, query};
 use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
 
 use super::FederationContext;
 use super::local_catalog::{entry, standing};
 use super::server::BUSY_MS;
-use crate::env::Env;
-use crate::index::Words;
-use crate::meta::Freshness;
 
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
 /// smaller after a withdrawal.

@@ -29,10 +29,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use protocol::catalog::{ClusterStatus, Heads};
-use protocol::limits::PROVIDER_SEARCHES_MAX;
-use protocol::search::{Summaries, Summary};
-use protocol::{Cid, ClusterId, Instant};
+use protocol_base::limits::PROVIDER_SEARCHES_MAX;
+use protocol_base::{Cid, ClusterId, Instant};
+use protocol_federation::catalog::{ClusterStatus, Heads};
+use protocol_federation::search::{Summaries, Summary};
 use tokio::sync::Semaphore;
 
 pub(crate) use client::send_request;
@@ -45,7 +45,8 @@ pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
 pub(crate) use server::{PublicSearch, serve};
 
-use crate::index::{Document, Index};
+use node_services::index::{Document, Index};
+
 use local_catalog::LocalCatalog;
 use sources::{PROBE_ROUNDS_MAX, SharedSources};
 

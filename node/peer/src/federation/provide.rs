@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::catalog::{ProviderKey, provide_pause};
-use protocol::limits::{
+use node_runtime::env::{Env, Net};
+use node_services::meta::{EffectEvent, Freshness};
+use protocol_base::limits::{
     LIST_ROWS_MAX, META_EFFECTS_MAX, PROVIDE_EVERY, PROVIDE_PAUSE, PROVIDING_MAX,
 };
-use protocol::metadata::{Effect, Source, query};
-use protocol::{Cid, Fault, Instant, PeerId};
+use protocol_base::{Cid, Fault, Instant, PeerId};
+use protocol_federation::catalog::{ProviderKey, provide_pause};
+use protocol_metadata::metadata::{Effect, Source, query};
 use tracing::debug;
 
 use super::FederationContext;
-use crate::env::{Env, Net};
-use crate::meta::{EffectEvent, Freshness};
 
 /// Poll interval while no remote peer is known.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);

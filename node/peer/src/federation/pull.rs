@@ -12,22 +12,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{
+use node_runtime::env::Env;
+use node_services::index::{Document, Id, Index, IndexChange, guarded};
+use protocol_base::fault_injection::Bug;
+use protocol_base::format::FormatError;
+use protocol_base::limits::{LIST_ROWS_MAX, OVERLAY_IDS_MAX};
+use protocol_base::{ClusterId, Fault, Instant, WallTime};
+use protocol_federation::catalog::{
     CatalogError, CatalogVersion, Entry, EntryId, Head, Items, OverlayRequest, OverlayResponse,
     Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
 };
-use protocol::fault_injection::Bug;
-use protocol::format::FormatError;
-use protocol::limits::{LIST_ROWS_MAX, OVERLAY_IDS_MAX};
-use protocol::{ClusterId, Fault, Instant, WallTime};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, warn};
 
 use super::FederationContext;
 use super::client::{RequestError, send_pull_request};
 use super::registry::RegistryEvent;
-use crate::env::Env;
-use crate::index::{Document, Id, Index, IndexChange, guarded};
 
 /// Attempts per request, rotating through the contacts.
 const ATTEMPTS_MAX: u32 = 4;

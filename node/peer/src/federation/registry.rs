@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use protocol::catalog::{
+use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Gossip, GossipVerdict, Map, Net};
+use node_services::index::{Index, IndexChange};
+use protocol_base::format::{Blob, FORMAT_VERSION, FormatError};
+use protocol_base::limits::{CATALOG_ASK_PAUSE, HEADS_PER_RESPONSE_MAX, LIST_ROWS_MAX};
+use protocol_base::{ClusterId, Fault, Instant, Kind, PeerId};
+use protocol_federation::catalog::{
     CatalogError, CatalogRegistry, ClusterRecord, HeadOutcome, RegistryLimits,
 };
-use protocol::format::{Blob, FORMAT_VERSION, FormatError};
-use protocol::limits::{CATALOG_ASK_PAUSE, HEADS_PER_RESPONSE_MAX, LIST_ROWS_MAX};
-use protocol::{ClusterId, Fault, Instant, Kind, PeerId};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
 
@@ -25,8 +27,6 @@ use super::head_sync::sync_heads;
 use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
 use super::{Catalogs, FederationContext};
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Gossip, GossipVerdict, Map, Net};
-use crate::index::{Index, IndexChange};
 
 /// Concurrent catalog pulls.
 const PULLS_MAX: usize = 8;

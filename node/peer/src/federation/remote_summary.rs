@@ -5,17 +5,19 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use protocol::catalog::{CatalogVersion, OverlayRequest, OverlayResponse, Pull, PullOutcome};
-use protocol::format::FormatError;
-use protocol::limits::SUMMARY_BYTES_MAX;
-use protocol::search::Summary;
-use protocol::{ClusterId, Instant};
+use node_runtime::env::Env;
+use protocol_base::format::FormatError;
+use protocol_base::limits::SUMMARY_BYTES_MAX;
+use protocol_base::{ClusterId, Instant};
+use protocol_federation::catalog::{
+    CatalogVersion, OverlayRequest, OverlayResponse, Pull, PullOutcome,
+};
+use protocol_federation::search::Summary;
 use tracing::{debug, info, warn};
 
 use super::client::send_request;
 use super::pull::PullResult;
 use super::{Catalogs, FederationContext};
-use crate::env::Env;
 
 /// Retries per summary. The download restarts if the remote peer rebuilds the summary.
 const ATTEMPTS_MAX: u32 = 8;

@@ -8,22 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::catalog::{
+use node_runtime::env::{Env, GuestRequest};
+use node_services::meta::Freshness;
+use protocol_base::format::Blob;
+use protocol_base::{Cid, Fault, Kind};
+use protocol_federation::catalog::{
     Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
-
-use protocol::format::Blob;
-
-use protocol::metadata::query;
-use protocol::search::Query;
-use protocol::{Cid, Fault, Kind};
+use protocol_federation::search::Query;
+use protocol_metadata::metadata::query;
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
 use super::local_catalog::{EntryList, LocalCatalog, signed};
 use super::{Catalogs, FederationContext};
-use crate::env::{Env, GuestRequest};
-use crate::meta::Freshness;
 use crate::objects::block_at_path;
 
 /// Requests served concurrently.

@@ -8,15 +8,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::stream::StreamExt as _;
-use protocol::catalog::{ClusterStatus, ProviderKey, Reachability, SourceOutcome, Sources};
-use protocol::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_LOOKUP_TIMEOUT};
-use protocol::{Cid, ClusterId, Fault, Kind};
+use node_runtime::env::{Env, Net};
+use node_services::index::{Document, guarded};
+use protocol_base::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_LOOKUP_TIMEOUT};
+use protocol_base::{Cid, ClusterId, Fault, Kind};
+use protocol_federation::catalog::{
+    ClusterStatus, ProviderKey, Reachability, SourceOutcome, Sources,
+};
 use tokio::sync::{OnceCell, oneshot};
 
 use super::client::probe_all;
 use super::{Catalogs, FederationContext};
-use crate::env::{Env, Net};
-use crate::index::{Document, guarded};
 
 /// Retry delay when too many lookups are running, and the interval for noticing an abandoned
 /// lookup.

@@ -15,29 +15,31 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use node_runtime::env::Env;
+use node_services::index::{Document, Page};
+use node_services::meta::{Freshness, Meta};
+use node_services::peers::Peers;
+use node_services::store::Usage;
+use node_services::work::FailedJobAction;
 use prometheus_client::registry::Registry;
-use protocol::api;
-use protocol::dag::ByteRange;
-use protocol::invite::Ticket;
-use protocol::metadata::{Actor, BucketName, FeatureLevel, Op, Outcome, RequestId, Written, query};
-use protocol::repair::RepairStatus;
-use protocol::search::Query;
-use protocol::work::Collect;
-use protocol::{Cid, ClusterId, Fault, Kind, OwnerId, PeerId, WallTime};
+use protocol_api as api;
+use protocol_base::dag::ByteRange;
+use protocol_base::invite::Ticket;
+use protocol_base::{Cid, ClusterId, Fault, Kind, OwnerId, PeerId, WallTime};
+use protocol_blocks::repair::RepairStatus;
+use protocol_blocks::work::Collect;
+use protocol_federation::search::Query;
+use protocol_metadata::metadata::{
+    Actor, BucketName, FeatureLevel, Op, Outcome, RequestId, Written, query,
+};
 
 use crate::cluster::ClusterContext;
-use crate::env::Env;
 use crate::federation::{self, Catalogs};
-use crate::index::{Document, Page};
-use crate::meta::{Freshness, Meta};
 use crate::objects::{
     self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded, loss,
 };
-use crate::peers::Peers;
 use crate::repair::{self, Heal, Scrub};
 use crate::search::{Scope, Search, Searched};
-use crate::store::Usage;
-use crate::work::FailedJobAction;
 
 pub use planted::Planted;
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
@@ -217,7 +219,7 @@ impl<E: Env> Node<E> {
     #[doc(hidden)]
     pub async fn unreadable_roots(
         &self,
-        roots: &[protocol::repair::ContentRoots],
+        roots: &[protocol_blocks::repair::ContentRoots],
     ) -> Result<std::collections::BTreeMap<Cid, Fault>, Fault> {
         repair::unreadable_roots(self.objects(), roots).await
     }
@@ -259,7 +261,7 @@ impl<E: Env> Node<E> {
         let mut infos: Vec<_> = view.peers().values().collect();
         infos.sort_by_key(|info| (info.id != own, !view.is_online(info.id)));
         let peers: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
-        let addresses = protocol::address::for_ticket(&peers);
+        let addresses = protocol_base::address::for_ticket(&peers);
         if addresses.is_empty() {
             let detail = "cannot create a ticket: no peer address is known yet; try again shortly";
             return Err(Fault::new(Kind::Unavailable, detail));

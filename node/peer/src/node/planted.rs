@@ -1,11 +1,11 @@
-//! The `planted` field of [`NodeSettings`], adapted to [`protocol::fault_injection`].
+//! The `planted` field of [`NodeSettings`], adapted to [`protocol_base::fault_injection`].
 
-use protocol::ClusterId;
-use protocol::fault_injection::{Bug, Bugs};
+use node_services::meta::MetaSettings;
+use node_services::store::{self, StoreSettings};
+use protocol_base::ClusterId;
+use protocol_base::fault_injection::{Bug, Bugs};
 
 use super::NodeSettings;
-use crate::meta::MetaSettings;
-use crate::store::{self, StoreSettings};
 
 /// The bugs that a test injects into a peer.
 #[doc(hidden)]

@@ -1,10 +1,9 @@
 //! The `planted` fields select the same bugs as fault injection.
 
-use protocol::ClusterId;
-use protocol::fault_injection::{Bug, Bugs};
-
-use crate::meta::MetaSettings;
-use crate::store::StoreSettings;
+use node_services::meta::MetaSettings;
+use node_services::store::StoreSettings;
+use protocol_base::ClusterId;
+use protocol_base::fault_injection::{Bug, Bugs};
 
 #[test]
 fn settings_have_only_the_bugs_that_their_fields_name() {

@@ -1,14 +1,14 @@
 //! Reads for users who may not see everything that the cluster stores.
 
 use bytes::Bytes;
-use protocol::dag::ByteRange;
-use protocol::search::Query;
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use node_services::index::{Page, Visible};
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind};
+use protocol_federation::search::Query;
 
 use super::Node;
-use crate::env::Env;
 use crate::federation;
-use crate::index::{Page, Visible};
 use crate::objects::Download;
 use crate::search::{Scope, Searched};
 

@@ -3,21 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use protocol::ClusterId;
-use protocol::metadata::{DisplayName, FeatureLevel};
-use protocol::repair::ScrubSettings;
-use protocol::timeouts::TimeoutPreset;
-use protocol::topology::Zone;
-use protocol::transfer::ForwardPolicy;
+use node_runtime::env::MemoryBudget;
+use node_services::index::Index;
+use node_services::meta;
+use node_services::peers::Placements;
+use node_services::store::StoreSettings;
+use protocol_base::ClusterId;
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::topology::Zone;
+use protocol_blocks::repair::ScrubSettings;
+use protocol_blocks::transfer::ForwardPolicy;
+use protocol_metadata::metadata::{DisplayName, FeatureLevel};
 
 use crate::Planted;
 use crate::cluster::StartMode;
-use crate::env::MemoryBudget;
-use crate::index::Index;
-use crate::meta;
-use crate::peers::Placements;
 use crate::repair::{HealSettings, WorkSettings};
-use crate::store::StoreSettings;
 
 /// The settings of one peer.
 #[derive(Clone, Debug)]

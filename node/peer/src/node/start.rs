@@ -4,29 +4,29 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::catalog::RegistryLimits;
-use protocol::limits::INBOX_FRAMES_MAX;
-use protocol::repair::ScrubSettings;
-use protocol::topology::ReplicaCount;
-use protocol::wire::Class;
-use protocol::{Fault, Kind, PeerId};
+use node_runtime::cache::BlockCache;
+use node_runtime::env::{Env, GuestProtocol, Membership, Net};
+use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
+use node_services::meta::{Meta, StateId};
+use node_services::peers::{Peers, PeersSettings, StatsSource};
+use node_services::sessions::Sessions;
+use node_services::store::{self, Store};
+use node_services::work::{self, Work};
+use protocol_base::limits::INBOX_FRAMES_MAX;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::wire::Class;
+use protocol_base::{Fault, Kind, PeerId};
+use protocol_blocks::repair::ScrubSettings;
+use protocol_federation::catalog::RegistryLimits;
 use tokio::sync::mpsc;
 
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
-use crate::cache::BlockCache;
 use crate::cluster::{self, LocalMember};
-use crate::env::{Env, GuestProtocol, Membership, Net};
 use crate::federation::{self, Catalogs};
-use crate::meta::{Meta, StateId};
 use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
-use crate::peers::{Peers, PeersSettings, StatsSource};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
-use crate::rpc::{Rpc, RpcMetrics, dispatch};
 use crate::search::{self, PublicIndex, Search};
 use crate::serve::PeerHandler;
-use crate::sessions::Sessions;
-use crate::store::{self, Store};
-use crate::work::{self, Work};
 
 /// How often a peer gossips its disk usage. Other peers only display it.
 const USAGE_INTERVAL: Duration = Duration::from_secs(2);

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use node_runtime::env::Env;
+use node_services::peers::Placements;
+
 use crate::cluster::ClusterContext;
-use crate::env::Env;
 use crate::federation::{FederationContext, FederationMetrics};
 use crate::objects::ObjectContext;
-use crate::peers::Placements;
 use crate::repair::{GcMetrics, RepairContext, ScanMetrics};
 use crate::search::{IndexerMetrics, SearchContext, SearchMetrics};
 

@@ -4,12 +4,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use protocol::fault_injection::Bugs;
-use protocol::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{query, session_of};
-use protocol::transfer::{ForwardPolicy, LatencyTracker, window_bytes_within};
-use protocol::{Fault, Kind, OwnerId};
+use node_runtime::cache::BlockCache;
+use node_runtime::env::Env;
+use node_runtime::rpc::Rpc;
+use node_services::meta::{Freshness, Meta};
+use node_services::peers::Peers;
+use node_services::sessions::Sessions;
+use node_services::store::Store;
+use node_services::work::Work;
+use protocol_base::fault_injection::Bugs;
+use protocol_base::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
+use protocol_base::{Fault, Kind, OwnerId};
+use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, window_bytes_within};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{query, session_of};
 use tokio::sync::Semaphore;
 
 use super::coded::CodingMetrics;
@@ -20,14 +28,6 @@ use super::propose::COMMIT_TIMEOUT;
 use super::thumbnails::Thumbnails;
 use super::upload::ReplicaLag;
 use super::{LockWaits, ObjectMetrics};
-use crate::cache::BlockCache;
-use crate::env::Env;
-use crate::meta::{Freshness, Meta};
-use crate::peers::Peers;
-use crate::rpc::Rpc;
-use crate::sessions::Sessions;
-use crate::store::Store;
-use crate::work::Work;
 
 /// Poll interval while waiting for the current topology.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(10);

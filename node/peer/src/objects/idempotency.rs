@@ -5,17 +5,17 @@
 
 use bytes::{Buf as _, Bytes};
 use futures::{Stream, StreamExt as _};
-use protocol::dag::ByteRange;
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::{
     Actor, ObjectName, Outcome, RequestId, RequestParams, Source, SourceError, Written, query,
     recall,
 };
-use protocol::{Cid, Fault, Kind};
 
 use super::write::unexpected_outcome;
 use super::{ObjectContext, Root, download};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Derives the cluster-wide ID of a request.
 ///

@@ -5,16 +5,16 @@
 
 use std::sync::Arc;
 
-use protocol::dag::{Block, DagError, FileBuilder, LeafStep, Leaves};
-use protocol::limits::CHUNK_BYTES;
-use protocol::metadata::{Actor, Principal, Source, UserName};
-use protocol::{Cid, Fault, Kind, OwnerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::{Block, DagError, FileBuilder, LeafStep, Leaves};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{Actor, Principal, Source, UserName};
 
 use super::multipart::while_renewed;
 use super::provenance::require_uploaded;
 use super::{ObjectContext, Root, UploadOptions, Uploaded, block, put_block, write};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// As in S3. The list fits in a request body.
 const PARTS_MAX: usize = 10_000;

@@ -7,9 +7,10 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use protocol::Fault;
-use protocol::metadata::s3::UserMetadata;
-use protocol::metadata::{
+use node_runtime::env::Env;
+use protocol_base::Fault;
+use protocol_metadata::metadata::s3::UserMetadata;
+use protocol_metadata::metadata::{
     Actor, Content, ContentType, ObjectName, Op, Precondition, Tags, Written,
 };
 use tokio::sync::oneshot;
@@ -18,7 +19,6 @@ use super::staged::Staged;
 use super::upload::{Piece, UploadOptions};
 use super::write::written;
 use super::{ObjectContext, new_request};
-use crate::env::Env;
 
 /// What a write commits besides its content.
 #[derive(Clone, Debug, Default)]

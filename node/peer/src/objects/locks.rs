@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use protocol::metadata::{Actor, Effect, LockName, Op, Outcome};
-use protocol::{Fault, Kind};
+use node_runtime::env::Env;
+use node_services::meta::{EffectEvent, Meta};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{Actor, Effect, LockName, Op, Outcome};
 use tokio::sync::Notify;
 
 use super::ObjectContext;
 use super::propose::COMMIT_TIMEOUT;
-use crate::env::Env;
-use crate::meta::{EffectEvent, Meta};
 
 /// Clients waiting for locks on this peer. Each holds a connection.
 const WAITS_MAX: usize = 1024;

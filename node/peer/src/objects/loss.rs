@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use protocol::dag::pb::Node;
-use protocol::limits::{LIST_ROWS_MAX, READ_LINKS_MAX};
-use protocol::metadata::{Source, query};
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::pb::Node;
+use protocol_base::limits::{LIST_ROWS_MAX, READ_LINKS_MAX};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::{Source, query};
 use tokio::sync::Notify;
 use tracing::error;
 
 use super::presence::{Holders, probe};
 use super::{ObjectContext, Root, download};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Roots that a peer records, at 72 bytes each.
 pub(crate) const LOST_ROOTS_MAX: usize = 4096;

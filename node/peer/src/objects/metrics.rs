@@ -1,9 +1,8 @@
 //! Upload and download metrics.
 
+use node_runtime::rpc::RequestLatency;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-
-use crate::rpc::RequestLatency;
 
 /// Upload and download counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]

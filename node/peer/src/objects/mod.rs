@@ -1,6 +1,6 @@
 //! The object data path: uploads, downloads, range edits and locks.
 //!
-//! These modules drive the state machines in `protocol::transfer`, which make the decisions.
+//! These modules drive the state machines in `protocol_blocks::transfer`, which make the decisions.
 //! Request and response formats belong to the API front ends.
 
 pub(crate) mod coded;

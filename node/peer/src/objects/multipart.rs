@@ -11,12 +11,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use lru::LruCache;
-use protocol::dag::Content;
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::Content;
+use protocol_base::{Cid, Fault, Instant, Kind, OwnerId};
+use protocol_metadata::metadata::{
     Actor, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, RequestParams, Source,
     UserName, query, recall,
 };
-use protocol::{Cid, Fault, Instant, Kind, OwnerId};
 
 use super::idempotency::request_of;
 use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
@@ -26,8 +28,6 @@ use super::upload::{
     OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
 use super::{ObjectContext, release, write};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Idle lifetime of an upload. It exceeds the time a client needs to read and hash the next part.
 const UPLOAD_TTL: Duration = Duration::from_secs(300);

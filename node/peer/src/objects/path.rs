@@ -1,13 +1,13 @@
 //! Reads a block by its path from a root, for callers who may read only what is below that root.
 
 use bytes::Bytes;
-use protocol::dag::pb::Node;
-use protocol::limits::READ_LINKS_MAX;
-use protocol::{Cid, Codec, Fault};
+use node_runtime::env::Env;
+use protocol_base::dag::pb::Node;
+use protocol_base::limits::READ_LINKS_MAX;
+use protocol_base::{Cid, Codec, Fault};
 
 use super::ObjectContext;
 use super::download::block_of;
-use crate::env::Env;
 
 /// Returns the last block of `path`, or the root if `path` is empty. Returns `None` unless each
 /// block links to the next. Committed metadata must reference the root.

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use protocol::erasure::{Coding, StorageClass};
-use protocol::limits::{CLUSTER_PEERS_MAX, HAS_CIDS_MAX};
-use protocol::metadata::{Member, Source, SourceError, query};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Codec, Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::limits::{CLUSTER_PEERS_MAX, HAS_CIDS_MAX};
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Codec, Fault, Kind, PeerId};
+use protocol_metadata::metadata::{Member, Source, SourceError, query};
 
 use super::{ObjectContext, coded};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Members queried concurrently.
 const FANOUT_MAX: usize = 16;
@@ -61,7 +61,7 @@ impl Holders {
     }
 }
 
-/// Queries every member for up to [`protocol::limits::HAS_CIDS_MAX`] blocks.
+/// Queries every member for up to [`protocol_base::limits::HAS_CIDS_MAX`] blocks.
 ///
 /// # Errors
 /// Fails if the local metadata cannot be read or lists no members yet.

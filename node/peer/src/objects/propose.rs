@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::meta::{Freshness, Meta};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::{
     Actor, Command, Draft, Op, Outcome, Refusal, RequestId, RequestParams, Source, StampedCommand,
     apply_stamped,
 };
-use protocol::{Fault, Kind, WallTime};
 
 use super::idempotency::request_of;
-use crate::env::Env;
-use crate::meta::{Freshness, Meta};
 
 /// Commit timeout. It covers a leader election with some margin.
 pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

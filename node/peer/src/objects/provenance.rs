@@ -8,19 +8,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{join_all, try_join_all};
-use protocol::dag::pb::Node;
-use protocol::limits::{
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::pb::Node;
+use protocol_base::limits::{
     AUDIT_NODES_MAX, BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, READ_LINKS_MAX, REFERENCED_OWNERS_MAX,
 };
-use protocol::metadata::{Source, UserName, query};
-use protocol::placement::Partition;
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+use protocol_base::placement::Partition;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+use protocol_metadata::metadata::{Source, UserName, query};
 
 use super::replica::unexpected_reply;
 use super::{ObjectContext, Root, block, presence};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Blocks that are read concurrently to learn their sizes.
 const SIZE_READS_MAX: usize = 8;

@@ -6,14 +6,16 @@
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
-use protocol::limits::CHUNK_BYTES;
-use protocol::metadata::{Actor, BucketName, Command, Op, QuotaOp, RequestId, Source, query};
-use protocol::{Cid, Codec, Fault, OwnerId, WallTime};
+use node_runtime::env::Env;
+use node_services::meta::{Freshness, Meta};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Codec, Fault, OwnerId, WallTime};
+use protocol_metadata::metadata::{
+    Actor, BucketName, Command, Op, QuotaOp, RequestId, Source, query,
+};
 
 use super::ObjectContext;
 use super::propose::COMMIT_TIMEOUT;
-use crate::env::Env;
-use crate::meta::{Freshness, Meta};
 
 /// Bytes of a request body between two checks. Most requests end before the first.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;

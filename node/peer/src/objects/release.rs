@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use protocol::metadata::{UploadState, query};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Fault, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_metadata::metadata::{UploadState, query};
 use tracing::debug;
 
 use super::ObjectContext;
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Timeout per peer, which must walk all of the owner's references.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);

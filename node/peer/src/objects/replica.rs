@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use protocol::fault_injection::Bug;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::transfer::{Candidate, DownloadInput};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Fault, Kind, PeerId};
+use node_runtime::cache::VerifiedBlock;
+use node_runtime::env::Env;
+use protocol_base::fault_injection::Bug;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Fault, Kind, PeerId};
+use protocol_blocks::transfer::{Candidate, DownloadInput};
 
 use super::ObjectContext;
-use crate::cache::VerifiedBlock;
-use crate::env::Env;
 
 /// Concurrent presence checks for one block. This covers 100 peers in a few round trips.
 const FANOUT_MAX: usize = 16;
@@ -94,7 +94,7 @@ pub(crate) async fn has<E: Env>(
     Ok(has_each(context, vec![cid], peer, class).await? == [true])
 }
 
-/// Like [`has`], for up to [`protocol::limits::HAS_CIDS_MAX`] blocks or fragment keys.
+/// Like [`has`], for up to [`protocol_base::limits::HAS_CIDS_MAX`] blocks or fragment keys.
 pub(crate) async fn has_each<E: Env>(
     context: &ObjectContext<E>,
     cids: Vec<Cid>,

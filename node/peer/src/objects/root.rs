@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use protocol::Cid;
-use protocol::wire::Class;
+use node_runtime::env::Env;
+use protocol_base::Cid;
+use protocol_base::wire::Class;
 
 use super::{ObjectContext, replica};
-use crate::env::Env;
 
 /// Replicas checked for a cached root before falling back to a full read, and the timeout for each.
 const FANOUT_MAX: usize = 2;

@@ -2,17 +2,18 @@
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use protocol::api::s3::customer_key::{Nonce, SealedManifest};
-use protocol::dag::{DagError, LeafStep, Leaves};
-use protocol::metadata::s3::{Manifest, Part, PartSummary};
-use protocol::metadata::{Actor, Op, Outcome, Refusal};
-use protocol::{Cid, Codec, Fault, Kind, OwnerId};
+use protocol_api::s3::customer_key::{Nonce, SealedManifest};
+use protocol_base::dag::{DagError, LeafStep, Leaves};
+use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::s3::{Manifest, Part, PartSummary};
+use protocol_metadata::metadata::{Actor, Op, Outcome, Refusal};
 
 use super::propose::{decide, new_request};
 pub use super::staged::Staged;
+use node_runtime::env::Env;
+
 use super::upload::{Piece, UploadOptions, upload_block};
 use super::{ObjectContext, Root, block};
-use crate::env::Env;
 
 /// Parts whose DAG nodes are read concurrently during assembly.
 const PART_READS_MAX: usize = 4;

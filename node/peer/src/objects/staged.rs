@@ -5,8 +5,13 @@
 //! is unknown, they are left to garbage collection.
 
 use futures::Stream;
-use protocol::metadata::{Actor, Op, Outcome, Refusal, RequestId, Source, UploadState, query};
-use protocol::{Cid, Fault, OwnerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::sessions;
+use protocol_base::{Cid, Fault, OwnerId};
+use protocol_metadata::metadata::{
+    Actor, Op, Outcome, Refusal, RequestId, Source, UploadState, query,
+};
 use tracing::debug;
 
 use super::propose::{decide, was_refused};
@@ -14,9 +19,6 @@ use super::upload::{
     Durable, OnFailure, Piece, RemainingReplicas, UploadOptions, Uploaded, upload_pieces,
 };
 use super::{ObjectContext, release};
-use crate::env::Env;
-use crate::meta::Freshness;
-use crate::sessions;
 
 /// Content that is durable but not yet committed. Its session protects it while this value lives.
 #[derive(Debug)]

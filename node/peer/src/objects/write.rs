@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
-use protocol::metadata::policy::{NewVersion, RequestContext, Rights};
-use protocol::metadata::s3::{Attributes, UserMetadata};
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{NewVersion, RequestContext, Rights};
+use protocol_metadata::metadata::s3::{Attributes, UserMetadata};
+use protocol_metadata::metadata::{
     Actor, BucketName, Content, ContentType, ObjectName, Op, Outcome, Precondition, Principal,
     Refusal, RequestId, RequestParams, Source, SourceError, Tags, UserName, Written, check, query,
 };
-use protocol::{Fault, Kind};
 
 use super::ObjectContext;
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::staged::Staged;
 use super::upload::{Piece, UploadOptions, Uploaded};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// The target, author and precondition of a write.
 #[derive(Clone, Debug)]

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use protocol::fault_injection::Bugs;
-use protocol::repair::ClientLatency;
-use protocol::{Instant, PeerId};
+use node_runtime::env::Env;
+use node_runtime::rpc::Rpc;
+use node_services::meta::Meta;
+use node_services::peers::{Peers, Placements};
+use node_services::store::Store;
+use node_services::work::Work;
+use protocol_base::fault_injection::Bugs;
+use protocol_base::{Instant, PeerId};
+use protocol_blocks::repair::ClientLatency;
 
 use super::{ConversionSpace, GcMetrics, RecoveryGate, ScanMetrics};
 use crate::cluster::ClusterContext;
-use crate::env::Env;
-use crate::meta::Meta;
 use crate::objects::ObjectContext;
-use crate::peers::{Peers, Placements};
-use crate::rpc::Rpc;
-use crate::store::Store;
-use crate::work::Work;
 
 /// How long repair skips a peer that reported a full disk. Each check costs a block transfer.
 const FULL_FOR: Duration = Duration::from_secs(120);

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use protocol::api::{FsckPage, FsckProblem, FsckState};
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::query::{self, ContentCursor, ContentName, NamedContent};
-use protocol::metadata::{BucketName, Source};
-use protocol::repair::ContentRoots;
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_api::{FsckPage, FsckProblem, FsckState};
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Cid, Fault, Kind};
+use protocol_blocks::repair::ContentRoots;
+use protocol_metadata::metadata::query::{self, ContentCursor, ContentName, NamedContent};
+use protocol_metadata::metadata::{BucketName, Source};
 
 use super::healed::survey_and_reference;
 use super::survey::{DagFindings, Survey};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::ObjectContext;
 
 /// Content size at which a page ends: about 16,000 blocks, so that a client sees progress.

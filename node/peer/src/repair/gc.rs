@@ -1,7 +1,7 @@
 //! Garbage collection of blocks that no committed object or active upload references.
 //!
 //! Each peer checks the owners of its blocks against its local metadata. A dead owner never comes
-//! back to life (see `protocol::metadata`), so stale metadata is safe and no coordination is
+//! back to life (see `protocol_metadata::metadata`), so stale metadata is safe and no coordination is
 //! needed, except after a disaster recovery (see `recovered`). A crash only repeats work. Age alone never frees a block.
 //!
 //! An owner is checked when the metadata reports its death, when its session closes, and when it
@@ -12,21 +12,21 @@ use std::mem;
 use std::pin::pin;
 use std::time::Duration;
 
+use node_runtime::env::Env;
+use node_services::meta::{EffectEvent, Effects, Freshness};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-use protocol::fault_injection::Bug;
-use protocol::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
-use protocol::metadata::GcBacklog;
-use protocol::metadata::query::{self, UploadState};
-use protocol::metadata::{session_of, upload_in};
-use protocol::pacing::ScanPacer;
-use protocol::{Fault, OwnerId};
+use protocol_base::fault_injection::Bug;
+use protocol_base::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
+use protocol_base::pacing::ScanPacer;
+use protocol_base::{Fault, OwnerId};
+use protocol_metadata::metadata::GcBacklog;
+use protocol_metadata::metadata::query::{self, UploadState};
+use protocol_metadata::metadata::{session_of, upload_in};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::RepairContext;
-use crate::env::Env;
-use crate::meta::{EffectEvent, Effects, Freshness};
 
 /// How long events are batched.
 const BATCH_DELAY: Duration = Duration::from_secs(1);

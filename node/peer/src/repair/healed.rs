@@ -7,15 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt as _};
-use protocol::metadata::{FeatureLevel, Source, query};
-use protocol::repair::ContentRoots;
-use protocol::wire::Class;
-use protocol::{Cid, Codec, Fault, OwnerId, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Codec, Fault, OwnerId, PeerId};
+use protocol_blocks::repair::ContentRoots;
+use protocol_metadata::metadata::{FeatureLevel, Source, query};
 
 use super::convert::LocalLeaves;
 use super::survey::{LocatedBlock, Survey};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::{ObjectContext, coded, referenced};
 
 /// Concurrent requests to members.

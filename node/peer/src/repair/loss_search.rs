@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::{Source, query};
-use protocol::pacing::ScanPacer;
-use protocol::{Cid, Fault, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::pacing::ScanPacer;
+use protocol_base::{Cid, Fault, PeerId};
+use protocol_metadata::metadata::{Source, query};
 use tracing::debug;
 
 use super::RepairContext;
 use super::healed::survey_and_reference;
 use super::references::retry_pause;
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::loss::LOST_ROOTS_MAX;
 
 /// How often a peer checks whether a search is due.

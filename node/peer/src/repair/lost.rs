@@ -7,14 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use protocol::limits::HAS_CIDS_MAX;
-use protocol::metadata::{Source, query};
-use protocol::{Cid, Fault};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::limits::HAS_CIDS_MAX;
+use protocol_base::{Cid, Fault};
+use protocol_metadata::metadata::{Source, query};
 use tracing::{debug, warn};
 
 use super::{RepairContext, loss_search};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
 use crate::objects::presence::{Holders, probe};
 

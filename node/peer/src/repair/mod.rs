@@ -2,7 +2,7 @@
 //! garbage collection.
 //!
 //! Anti-entropy, scrub and drain find missing replicas and queue a job for each. `jobs` runs them
-//! within one I/O budget per peer. The policies are in `protocol::repair`.
+//! within one I/O budget per peer. The policies are in `protocol_blocks::repair`.
 
 mod anti_entropy;
 mod context;

@@ -12,17 +12,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::fault_injection::Bug;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::query::{self, ContentName, NamedContent};
-use protocol::metadata::{Source, SourceError};
-use protocol::{Fault, Kind};
+use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map};
+use node_services::meta::Freshness;
+use protocol_base::fault_injection::Bug;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::query::{self, ContentName, NamedContent};
+use protocol_metadata::metadata::{Source, SourceError};
 use tracing::{info, warn};
 
 use super::references::{LOST_NODE, Walk, reference_all, retry_pause};
 use super::{Heal, RepairContext, gc};
-use crate::env::{Batch, Disk, DiskError, Durability, Env, Map};
-use crate::meta::Freshness;
 use crate::objects::loss::record_live;
 
 /// The key in [`Map::RaftState`] that is present once the references are restored.

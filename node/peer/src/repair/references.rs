@@ -9,20 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use protocol::api::FsckState;
-use protocol::erasure::Coding;
-use protocol::fault_injection::Bug;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::{Source, query};
-use protocol::repair::ContentRoots;
-use protocol::{Cid, Fault, Kind, OwnerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_api::FsckState;
+use protocol_base::erasure::Coding;
+use protocol_base::fault_injection::Bug;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_blocks::repair::ContentRoots;
+use protocol_metadata::metadata::{Source, query};
 use tracing::info;
 
 use super::convert::LocalLeaves;
 use super::survey::Survey;
 use super::{Heal, RepairContext};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
 
 /// Shortest interval between attempts.

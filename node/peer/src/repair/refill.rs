@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::limits::BLOCK_BYTES_MAX;
+use node_runtime::env::Env;
+use node_services::store::StoreError;
+use protocol_base::limits::BLOCK_BYTES_MAX;
 use tracing::debug;
 
 use super::RepairContext;
-use crate::env::Env;
-use crate::store::StoreError;
 
 /// How often to look for absent segments, and for room to refill them.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

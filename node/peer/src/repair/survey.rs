@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use protocol::api::FsckState;
-use protocol::repair::{ContentRoots, DagBlock, DagWalk};
-use protocol::{Cid, Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use protocol_api::FsckState;
+use protocol_base::{Cid, Fault, Kind, PeerId};
+use protocol_blocks::repair::{ContentRoots, DagBlock, DagWalk};
 
-use crate::env::Env;
 use crate::objects::presence::{Holders, probe};
 use crate::objects::{ObjectContext, replica};
 

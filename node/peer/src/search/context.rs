@@ -1,8 +1,9 @@
 //! The services that search depends on.
 
+use node_runtime::env::Env;
+use node_services::meta::Meta;
+
 use super::{IndexerMetrics, SearchMetrics};
-use crate::env::Env;
-use crate::meta::Meta;
 
 /// Service handles for search. Clones share the same services.
 #[derive(Clone, Debug)]

@@ -2,11 +2,11 @@
 //!
 //! Highlights are computed from the hits themselves, whatever their source. No hit is dropped.
 
-use protocol::search::Query;
+use node_runtime::env::Env;
+use node_services::index::marks;
+use protocol_federation::search::Query;
 
 use super::Searched;
-use crate::env::Env;
-use crate::index::marks;
 
 /// Adds highlights to the hits.
 pub(super) async fn highlight<E: Env>(env: &E, query: Query, mut found: Searched) -> Searched {

@@ -6,16 +6,16 @@
 
 use std::time::Duration;
 
-use protocol::search::Backlog;
-use protocol::{Fault, Kind};
+use node_runtime::env::Env;
+use node_services::index::Index;
+use node_services::meta::{ChangedObjects, StateId};
+use protocol_base::{Fault, Kind};
+use protocol_federation::search::Backlog;
 use tracing::{debug, warn};
 
 use super::progress::IndexProgress;
 use super::updater::IndexUpdater;
 use super::{Search, SearchContext};
-use crate::env::Env;
-use crate::index::Index;
-use crate::meta::{ChangedObjects, StateId};
 
 /// How long changes are batched. An index commit takes about 15 ms and creates several files.
 const BATCH_DELAY: Duration = Duration::from_secs(1);

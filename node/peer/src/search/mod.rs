@@ -18,24 +18,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lru::LruCache;
-use protocol::api::Mark;
-use protocol::catalog::{ClusterStatus, Reachability};
-use protocol::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
-use protocol::metadata::{BucketName, ObjectKey, Source, SourceError, query};
-use protocol::search::{Clause, Condition, Query};
-use protocol::{ClusterId, Fault, Instant, Kind, WallTime};
+use node_runtime::env::Env;
+use node_services::index::{Document, Index, Page, SearchResults, Visible, guarded};
+use node_services::meta::Freshness;
+use protocol_api::Mark;
+use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol_base::{ClusterId, Fault, Instant, Kind, WallTime};
+use protocol_federation::catalog::{ClusterStatus, Reachability};
+use protocol_federation::search::{Clause, Condition, Query};
+use protocol_metadata::metadata::{BucketName, ObjectKey, Source, SourceError, query};
 use tokio::sync::Semaphore;
 use tracing::warn;
 
 use self::highlight::highlight;
 use self::progress::{IndexProgress, IndexStatus};
 use self::remote::RemoteResults;
-use crate::env::Env;
 use crate::federation::{Catalogs, PublicSearch};
-use crate::index::{Document, Index, Page, SearchResults, Visible, guarded};
-use crate::meta::Freshness;
 
-pub use crate::compat::names::search::*;
 pub(crate) use context::SearchContext;
 pub(crate) use indexer::run_indexer;
 pub(crate) use metrics::{IndexerMetrics, SearchMetrics};

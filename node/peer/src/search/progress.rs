@@ -6,11 +6,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use protocol::Instant;
+use node_runtime::env::Env;
+use protocol_base::Instant;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-
-use crate::env::Env;
 
 /// The longest that a change waits for a deferred commit.
 const DEFER_MAX: Duration = Duration::from_secs(10);
@@ -86,7 +85,7 @@ impl IndexProgress {
 
 #[cfg(test)]
 mod tests {
-    use protocol::Instant;
+    use protocol_base::Instant;
 
     use super::{DEFER_MAX, IndexProgress, SEARCH_ACTIVE};
 

@@ -1,6 +1,6 @@
 //! Sends a query to clusters whose catalogs are too large to store locally.
 //!
-//! Summaries select the few most promising clusters (see [`protocol::search`]), which have one
+//! Summaries select the few most promising clusters (see [`protocol_federation::search`]), which have one
 //! second to respond. A hit counts only if its cluster signed it and it matches the query locally.
 //! Scores always come from the local index.
 
@@ -9,19 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use protocol::catalog::{
+use node_runtime::env::Env;
+use node_services::index::{Document, Index, SearchResults, Words, guarded};
+use protocol_base::limits::{REMOTE_SEARCH_TIMEOUT, SEARCH_HITS_MAX};
+use protocol_base::{ClusterId, Fault};
+use protocol_federation::catalog::{
     CatalogError, ClusterStatus, Entry, OverlayRequest, OverlayResponse, Reachability, SignedEntry,
 };
-use protocol::limits::{REMOTE_SEARCH_TIMEOUT, SEARCH_HITS_MAX};
-use protocol::search::{Query, SummaryQuery, select_clusters};
-use protocol::{ClusterId, Fault};
+use protocol_federation::search::{Query, SummaryQuery, select_clusters};
 use tokio::sync::Semaphore;
 use tracing::debug;
 
 use super::SearchContext;
-use crate::env::Env;
 use crate::federation::{self, Catalogs};
-use crate::index::{Document, Index, SearchResults, Words, guarded};
 
 /// Contacts tried per cluster, and the stagger between them. Most respond at once, but some are
 /// offline.

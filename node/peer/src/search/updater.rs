@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::Fault;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::index::{Document, Id, Index, IndexChange, guarded};
+use node_services::meta::Freshness;
+use protocol_base::Fault;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::{
     BucketName, ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, query,
 };
 use tracing::debug;
 
 use super::SearchContext;
-use crate::env::Env;
-use crate::index::{Document, Id, Index, IndexChange, guarded};
-use crate::meta::Freshness;
 
 /// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
 /// objects not yet searchable.

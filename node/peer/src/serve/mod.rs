@@ -5,17 +5,17 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use protocol::wire::{Reply, Request};
-use protocol::{Cid, Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use node_runtime::env::LogLimiter;
+use node_runtime::rpc::Handler;
+use node_services::meta::Meta;
+use node_services::store::Store;
+use node_services::work::Work;
+use protocol_base::wire::{Reply, Request};
+use protocol_base::{Cid, Fault, Kind, PeerId};
 use tracing::warn;
 
-use crate::env::Env;
-use crate::env::LogLimiter;
-use crate::meta::Meta;
 use crate::repair::{Heal, Scrub, repair_status};
-use crate::rpc::Handler;
-use crate::store::{Store, StoreError};
-use crate::work::Work;
 
 /// The RPC handler of this peer. Clones share its services.
 #[derive(Clone, Debug)]
@@ -110,10 +110,4 @@ impl<E: Env> Handler for PeerHandler<E> {
 
 fn not_held(cid: Cid) -> Fault {
     Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"))
-}
-
-impl From<StoreError> for Fault {
-    fn from(error: StoreError) -> Self {
-        error.fault()
-    }
 }

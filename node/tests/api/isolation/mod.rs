@@ -12,7 +12,7 @@ mod probes;
 
 use std::collections::BTreeSet;
 
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use serde_json::{Value, json};
 
 use super::daemon::{Daemon, Expect, User, eventually};

@@ -7,9 +7,9 @@ use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use protocol::backup::BackupDecoder;
-use protocol::dag::directory::{self, Entry};
-use protocol::{Cid, Codec};
+use protocol_base::dag::directory::{self, Entry};
+use protocol_base::{Cid, Codec};
+use protocol_metadata::backup::BackupDecoder;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 

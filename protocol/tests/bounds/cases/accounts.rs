@@ -1,8 +1,8 @@
 //! Commands on users, tokens, sessions, groups, grants, pins and quotas.
 
-use protocol::limits::*;
-use protocol::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp};
-use protocol::metadata::{
+use protocol_base::limits::*;
+use protocol_metadata::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp};
+use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
     QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, UserName,
 };

@@ -1,15 +1,15 @@
 //! Commands on a bucket's settings, scans, multipart uploads and webhooks.
 
-use protocol::limits::*;
-use protocol::metadata::notification::{
+use protocol_base::limits::*;
+use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_MAX, BATCH_MAX, NotificationOp, Rule, WEBHOOKS_MAX, Webhook,
     WebhookChange, WebhookName, WebhookSecret,
 };
-use protocol::metadata::policy::{Acl, Ownership, PublicAccessBlock};
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::policy::{Acl, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::s3::{
     BucketChange, CorsRule, Expiration, LifecycleRule, Part, RoutingRule, S3Op, Website,
 };
-use protocol::metadata::{
+use protocol_metadata::metadata::{
     Access, AccessOp, Actor, BucketSetting, Due, Grant, Op, Outcome, Role, SettingOp, query,
 };
 

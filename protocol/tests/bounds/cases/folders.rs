@@ -1,10 +1,10 @@
 //! Commands from a drive on a file in the deepest folder, where every level has a link.
 
-use protocol::limits::{KEY_BYTES_MAX, SAVE_VERSIONS_MAX, SHARE_FOLLOW_MAX};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::share::{Scope, ShareOp};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{ObjectName, Op};
+use protocol_base::limits::{KEY_BYTES_MAX, SAVE_VERSIONS_MAX, SHARE_FOLLOW_MAX};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::share::{Scope, ShareOp};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{ObjectName, Op};
 
 use super::inputs::*;
 use super::world::World;

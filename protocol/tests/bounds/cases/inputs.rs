@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::str::FromStr;
 
-use protocol::catalog::{ClusterKey, ClusterSeed};
-use protocol::limits::*;
-use protocol::metadata::s3::{
+use protocol_base::limits::*;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::{Cid, Codec, PeerId, WallTime};
+use protocol_federation::catalog::{ClusterKey, ClusterSeed};
+use protocol_metadata::metadata::s3::{
     Attributes, Condition, NewObject, Origin, PutObject, S3Op, UserMetadata,
 };
-use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
-use protocol::metadata::{
+use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
+use protocol_metadata::metadata::{
     AccessOp, Actor, BucketName, BucketSetting, ContentType, Label, Member, MemberState,
     ObjectName, Op, Precondition, SettingOp, Tags, UserName, policy,
 };
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::{Cid, Codec, PeerId, WallTime};
 use serde_json::{Value, json};
 
 use super::world::World;

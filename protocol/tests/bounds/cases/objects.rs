@@ -1,13 +1,13 @@
 //! Commands on objects with long histories, in a bucket that is public, coded and has webhooks.
 
-use protocol::limits::*;
-use protocol::metadata::s3::{
+use protocol_base::limits::*;
+use protocol_metadata::metadata::s3::{
     BucketChange, Condition, Expiry, NewObject, Origin, Retention, RetentionMode, S3Op,
     UserMetadata, VersionChange,
 };
-use protocol::metadata::share::ShareOp;
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{
+use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{
     Actor, ClassOp, Content, Match, ObjectName, Op, Outcome, Precondition, SettingOp, Tag, query,
 };
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use protocol::erasure::{Coding, Point, StorageClass};
-use protocol::limits::*;
-use protocol::metadata::{
+use protocol_base::erasure::{Coding, Point, StorageClass};
+use protocol_base::limits::*;
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::topology::{Epoch, Topology, TopologyPeer};
+use protocol_metadata::metadata::{
     Actor, BucketName, ClassOp, ControlOp, FeatureLevel, LeaseId, LockName, Member, Op, QuotaOp,
     SettingOp, upload_in,
 };
-use protocol::timeouts::TimeoutPreset;
-use protocol::topology::{Epoch, Topology, TopologyPeer};
 
 use super::inputs::*;
 use super::world::World;

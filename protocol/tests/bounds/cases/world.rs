@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::metadata::feed::apply_recording;
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::{
+use protocol_base::{OwnerId, WallTime};
+use protocol_metadata::metadata::feed::apply_recording;
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::{
     Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome, Refusal, RequestId,
     Role, Source, SourceError, StampedCommand, apply_stamped, meter, upload_in,
 };
-use protocol::{OwnerId, WallTime};
 use serde::Serialize;
 
 use super::inputs::{DAY_MS, bucket, found, owner, user};

@@ -47,7 +47,7 @@ fn next_uses(requests: &[usize], objects: usize) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::hits;
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     /// Finds the most hits by exhaustive search.
     fn tried(requests: &[usize], kept: &[usize], capacity: usize) -> u64 {

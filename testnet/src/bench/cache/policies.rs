@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use lru::LruCache;
-use node_peer::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
-use protocol::{Cid, Codec};
+use node_runtime::cache::{BlockCache, ENTRY_OVERHEAD_BYTES, VerifiedBlock};
+use protocol_base::{Cid, Codec};
 
 const OBJECT_BYTES: usize = 1_024;
 

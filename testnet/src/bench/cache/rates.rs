@@ -1,6 +1,6 @@
 //! Runs every cache policy on every trace at several cache sizes, and reports the hit rates.
 
-use protocol::Prng;
+use protocol_base::Prng;
 use serde::Serialize;
 
 use super::policies::{Lfu, Lru, Memory, Policy, ShoalCache, blocks};

@@ -19,7 +19,7 @@
 //!
 //! The parameters were chosen before any policy was measured.
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 pub(super) const OBJECTS: usize = 10_000;
 
@@ -110,7 +110,7 @@ fn below(bound: usize, prng: &mut Prng) -> usize {
 #[cfg(test)]
 mod tests {
     use super::{Drift, KINDS, OBJECTS, Popularity, REQUESTS, draw};
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     #[test]
     fn a_fifth_of_the_objects_gets_four_fifths_of_the_requests() {

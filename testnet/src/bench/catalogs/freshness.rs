@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use futures::future::try_join_all;
-use protocol::limits::SEARCH_HITS_MAX;
+use protocol_base::limits::SEARCH_HITS_MAX;
 use serde::Serialize;
 use tokio::sync::watch;
 

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::Prng;
+use protocol_base::Prng;
 use serde::Serialize;
 
 use self::freshness::Freshness;

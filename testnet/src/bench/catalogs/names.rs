@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use futures::future::try_join_all;
-use protocol::api::{ObjectOp, Source};
-use protocol::catalog::{Entry, SIGNATURE_BYTES};
-use protocol::metadata::{BucketName, ContentType, ObjectKey, Tags};
-use protocol::{Cid, Codec, WallTime};
+use protocol_api::{ObjectOp, Source};
+use protocol_base::{Cid, Codec, WallTime};
+use protocol_federation::catalog::{Entry, SIGNATURE_BYTES};
+use protocol_metadata::metadata::{BucketName, ContentType, ObjectKey, Tags};
 use reqwest::Method;
 
 use crate::bench::search;

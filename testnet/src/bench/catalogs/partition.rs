@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::api::{Clusters, Found, KnownCluster, SearchState};
+use protocol_api::{Clusters, Found, KnownCluster, SearchState};
 use serde::Serialize;
 
 use super::names::{Name, Names, entry_bytes};

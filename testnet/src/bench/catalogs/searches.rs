@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use protocol::Prng;
-use protocol::api::Found;
+use protocol_api::Found;
+use protocol_base::Prng;
 use reqwest::Method;
 use serde::Serialize;
 

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use protocol::api::S3_REGION;
+use protocol_api::S3_REGION;
 use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 
 use super::cluster::{Cluster, NODES, random_hex};

@@ -1,6 +1,6 @@
 //! Chooses the objects that the growth benchmark writes, reads and lists.
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use crate::bench::cache::{Popularity, rank};
 use crate::bench::s3::Object;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::{Found, SearchState};
+use protocol_api::{Found, SearchState};
 use reqwest::Method;
 
 use super::keys;

@@ -5,19 +5,19 @@ use std::hint::black_box;
 
 use anyhow::Context;
 use bytes::Bytes;
-use protocol::car::{self, CarDecoder};
-use protocol::catalog::OverlayResponse;
-use protocol::dag::pb::{Link, Node};
-use protocol::dag::{ByteRange, Reader, directory};
-use protocol::erasure::{Coding, Fragment, Point, decodings};
-use protocol::format::{self, Blob};
-use protocol::invite::{self, Ticket};
-use protocol::limits::{BLOCK_BYTES_MAX, SUMMARY_NAMES_MAX};
-use protocol::metadata::s3::{Manifest, PartSummary};
-use protocol::raft::{self, RaftRequest};
-use protocol::search::{Summary, SummaryBuilder};
-use protocol::wire::{Frame, Message};
-use protocol::{Cid, Codec, PeerId, Prng, compression, log_end};
+use protocol_base::car::{self, CarDecoder};
+use protocol_base::dag::pb::{Link, Node};
+use protocol_base::dag::{ByteRange, Reader, directory};
+use protocol_base::erasure::{Coding, Fragment, Point, decodings};
+use protocol_base::format::{self, Blob};
+use protocol_base::invite::{self, Ticket};
+use protocol_base::limits::{BLOCK_BYTES_MAX, SUMMARY_NAMES_MAX};
+use protocol_base::wire::{Frame, Message};
+use protocol_base::{Cid, Codec, PeerId, Prng, compression, log_end};
+use protocol_federation::catalog::OverlayResponse;
+use protocol_federation::search::{Summary, SummaryBuilder};
+use protocol_metadata::metadata::s3::{Manifest, PartSummary};
+use protocol_metadata::raft::{self, RaftRequest};
 
 use super::WorstCase;
 

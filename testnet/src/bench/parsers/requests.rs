@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use reqwest::Method;
 
 use super::{WorstCase, numbered};

@@ -5,7 +5,7 @@
 
 use anyhow::ensure;
 use bytes::Bytes;
-use protocol::Prng;
+use protocol_base::Prng;
 use sha2::{Digest, Sha256};
 
 /// The block size of both Shoal and Garage.

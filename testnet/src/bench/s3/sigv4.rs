@@ -1,7 +1,7 @@
 //! AWS Signature Version 4, for requests whose path and query need no escaping.
 
 use hmac::{Hmac, KeyInit, Mac};
-use protocol::api::S3_REGION;
+use protocol_api::S3_REGION;
 use sha2::{Digest, Sha256};
 
 /// An S3 key pair.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use node_peer::index::Document;
-use protocol::Prng;
+use node_services::index::Document;
+use protocol_base::Prng;
 
 use crate::words::{WORDS, rank, with_errors, word};
 
@@ -126,9 +126,9 @@ pub(in crate::bench) fn generate_query(kind: usize, names: u64, prng: &mut Prng)
 
 #[cfg(test)]
 mod tests {
-    use node_peer::index::{Index, IndexChange, Page};
-    use protocol::search::Query;
-    use protocol::{Prng, WallTime};
+    use node_services::index::{Index, IndexChange, Page};
+    use protocol_base::{Prng, WallTime};
+    use protocol_federation::search::Query;
 
     use super::{KINDS, NOW_MS, entry, generate_query};
 

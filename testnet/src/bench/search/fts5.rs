@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use node_peer::index::Document;
+use node_services::index::Document;
 use rusqlite::{Connection, params};
 
 pub(super) struct Fts5(Connection);

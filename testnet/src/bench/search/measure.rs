@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use node_peer::index::{Index, IndexChange, Page};
-use protocol::search::Query;
-use protocol::{Prng, WallTime, byte_count};
+use node_services::index::{Index, IndexChange, Page};
+use protocol_base::{Prng, WallTime, byte_count};
+use protocol_federation::search::Query;
 use serde::Serialize;
 
 use super::entries::{KINDS, NOW_MS, entry, generate_query};
@@ -96,7 +96,7 @@ pub(in crate::bench) fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<S
     Ok(Searches { objects, ours, sqlite: theirs, kinds, commit_ms })
 }
 
-fn fault(fault: protocol::Fault) -> anyhow::Error {
+fn fault(fault: protocol_base::Fault) -> anyhow::Error {
     anyhow::anyhow!("{}", fault.detail)
 }
 

@@ -5,7 +5,7 @@ mod tree;
 use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
-use protocol::api::FsckState;
+use protocol_api::FsckState;
 
 use self::tree::{BUCKET, Tree};
 use super::client::shoal;

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use reqwest::Method;
 
 use crate::chaos::client::shoal;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use protocol::api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, LockState};
-use protocol::{Cid, Codec, Prng};
+use protocol_api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, LockState};
+use protocol_base::{Cid, Codec, Prng};
 use reqwest::Method;
 
 use super::super::outcome::{Outcome, Response, call};

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::super::context::TestCluster;
 use super::super::views::leader;

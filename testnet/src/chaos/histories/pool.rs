@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::directory::{self, Contents, Value};
 use super::lock;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::Prng;
+use protocol_base::Prng;
 use reqwest::Method;
 use todc_utils::specifications::Specification;
 use tokio::task::JoinSet;

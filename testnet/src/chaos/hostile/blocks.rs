@@ -1,7 +1,7 @@
 //! Stores blocks that match their CID but are not valid UnixFS nodes, and reads them as content.
 
 use anyhow::{Context, bail, ensure};
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 
 use super::super::context::Ctx;
 use crate::http::HttpError;

@@ -1,8 +1,8 @@
 //! Malformed HTTP requests as raw bytes, each with its acceptable response statuses.
 
 use anyhow::Context;
-use protocol::api::Problem;
-use protocol::limits::BLOCK_BYTES_MAX;
+use protocol_api::Problem;
+use protocol_base::limits::BLOCK_BYTES_MAX;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::super::wait::{TIMEOUT, within};

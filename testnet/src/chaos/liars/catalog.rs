@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol::api::SearchState;
-use protocol::catalog::{EntryId, Items, OverlayRequest, OverlayResponse, RemainingEntries};
-use protocol::format::Blob;
-use protocol::limits::CATALOG_QUOTA;
-use protocol::{Cid, ClusterId, Codec};
+use protocol_api::SearchState;
+use protocol_base::format::Blob;
+use protocol_base::limits::CATALOG_QUOTA;
+use protocol_base::{Cid, ClusterId, Codec};
+use protocol_federation::catalog::{
+    EntryId, Items, OverlayRequest, OverlayResponse, RemainingEntries,
+};
 
 use super::super::outsider::RawResponse;
 use super::forge::{self, Entry, Signer};

@@ -7,9 +7,9 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use libp2p::identity::Keypair;
-use protocol::catalog::{CatalogVersion, EntryId};
-use protocol::format::{Blob, encode};
-use protocol::{Cid, ClusterId, Codec, WallTime};
+use protocol_base::format::{Blob, encode};
+use protocol_base::{Cid, ClusterId, Codec, WallTime};
+use protocol_federation::catalog::{CatalogVersion, EntryId};
 use serde::Serialize;
 
 /// Above every limit that a daemon enforces.
@@ -121,8 +121,8 @@ impl Signer {
 
 #[cfg(test)]
 mod tests {
-    use protocol::catalog::{Head as HonestHead, OverlayResponse, PublicKey};
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
+    use protocol_federation::catalog::{Head as HonestHead, OverlayResponse, PublicKey};
 
     use super::{Entry, Signer, entries, id_of, now};
 

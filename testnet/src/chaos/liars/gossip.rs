@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use protocol::format::FORMAT_VERSION;
-use protocol::limits::{CATALOG_HEAD_BYTES_MAX, NAME_BYTES_MAX};
+use protocol_base::format::FORMAT_VERSION;
+use protocol_base::limits::{CATALOG_HEAD_BYTES_MAX, NAME_BYTES_MAX};
 use tokio::sync::oneshot;
 
 use super::super::context::{Ctx, TestCluster};

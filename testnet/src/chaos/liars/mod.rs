@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use protocol::api::{Cluster, Clusters, KnownCluster, SearchState};
-use protocol::catalog::{OverlayRequest, OverlayResponse};
-use protocol::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
-use protocol::{Cid, ClusterId};
+use protocol_api::{Cluster, Clusters, KnownCluster, SearchState};
+use protocol_base::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
+use protocol_base::{Cid, ClusterId};
+use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use reqwest::Method;
 
 use self::catalog::{Catalog, Defect, Served};
@@ -214,7 +214,7 @@ async fn replays(
     let (a0, b0) = (cluster.url("a0")?, cluster.url("b0")?);
     let gone = format!("{a0}/api/v1/objects/harbour/wreck.bin");
     call(ctx.http.request(Method::DELETE, &gone)).await.done()?;
-    let a = protocol::catalog::Head::checked(past)?.cluster();
+    let a = protocol_federation::catalog::Head::checked(past)?.cluster();
     until(TIMEOUT, async || {
         ensure!(search(ctx, &b0, "wreck").await?.total == 0, "the object is still searchable");
         let known = known(ctx, &b0, a).await?;

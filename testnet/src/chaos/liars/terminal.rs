@@ -3,8 +3,8 @@
 
 use anyhow::ensure;
 use bytes::Bytes;
-use protocol::api::Found;
-use protocol::{Cid, Codec};
+use protocol_api::Found;
+use protocol_base::{Cid, Codec};
 
 use super::super::client::shoal;
 use super::super::context::{Ctx, TestCluster};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::api::{LockAnswer, LockOp, LockRequest, LockState};
+use protocol_api::{LockAnswer, LockOp, LockRequest, LockState};
 use reqwest::Method;
 
 use self::checker::{Attempt, End, Grant, check};

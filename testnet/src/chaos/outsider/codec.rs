@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
-use protocol::limits::OVERLAY_RESPONSE_BYTES_MAX;
+use protocol_base::limits::OVERLAY_RESPONSE_BYTES_MAX;
 
 /// Write size of an endless response.
 const PIECE_BYTES: usize = 16 << 10;

@@ -17,7 +17,7 @@ use libp2p::request_response::{self, OutboundRequestId, ProtocolSupport};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, identify, kad, noise, tcp, yamux};
-use protocol::{Cid, Codec};
+use protocol_base::{Cid, Codec};
 use tokio::sync::{mpsc, oneshot};
 
 use super::super::wait::{Stopwatch, TIMEOUT};

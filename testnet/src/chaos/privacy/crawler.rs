@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::bail;
 use bytes::Bytes;
-use protocol::catalog::{
+use protocol_base::limits::OVERLAY_IDS_MAX;
+use protocol_federation::catalog::{
     CatalogVersion, Head, Items, OverlayRequest, OverlayResponse, PublicKey, Reconciler,
 };
-use protocol::limits::OVERLAY_IDS_MAX;
 
 use super::super::outsider::Outsider;
 use super::super::wait::pause;

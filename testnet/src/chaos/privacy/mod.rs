@@ -10,9 +10,9 @@ mod timing;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::Clusters;
-use protocol::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
-use protocol::{Cid, Prng};
+use protocol_api::Clusters;
+use protocol_base::{Cid, Prng};
+use protocol_federation::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
 use reqwest::Method;
 
 use self::crawler::Observed;

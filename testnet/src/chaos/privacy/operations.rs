@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use protocol::api::{Object, ObjectOp, Source};
-use protocol::limits::CHUNK_BYTES;
-use protocol::{Cid, Codec, Prng};
+use protocol_api::{Object, ObjectOp, Source};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Codec, Prng};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 

@@ -68,7 +68,7 @@ pub(super) fn tell_apart(rounds: &[Comparison]) -> bool {
 mod tests {
     use std::time::Duration;
 
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     use super::{Comparison, tell_apart, together};
 

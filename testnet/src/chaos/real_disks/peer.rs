@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use anyhow::{Context, ensure};
-use protocol::api::{Cluster, CreateInvite, Invited};
+use protocol_api::{Cluster, CreateInvite, Invited};
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;

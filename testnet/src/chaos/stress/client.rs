@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use protocol::Prng;
-use protocol::api::Listing;
+use protocol_api::Listing;
+use protocol_base::Prng;
 use reqwest::{Method, RequestBuilder};
 
 use super::super::outcome::{REQUEST_TIMEOUT, Response, send};
@@ -255,7 +255,7 @@ fn draw_key(prng: &mut Prng, count: u32) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     use super::draw_key;
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use protocol::Prng;
+use protocol_base::Prng;
 use reqwest::Method;
 use tokio::task::JoinSet;
 

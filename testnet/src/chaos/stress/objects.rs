@@ -7,7 +7,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use protocol::Prng;
+use protocol_base::Prng;
 
 use crate::content::Content;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol::api::Listing;
-use protocol::{Cid, Codec};
+use protocol_api::Listing;
+use protocol_base::{Cid, Codec};
 use tempfile::TempDir;
 
 use super::client::{Client, Watch};

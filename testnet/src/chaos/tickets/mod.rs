@@ -8,8 +8,8 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol::api::{CreateInvite, Invited};
-use protocol::invite::Ticket;
+use protocol_api::{CreateInvite, Invited};
+use protocol_base::invite::Ticket;
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -146,7 +146,7 @@ async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow
 }
 
 async fn remove(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<()> {
-    let cluster: protocol::api::Cluster =
+    let cluster: protocol_api::Cluster =
         serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/cluster")).await?)?;
     let found = cluster.peers.iter().find(|peer| peer.name == name);
     let peer = &found.with_context(|| format!("{name} is not a member"))?.peer_id;

@@ -14,10 +14,10 @@ use libp2p::core::upgrade::Version;
 use libp2p::core::{Endpoint, Transport};
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise, tcp, yamux};
-use protocol::invite::{JoinRequest, decode_answer};
-use protocol::topology::Zone;
-use protocol::wire::{Class, FrameHeader, Message, Request, protocol_name};
-use protocol::{Cid, ClusterId, Kind};
+use protocol_base::invite::{JoinRequest, decode_answer};
+use protocol_base::topology::Zone;
+use protocol_base::wire::{Class, FrameHeader, Message, Request, protocol_name};
+use protocol_base::{Cid, ClusterId, Kind};
 
 use super::super::context::{Ctx, TestCluster};
 use super::super::wait::{Stopwatch, TIMEOUT, within};
@@ -40,7 +40,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
     let secret = Content { seed: 5, size: 300_000 };
     let cid = ctx.http.upload(&url, secret).await?.cid;
     let view = ctx.http.get(&format!("{url}/api/v1/cluster")).await?;
-    let view: protocol::api::Cluster = serde_json::from_str(&view)?;
+    let view: protocol_api::Cluster = serde_json::from_str(&view)?;
     let (id, cid): (ClusterId, Cid) = (view.id.parse()?, cid.parse()?);
     let peer = NonMember::new(cluster.node("a0")?.addrs.first().context("no address")?)?;
 

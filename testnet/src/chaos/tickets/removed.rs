@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::future::join_all;
-use protocol::Cid;
-use protocol::api::Cluster;
+use protocol_api::Cluster;
+use protocol_base::Cid;
 use reqwest::Method;
 
 use super::super::context::{Ctx, TestCluster};
@@ -37,7 +37,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<
     for seed in 0..OBJECTS {
         let name = format!("kept/{seed}");
         let content = Content { seed: 100 + seed, size: 200_000 };
-        let stored: protocol::api::Object =
+        let stored: protocol_api::Object =
             put(&ctx.http, &url, &name, content, &[]).await?.expect(201)?.document()?;
         all.push((
             RemoteObject { name, cid: stored.cid.context("the object has no root CID")? },

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
-use protocol::api::S3KeySecret;
+use protocol_api::S3KeySecret;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 
 use anyhow::{Context, bail};
-use protocol::api::{CreateInvite, Invited};
+use protocol_api::{CreateInvite, Invited};
 
 use super::super::cables::{Cables, HTTP_PORT, PEER_PORT};
 use super::super::daemon;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use node_peer::meta::{Freshness, Meta};
-use protocol::metadata::{Actor, Op, query};
-use protocol::{Fault, Kind, Prng};
+use node_services::meta::{Freshness, Meta};
+use protocol_base::{Fault, Kind, Prng};
+use protocol_metadata::metadata::{Actor, Op, query};
 
 use super::group::{Group, Host, run_on};
 use crate::sim::SimEnv;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::Prng;
-use protocol::metadata::voters::voter_count;
+use protocol_base::Prng;
+use protocol_metadata::metadata::voters::voter_count;
 
 use super::clients;
 use super::group::{Group, Host};

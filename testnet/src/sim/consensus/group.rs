@@ -4,15 +4,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{Env as _, Membership, Net as _, NetEvent};
-use node_peer::meta::{Freshness, Meta, MetaSettings, Observer};
-use node_peer::rpc::{Handler, Rpc, RpcMetrics, dispatch};
-use protocol::metadata::{
+use node_runtime::env::{Env as _, Membership, Net as _, NetEvent};
+use node_runtime::rpc::{Handler, Rpc, RpcMetrics, dispatch};
+use node_services::meta::{Freshness, Meta, MetaSettings, Observer};
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{ClusterId, Fault, Kind, PeerId, WallTime};
+use protocol_metadata::metadata::{
     Actor, Command, DisplayName, Label, Member, MemberState, Op, Outcome, RequestId, Source, query,
 };
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{ClusterId, Fault, Kind, PeerId, WallTime};
 use tokio::sync::{mpsc, oneshot};
 
 use super::InjectedBug;
@@ -294,7 +294,7 @@ impl Group {
         }
         // Wait for the voter set to reach its target size.
         let end = self.world.clock().nanos() + super::nanos(FORMATION_TIMEOUT);
-        let wanted = protocol::metadata::voters::voter_count(hosts.len());
+        let wanted = protocol_metadata::metadata::voters::voter_count(hosts.len());
         while first.status().voters().len() != wanted {
             if self.world.clock().nanos() >= end {
                 let detail = "the voter set was never complete".to_owned();

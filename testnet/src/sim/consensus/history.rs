@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use node_peer::meta::Observed;
-use protocol::metadata::Op;
+use node_services::meta::Observed;
+use protocol_metadata::metadata::Op;
 use sha2::{Digest, Sha256};
 
 use crate::sim::lock::lock;

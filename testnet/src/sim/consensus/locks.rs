@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol::Prng;
-use protocol::metadata::{Actor, LockName, Op, Outcome};
+use protocol_base::Prng;
+use protocol_metadata::metadata::{Actor, LockName, Op, Outcome};
 
 use super::group::{Group, Host, run_on};
 use super::nanos;

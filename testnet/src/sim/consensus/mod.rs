@@ -1,6 +1,6 @@
 //! The `meta` scenario: Raft consensus under crashes, partitions and membership changes.
 //!
-//! Each machine runs only `node_peer::meta`. Clients write and read one register, a cluster setting,
+//! Each machine runs only `node_services::meta`. Clients write and read one register, a cluster setting,
 //! through random peers. Peers report each entry that they apply, and the log order determines
 //! which values a read may return. The checks use no other internal state.
 
@@ -24,7 +24,7 @@ use super::world::{self, World};
 use group::Group;
 use history::History;
 use plan::Plan;
-use protocol::fault_injection::{Bug, inject};
+use protocol_base::fault_injection::{Bug, inject};
 
 /// A bug to inject, to test that the checks detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::Prng;
-use protocol::metadata::Op;
+use protocol_base::Prng;
+use protocol_metadata::metadata::Op;
 
 use super::group::{Group, Host};
 use crate::sim::{CrashKind, DiskProfile, LinkProfile};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 /// The workload, Raft settings and fault mix of one run.
 #[derive(Clone, Debug)]

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{Batch, Database, DiskError, Durability, Map, Space};
-use protocol::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint, small_checksum};
-use protocol::{OwnerId, Prng};
+use node_runtime::env::{Batch, Database, DiskError, Durability, Map, Space};
+use protocol_base::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint, small_checksum};
+use protocol_base::{OwnerId, Prng};
 use tokio::sync::oneshot;
 
 use super::encryption::DeviceKey;

@@ -1,9 +1,9 @@
 //! Encryption on a simulated device, which stores the same bytes as a real one.
 
 use bytes::Bytes;
-use node_peer::env::{Batch, Change, DiskError, Map, MapReader, ValueCipher};
-use protocol::Prng;
-use protocol::sealing::{Cipher, DataKey};
+use node_runtime::env::{Batch, Change, DiskError, Map, MapReader, ValueCipher};
+use protocol_base::Prng;
+use protocol_base::sealing::{Cipher, DataKey};
 
 use super::device::Device;
 use super::maps::Maps;

@@ -177,7 +177,7 @@ mod tests {
     use super::FileContent;
     use crate::sim::rng::SharedRng;
     use bytes::Bytes;
-    use protocol::Prng;
+    use protocol_base::Prng;
     use std::collections::BTreeSet;
 
     fn file(synced: &'static [u8], unsynced: &[&'static [u8]]) -> FileContent {

@@ -1,4 +1,4 @@
-//! Implements [`node_peer::env::Disk`] for one process on top of a [`Device`].
+//! Implements [`node_runtime::env::Disk`] for one process on top of a [`Device`].
 //!
 //! Once the process has ended, its handles return [`DiskError::Closed`]. A queued batch is written
 //! even if the caller stops waiting, as with the real driver's thread.
@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use node_peer::env::{
+use node_runtime::env::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
     Space, ValueCipher, Volume,
 };
-use protocol::sealing::Cipher;
+use protocol_base::sealing::Cipher;
 use tokio::sync::oneshot;
 
 use super::device::{Device, File, QueuedBatch};

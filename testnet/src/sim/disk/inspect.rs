@@ -1,11 +1,11 @@
 //! Lets checks see what a device has synced, without a running process and in no simulated time.
 
 use bytes::Bytes;
-use node_peer::env::Map;
-use protocol::index::{self, BlockEntry, BlockLocation};
-use protocol::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
-use protocol::sealing::{Cipher, SEAL_BYTES};
-use protocol::{Cid, OwnerId};
+use node_runtime::env::Map;
+use protocol_base::index::{self, BlockEntry, BlockLocation};
+use protocol_base::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, StoredHeader, checksum};
+use protocol_base::sealing::{Cipher, SEAL_BYTES};
+use protocol_base::{Cid, OwnerId};
 
 use super::device::Device;
 use crate::sim::lock::lock;
@@ -89,7 +89,7 @@ impl Device {
     }
 }
 
-/// Reads a segment by the format in [`protocol::record`]. A power cut can leave gaps in it.
+/// Reads a segment by the format in [`protocol_base::record`]. A power cut can leave gaps in it.
 fn find_records(
     mut rest: &[u8],
     key: &[u8],

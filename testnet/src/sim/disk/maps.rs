@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use node_peer::env::{Batch, Change, DiskError, Map};
+use node_runtime::env::{Batch, Change, DiskError, Map};
 
 use crate::sim::rng::SharedRng;
 
@@ -190,8 +190,8 @@ mod tests {
     use super::Maps;
     use crate::sim::rng::SharedRng;
     use bytes::Bytes;
-    use node_peer::env::{Batch, Map};
-    use protocol::Prng;
+    use node_runtime::env::{Batch, Map};
+    use protocol_base::Prng;
 
     fn put(key: u8, value: &'static str) -> Batch {
         let mut batch = Batch::default();

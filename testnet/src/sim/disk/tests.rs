@@ -1,7 +1,7 @@
 //! Tests of the simulated disk's durability guarantees and failure modes.
 
 use bytes::Bytes;
-use node_peer::env::{Batch, Disk as _, DiskError, DiskFile as _, Durability, Env as _, Map};
+use node_runtime::env::{Batch, Disk as _, DiskError, DiskFile as _, Durability, Env as _, Map};
 
 use crate::sim::{CrashKind, DiskProfile, Machine, World, run};
 

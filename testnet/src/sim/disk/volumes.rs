@@ -3,7 +3,7 @@
 //! The volumes share the device's latency and its total capacity. A process sees those that were
 //! configured when it started.
 
-use node_peer::env::{Space, Volume};
+use node_runtime::env::{Space, Volume};
 
 use super::device::{Device, State};
 use crate::sim::lock::lock;

@@ -11,8 +11,8 @@ mod sizes;
 
 use std::io::Write;
 
-use node_peer::net::gossip_params;
-use protocol::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
+use node_drivers::net::gossip_params;
+use protocol_base::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
 
 use model::{DEADLINE_MS, DELIVERED_MIN, Plan, Row, measure};
 use network::MEMBERS;

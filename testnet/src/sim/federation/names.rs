@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use crate::words::{WORDS, rank, word};
 

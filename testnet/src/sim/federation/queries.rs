@@ -1,8 +1,8 @@
 //! Generates search queries of one to three words, usually taken from an existing name. Some
 //! contain a typo or end in a prefix.
 
-use protocol::Prng;
-use protocol::search::relevance::errors_forgiven;
+use protocol_base::Prng;
+use protocol_federation::search::relevance::errors_forgiven;
 
 use super::names::{Vocabulary, Word};
 use crate::words::with_errors;

@@ -6,9 +6,11 @@
 use std::io::Write;
 
 use anyhow::Context as _;
-use protocol::Prng;
-use protocol::limits::ROUTE_TOP_HITS;
-use protocol::search::{Estimate, Query, Statistics, Summary, SummaryBuilder, SummaryQuery, route};
+use protocol_base::Prng;
+use protocol_base::limits::ROUTE_TOP_HITS;
+use protocol_federation::search::{
+    Estimate, Query, Statistics, Summary, SummaryBuilder, SummaryQuery, route,
+};
 
 use super::names::{Name, Vocabulary};
 use super::queries::{TestQuery, draw_query};

@@ -7,8 +7,10 @@
 //! Source: Robertson and Zaragoza, "The probabilistic relevance framework: BM25 and beyond", 2009.
 
 use levenshtein_automata::{Distance, LevenshteinAutomatonBuilder};
-use protocol::limits::ROUTE_TOP_HITS;
-use protocol::search::relevance::{ALIKE_SCORE, NAME_BOOST, PREFIX_SCORE, errors_forgiven};
+use protocol_base::limits::ROUTE_TOP_HITS;
+use protocol_federation::search::relevance::{
+    ALIKE_SCORE, NAME_BOOST, PREFIX_SCORE, errors_forgiven,
+};
 
 use super::names::{Name, Vocabulary};
 use super::queries::{Term, TestQuery};

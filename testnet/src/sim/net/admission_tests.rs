@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{Env as _, GuestProtocol, Membership, Net as _, NetError, NetEvent};
-use protocol::ClusterId;
-use protocol::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
-use protocol::wire::{Class, Frame};
+use node_runtime::env::{Env as _, GuestProtocol, Membership, Net as _, NetError, NetEvent};
+use protocol_base::ClusterId;
+use protocol_base::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
+use protocol_base::wire::{Class, Frame};
 
 use crate::sim::{CrashKind, LinkProfile, Machine, SimEnv, World, run};
 

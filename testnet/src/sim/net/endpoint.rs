@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Weak};
 
-use node_peer::env::{Gossip, GuestProtocol, GuestRequest, Inbound, Membership, NetEvent};
-use protocol::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
-use protocol::wire::{Class, Frame};
-use protocol::{ClusterId, PeerId};
+use node_runtime::env::{Gossip, GuestProtocol, GuestRequest, Inbound, Membership, NetEvent};
+use protocol_base::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
+use protocol_base::wire::{Class, Frame};
+use protocol_base::{ClusterId, PeerId};
 use tokio::sync::mpsc;
 
 use super::link::{Stream, carry};

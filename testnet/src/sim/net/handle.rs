@@ -1,4 +1,4 @@
-//! Implements [`node_peer::env::Net`] for one process on top of the simulated network.
+//! Implements [`node_runtime::env::Net`] for one process on top of the simulated network.
 //!
 //! Once the process has ended, its handle returns [`NetError::Stopped`].
 
@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{
+use node_runtime::env::{
     Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
     NetEvent,
 };
-use protocol::PeerId;
-use protocol::catalog::ProviderKey;
-use protocol::limits::{
+use protocol_base::PeerId;
+use protocol_base::limits::{
     JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX, NON_MEMBER_REQUEST_TIMEOUT,
     OVERLAY_REQUEST_BYTES_MAX, OVERLAY_RESPONSE_BYTES_MAX,
 };
-use protocol::wire::{Class, Frame};
+use protocol_base::wire::{Class, Frame};
+use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 
 use super::endpoint::Admission;

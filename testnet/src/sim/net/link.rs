@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::Inbound;
-use protocol::PeerId;
-use protocol::wire::{Class, Frame};
+use node_runtime::env::Inbound;
+use protocol_base::PeerId;
+use protocol_base::wire::{Class, Frame};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::sim::rng::{SharedRng, nanos};

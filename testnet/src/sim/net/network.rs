@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
-use protocol::wire::{Class, Frame};
-use protocol::{PeerId, Prng};
+use node_runtime::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
+use protocol_base::wire::{Class, Frame};
+use protocol_base::{PeerId, Prng};
 use tokio::sync::mpsc;
 
 use super::endpoint::{Admission, Endpoint, Process};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::env::{Env as _, Membership, Net as _, NetError, NetEvent};
-use protocol::wire::{Class, Frame};
-use protocol::{ClusterId, PeerId};
+use node_runtime::env::{Env as _, Membership, Net as _, NetError, NetEvent};
+use protocol_base::wire::{Class, Frame};
+use protocol_base::{ClusterId, PeerId};
 
 use crate::sim::{CrashKind, LinkProfile, Machine, SimEnv, World, run};
 

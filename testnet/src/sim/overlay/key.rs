@@ -1,6 +1,6 @@
 //! Kademlia keys, peer indexes and the XOR distance metric.
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 /// A point in the key space: a peer's ID or a lookup target.
 ///

@@ -207,7 +207,7 @@ mod tests {
     use crate::sim::overlay::key::{Contact, Key, Peer};
     use crate::sim::overlay::network::Network;
     use crate::sim::overlay::table::BUCKET_SIZE;
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     fn network(peers: u32) -> (Network, Prng) {
         let mut prng = Prng::new(5);

@@ -2,7 +2,7 @@
 //!
 //! Peers never detect a departure; see [`super::table`].
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::key::{Contact, Key, Peer};
 use super::lookup::look_up;
@@ -163,7 +163,7 @@ mod tests {
     use crate::sim::overlay::key::{Contact, Key, Peer};
     use crate::sim::overlay::lookup::look_up;
     use crate::sim::overlay::table::BUCKET_SIZE;
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     #[test]
     fn closest_live_matches_brute_force() {

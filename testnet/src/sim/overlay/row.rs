@@ -1,6 +1,6 @@
 //! Runs the overlay model for one network size, and aggregates its lookups into one table row.
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::key::{Key, Peer};
 use super::lookup::{Outcome, look_up};

@@ -92,7 +92,7 @@ impl Table {
 mod tests {
     use super::{BUCKET_SIZE, Table};
     use crate::sim::overlay::key::{Contact, Key, Peer};
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     /// [`BUCKET_SIZE`] as a `u32`.
     const BUCKET_SIZE_U32: u32 = 20;

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::Cid;
-use protocol::erasure::{Fragment, decodings};
+use protocol_base::Cid;
+use protocol_base::erasure::{Fragment, decodings};
 
 const HEADER_BYTES: usize = 16;
 
@@ -88,8 +88,8 @@ fn multiply(one: u32, other: u32) -> u32 {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use protocol::erasure::{Coding, Fragment, Point};
-    use protocol::{Cid, Codec, PeerId};
+    use protocol_base::erasure::{Coding, Fragment, Point};
+    use protocol_base::{Cid, Codec, PeerId};
 
     use super::{check, is_value_of};
 

@@ -179,7 +179,7 @@ impl Checker<'_> {
     fn check_rejected(&self, request: &Request) -> Option<String> {
         let is_race = request.what
             == Operation::Write { root: root_of(request), condition: Condition::Absent }
-            && request.told == Response::Refused(protocol::Kind::Precondition);
+            && request.told == Response::Refused(protocol_base::Kind::Precondition);
         if !is_race {
             return None;
         }
@@ -193,7 +193,7 @@ impl Checker<'_> {
     }
 }
 
-fn root_of(request: &Request) -> Option<protocol::Cid> {
+fn root_of(request: &Request) -> Option<protocol_base::Cid> {
     match request.what {
         Operation::Write { root, .. } => root,
         Operation::Delete | Operation::Read => None,
@@ -204,7 +204,7 @@ fn root_of(request: &Request) -> Option<protocol::Cid> {
 mod tests {
     use super::{check, check_versions};
     use crate::sim::history::{Condition, ObservedVersion, Operation, Request, Response};
-    use protocol::{Cid, Codec, Kind};
+    use protocol_base::{Cid, Codec, Kind};
 
     fn root(text: &str) -> Cid {
         Cid::of(Codec::Raw, text.as_bytes())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::cluster::{Cluster, Host};
 use super::requests::{self, Client};

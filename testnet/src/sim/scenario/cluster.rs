@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::index::Index;
-use node_peer::meta::{Freshness, Observed, Observer};
-use node_peer::peers::Placements;
 use node_peer::{
     CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
 };
-use protocol::limits::LATE_REPLICA_WAIT_MIN;
-use protocol::metadata::{Actor, DisplayName, Op};
-use protocol::topology::Zone;
+use node_services::index::Index;
+use node_services::meta::{Freshness, Observed, Observer};
+use node_services::peers::Placements;
+use protocol_base::limits::LATE_REPLICA_WAIT_MIN;
+use protocol_base::topology::Zone;
+use protocol_metadata::metadata::{Actor, DisplayName, Op};
 
 pub use super::host::Host;
 use super::operator;

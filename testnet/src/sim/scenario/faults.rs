@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use node_peer::peers::Placements;
-use protocol::fault_injection::{Bug, inject};
+use node_services::peers::Placements;
+use protocol_base::fault_injection::{Bug, inject};
 
 use super::cluster::Cluster;
 use super::plan::Plan;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use node_peer::meta::Freshness;
 use node_peer::{Node, Root};
-use protocol::dag::ByteRange;
-use protocol::metadata::{ObjectName, ObjectVersion, Source, query};
-use protocol::{Cid, Fault, Kind, Prng};
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind, Prng};
+use protocol_metadata::metadata::{ObjectName, ObjectVersion, Source, query};
 
 use super::cluster::{Cluster, Host};
 use super::requests::{self, Client, fetch, object_name};

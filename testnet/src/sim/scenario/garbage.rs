@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use node_peer::Node;
-use node_peer::meta::Freshness;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::s3::{self, PageQuery};
-use protocol::metadata::{Source, SourceError, query, session_of};
-use protocol::{Fault, Kind, OwnerId};
+use node_services::meta::Freshness;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Fault, Kind, OwnerId};
+use protocol_metadata::metadata::s3::{self, PageQuery};
+use protocol_metadata::metadata::{Source, SourceError, query, session_of};
 
 use super::cluster::{Cluster, Host};
 use crate::sim::SimEnv;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::meta::Freshness;
-use protocol::dag::pb::Node;
-use protocol::erasure::StorageClass;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::query::{self, ContentName};
-use protocol::metadata::{Source, SourceError, UploadForm};
-use protocol::placement::{Partition, Placement};
-use protocol::{Cid, Codec, OwnerId};
+use node_services::meta::Freshness;
+use protocol_base::dag::pb::Node;
+use protocol_base::erasure::StorageClass;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::placement::{Partition, Placement};
+use protocol_base::{Cid, Codec, OwnerId};
+use protocol_metadata::metadata::query::{self, ContentName};
+use protocol_metadata::metadata::{Source, SourceError, UploadForm};
 
 use super::cluster::{Cluster, Host};
 use crate::sim::properties::fragments;

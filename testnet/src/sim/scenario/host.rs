@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::env::Env as _;
-use node_peer::index::Id;
 use node_peer::{Node, NodeSettings, StartMode, StartOptions};
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::topology::Zone;
-use protocol::{ClusterId, Fault};
+use node_runtime::env::Env as _;
+use node_services::index::Id;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::topology::Zone;
+use protocol_base::{ClusterId, Fault};
 use tokio::sync::oneshot;
 
 use super::cluster::DEVICE_BYTES;
@@ -102,7 +102,7 @@ impl Host {
     }
 
     /// Sets the feature level that its build supports from the next start on.
-    pub fn set_level(&self, level: protocol::metadata::FeatureLevel) {
+    pub fn set_level(&self, level: protocol_metadata::metadata::FeatureLevel) {
         lock(&self.state).options.level = level;
     }
 

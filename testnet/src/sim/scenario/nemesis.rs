@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 use super::cluster::{Cluster, Host};
 use super::plan::{random_link_profile, slow_disk};

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use node_peer::env::Env as _;
 use node_peer::{Founding, StartMode};
-use protocol::invite::{Ticket, secret_hash};
-use protocol::metadata::voters::voter_count;
-use protocol::metadata::{Actor, DisplayName, Label, MemberState, Op, query};
-use protocol::{Fault, Kind, PeerId, Prng};
+use node_runtime::env::Env as _;
+use protocol_base::invite::{Ticket, secret_hash};
+use protocol_base::{Fault, Kind, PeerId, Prng};
+use protocol_metadata::metadata::voters::voter_count;
+use protocol_metadata::metadata::{Actor, DisplayName, Label, MemberState, Op, query};
 
 use super::cluster::{Cluster, Host};
 use super::plan::Plan;
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Virtual time allowed to form a cluster without faults. Each join and each voter promotion takes
 /// a second or two.
@@ -103,7 +103,8 @@ pub(super) async fn operate(cluster: Arc<Cluster>, mut prng: Prng) {
 pub async fn drain(via: &Host, host: &Host) -> bool {
     let peer = host.machine.peer();
     let drained = via.call(TIMEOUT, async move |node| -> Result<bool, Fault> {
-        let read = move |state: &dyn protocol::metadata::Source| query::member_of(state, peer);
+        let read =
+            move |state: &dyn protocol_metadata::metadata::Source| query::member_of(state, peer);
         let Some(member) = node.meta().read(Freshness::Latest, read).await? else {
             return Ok(false);
         };
@@ -141,7 +142,8 @@ pub async fn invite(cluster: &Cluster, via: &Host, host: &Host) {
 pub async fn remove(cluster: &Cluster, via: &Host, host: &Host) {
     let peer = host.machine.peer();
     let removed = via.call(TIMEOUT, async move |node| -> Result<(), Fault> {
-        let read = move |state: &dyn protocol::metadata::Source| query::member_of(state, peer);
+        let read =
+            move |state: &dyn protocol_metadata::metadata::Source| query::member_of(state, peer);
         let Some(member) = node.meta().read(Freshness::Latest, read).await? else { return Ok(()) };
         let op = Op::RemoveMember { raft_id: member.raft_id };
         match node.meta().propose(op, Actor::System, TIMEOUT).await {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use node_peer::HealSettings;
-use node_peer::meta::Observer;
-use node_peer::store::StoreSettings;
-use protocol::Prng;
-use protocol::limits::REPAIR_AWAY;
-use protocol::repair::ScrubSettings;
-use protocol::topology::{ReplicaCount, Zone};
-use protocol::transfer::ForwardPolicy;
+use node_services::meta::Observer;
+use node_services::store::StoreSettings;
+use protocol_base::Prng;
+use protocol_base::limits::REPAIR_AWAY;
+use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_blocks::repair::ScrubSettings;
+use protocol_blocks::transfer::ForwardPolicy;
 
 use crate::sim::{DiskProfile, LinkProfile};
 

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_peer::Node;
-use node_peer::env::{Disk as _, Env as _};
-use node_peer::meta::Freshness;
-use node_peer::store::{InventoryPage, InventoryQuery};
-use protocol::metadata::Source;
-use protocol::metadata::query::{self, UploadState};
-use protocol::placement::{Partition, Placement};
-use protocol::repair::RowKey;
-use protocol::{Fault, Kind, OwnerId, PeerId};
+use node_runtime::env::{Disk as _, Env as _};
+use node_services::meta::Freshness;
+use node_services::store::{InventoryPage, InventoryQuery};
+use protocol_base::placement::{Partition, Placement};
+use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::repair::RowKey;
+use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::query::{self, UploadState};
 
 use super::cluster::Cluster;
 use crate::sim::SimEnv;

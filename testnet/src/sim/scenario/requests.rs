@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
 use node_peer::objects::{Change, Description, EditAt};
 use node_peer::{Node, Root, UploadOptions};
-use protocol::dag::ByteRange;
-use protocol::metadata::{
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind, Prng};
+use protocol_metadata::metadata::{
     Actor, BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, RequestId, Tag, UserName,
     Written, query,
 };
-use protocol::{Cid, Fault, Kind, Prng};
 
 use super::cluster::{Cluster, Host};
 use crate::sim::SimEnv;
@@ -97,7 +97,8 @@ pub(super) async fn read_current(
 ) -> Result<Option<ObservedVersion>, Fault> {
     let number = oracle.begin(key, Operation::Read);
     let ObjectName { bucket, key } = object_name(key);
-    let read = move |state: &dyn protocol::metadata::Source| query::object(state, &bucket, &key);
+    let read =
+        move |state: &dyn protocol_metadata::metadata::Source| query::object(state, &bucket, &key);
     let found = node.meta().read(Freshness::Latest, read).await;
     let found = found.map(|found| {
         let found = found?;

@@ -1,6 +1,6 @@
 //! The initial job distributions and load-balancing strategies that the model compares.
 
-use protocol::work::{Policy, StealAmount};
+use protocol_blocks::work::{Policy, StealAmount};
 
 /// Where the jobs are submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,9 +4,9 @@
 use std::io::Write;
 use std::time::Duration;
 
-use protocol::fault_injection::{Bug, inject};
-use protocol::work::{Input, JobKind, JobSpec, Priority, Subject};
-use protocol::{Cid, Codec, Instant, PeerId, Prng, WallTime};
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::{Cid, Codec, Instant, PeerId, Prng, WallTime};
+use protocol_blocks::work::{Input, JobKind, JobSpec, Priority, Subject};
 
 use super::strategy::{Distribution, Strategy};
 use super::world::{Event, JOB_BYTES, JOB_DURATION, World, peer_id};

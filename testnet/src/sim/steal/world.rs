@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use protocol::work::{Affinity, Input, LeaseId, Message, Outcome, Output, Policy, Queue};
-use protocol::{Instant, PeerId, Prng};
+use protocol_base::{Instant, PeerId, Prng};
+use protocol_blocks::work::{Affinity, Input, LeaseId, Message, Outcome, Output, Policy, Queue};
 
 /// Mean job duration. Only its ratio to the policy's intervals matters.
 pub(super) const JOB_DURATION: Duration = Duration::from_millis(100);

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use node_peer::meta::Freshness;
 use node_peer::objects::{EditAt, s3};
 use node_peer::{Root, UploadOptions};
-use protocol::dag::ByteRange;
-use protocol::metadata::s3::{
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, WallTime};
+use protocol_metadata::metadata::s3::{
     Assembly, Condition, NewObject, Origin, Part, PutObject, S3Op, S3Outcome,
 };
-use protocol::metadata::{Op, Outcome, query};
-use protocol::{Cid, WallTime};
+use protocol_metadata::metadata::{Op, Outcome, query};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings::holders;
 use shoal_testnet::sim::scenario::requests::actor;

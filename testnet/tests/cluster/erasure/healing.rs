@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_peer::Root;
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
-use node_peer::meta::recovery::{self, Survivor};
-use protocol::api::FsckState;
-use protocol::backup::BackupDecoder;
-use protocol::metadata::{
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
+use node_services::meta::recovery::{self, Survivor};
+use protocol_api::FsckState;
+use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::metadata::{
     BucketSetting, ControlOp, Member, ObjectName, Op, SettingOp, Source, query,
 };
 use shoal_testnet::sim::CrashKind;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use node_peer::Root;
-use node_peer::peers::Placements;
-use protocol::Kind;
-use protocol::api::FsckState;
-use protocol::dag::ByteRange;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::topology::Zone;
+use node_services::peers::Placements;
+use protocol_api::FsckState;
+use protocol_base::Kind;
+use protocol_base::dag::ByteRange;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::topology::Zone;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::{holdings, operator};

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::meta::Freshness;
 use node_peer::{Root, UploadOptions};
-use protocol::erasure::{Fragment, Point};
-use protocol::metadata::{Op, Source, query};
-use protocol::topology::Zone;
-use protocol::wire::{Class, Request};
-use protocol::{Cid, Fault, Kind, OwnerId};
+use node_services::meta::Freshness;
+use protocol_base::erasure::{Fragment, Point};
+use protocol_base::topology::Zone;
+use protocol_base::wire::{Class, Request};
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{Op, Source, query};
 use shoal_testnet::sim::CrashKind;
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::requests::{actor, new_request};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::fault_injection::Bug;
+use protocol_base::fault_injection::Bug;
 use shoal_testnet::sim::scenario::storage::{Options, Workload, run, violated_by};
 
 use crate::cluster::helpers::seeds_from;

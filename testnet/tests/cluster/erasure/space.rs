@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::metadata::{ObjectName, Op};
+use protocol_metadata::metadata::{ObjectName, Op};
 use shoal_testnet::sim::scenario::holdings::holders;
 use shoal_testnet::sim::scenario::plan::Plan;
 

@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol::api::{BlockLookup, HeldBlocks};
-use protocol::dag::Block;
-use protocol::dag::pb::Node;
-use protocol::limits::{AUDIT_NODES_MAX, HAS_CIDS_MAX, READ_LINKS_MAX};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::{BlockLookup, HeldBlocks};
+use protocol_base::dag::Block;
+use protocol_base::dag::pb::Node;
+use protocol_base::limits::{AUDIT_NODES_MAX, HAS_CIDS_MAX, READ_LINKS_MAX};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
 use tokio::sync::Semaphore;
 
@@ -217,9 +217,9 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use bytes::Bytes;
-    use protocol::dag::FileBuilder;
-    use protocol::limits::{CHUNK_BYTES, HAS_CIDS_MAX};
-    use protocol::{Cid, Codec};
+    use protocol_base::dag::FileBuilder;
+    use protocol_base::limits::{CHUNK_BYTES, HAS_CIDS_MAX};
+    use protocol_base::{Cid, Codec};
 
     use super::Walk;
 

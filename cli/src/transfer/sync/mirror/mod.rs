@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use futures::stream::{self, StreamExt};
-use protocol::api::Cluster;
-use protocol::{Fault, Kind};
+use protocol_api::Cluster;
+use protocol_base::{Fault, Kind};
 
 use self::object::Copier;
 pub(crate) use self::side::Side;

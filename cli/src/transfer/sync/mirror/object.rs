@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use protocol::api::{Object, ObjectOp, ObjectRequest};
-use protocol::limits::CHUNK_BYTES;
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::{Object, ObjectOp, ObjectRequest};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
 use tokio::sync::Semaphore;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use protocol::api::{ObjectInfo, ObjectInfoList};
-use protocol::{Cid, Codec, Fault, Kind};
+use protocol_api::{ObjectInfo, ObjectInfoList};
+use protocol_base::{Cid, Codec, Fault, Kind};
 
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;

@@ -12,8 +12,8 @@ mod state;
 
 use std::collections::BTreeSet;
 
-use protocol::Cid;
-use protocol::fault_injection::Bug;
+use protocol_base::Cid;
+use protocol_base::fault_injection::Bug;
 
 pub(super) use self::state::{
     Condition, Difference, Doubt, Inspection, Listed, PathOutcome, PathState, Review, SyncState,

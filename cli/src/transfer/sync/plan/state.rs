@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::Cid;
-use protocol::fault_injection::Bugs;
+use protocol_base::Cid;
+use protocol_base::fault_injection::Bugs;
 
 /// What one side has at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

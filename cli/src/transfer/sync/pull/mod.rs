@@ -12,9 +12,9 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use protocol::api::FileAttributes;
-use protocol::dag::ByteRange;
-use protocol::{Fault, Kind};
+use protocol_api::FileAttributes;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Fault, Kind};
 
 pub(super) use self::listing::is_safe_key;
 use super::baseline::{Baseline, Layout};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 
 use crate::args::Labels;
 use crate::args::target::Name;

@@ -7,8 +7,8 @@ mod file;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::api::FileAttributes;
-use protocol::{Cid, Fault};
+use protocol_api::FileAttributes;
+use protocol_base::{Cid, Fault};
 
 use self::file::FileUpload;
 use super::destination::{self, Listings};

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::fs;
 use std::path::PathBuf;
 
-use protocol::Fault;
+use protocol_base::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::output;

@@ -1,6 +1,6 @@
 //! Observes a remote folder through its bucket's change feed.
 
-use protocol::Fault;
+use protocol_base::Fault;
 
 use super::queue::Queue;
 use super::schedule::outage_delay;

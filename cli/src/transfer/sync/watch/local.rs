@@ -11,7 +11,7 @@ use notify::event::{AccessKind, ModifyKind, RenameMode};
 use notify::{
     Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher,
 };
-use protocol::Fault;
+use protocol_base::Fault;
 use rustix::io::Errno;
 
 use super::queue::Queue;

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::anchor::{Anchor, AnchorStore};

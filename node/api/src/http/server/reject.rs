@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use protocol::api::Problem;
-use protocol::{Fault, Kind};
+use protocol_api::Problem;
+use protocol_base::{Fault, Kind};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
@@ -78,7 +78,7 @@ pub(super) async fn respond(
     };
     let retry = fault.retry_after.map(|after| format!("retry-after: {}\r\n", after.as_secs()));
     let mut id = [0; 8];
-    node_peer::env::real::fill(&mut id);
+    node_drivers::env::real::fill(&mut id);
     let id = u64::from_le_bytes(id);
     let response = format!(
         "HTTP/1.1 {status}\r\ncontent-type: {content_type}\r\ncontent-length: {}\r\n\

@@ -21,11 +21,11 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use percent_encoding::percent_decode_str;
-use protocol::api::s3::encode_path;
-use protocol::metadata::Source;
-use protocol::metadata::policy::Rights;
-use protocol::metadata::share::{Share, query};
-use protocol::{Fault, Kind};
+use protocol_api::s3::encode_path;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::policy::Rights;
+use protocol_metadata::metadata::share::{Share, query};
 
 use super::zip::Budget;
 use crate::common::client::context_of;
@@ -34,8 +34,8 @@ use crate::common::headers::{insert, list};
 use crate::common::params::Params;
 use crate::common::problem::{self, Failure};
 use crate::common::{Api, Services, body};
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 
 pub(super) use routes::{ROUTES, router};
 

@@ -1,10 +1,10 @@
 //! Renders the pages that visitors see. Names pass through [`name`] or [`escape`], and
 //! [`Visit::href`] returns only characters that need no escaping.
 
-use protocol::api::s3::encode_query;
-use protocol::metadata::ObjectVersion;
-use protocol::metadata::share::{Scope, Volume};
-use protocol::{Fault, Kind, WallTime, byte_count};
+use protocol_api::s3::encode_query;
+use protocol_base::{Fault, Kind, WallTime, byte_count};
+use protocol_metadata::metadata::ObjectVersion;
+use protocol_metadata::metadata::share::{Scope, Volume};
 
 use super::Visit;
 use super::html::{Icon, Page, escape, name};

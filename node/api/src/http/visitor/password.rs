@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
-use protocol::api::s3::parse_query;
-use protocol::{Fault, Kind};
+use protocol_api::s3::parse_query;
+use protocol_base::{Fault, Kind};
 
 use super::{Pieces, Visit, pages, path_of, see_other, wants_page};
 use crate::common::client::context_of;
@@ -14,7 +14,7 @@ use crate::common::params::Params;
 use crate::common::passwords::Attempt;
 use crate::common::problem::{self, Failure};
 use crate::common::{basic, body, cookie};
-use node_peer::env::Env as _;
+use node_runtime::env::Env as _;
 
 const COOKIE_NAME: &str = "shoal_link";
 const COOKIE_LIFETIME_S: u64 = 86_400;

@@ -2,10 +2,10 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol::api::dav::Properties;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::share::Scope;
-use protocol::metadata::{
+use protocol_api::dav::Properties;
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::share::Scope;
+use protocol_metadata::metadata::{
     ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError, query, s3,
 };
 
@@ -14,7 +14,7 @@ use super::{Visit, guest_of, unavailable};
 use crate::common::entity::Entity;
 use crate::common::problem::Failure;
 use crate::http::zip::{self, Budget, Plan, Selection};
-use node_peer::meta::Freshness;
+use node_services::meta::Freshness;
 
 /// Files and folders on one page.
 const PAGE_ROWS: usize = 500;

@@ -6,20 +6,20 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use protocol::api::s3::{BodyDecoder, FormReader, Rejection};
-use protocol::limits::S3_FORM_FIELDS_BYTES_MAX;
-use protocol::metadata::s3::UserMetadata;
-use protocol::metadata::share::{ShareOp, ShareRefusal, Volume};
-use protocol::metadata::{Actor, Content, FeatureLevel, Op, Refusal, Source, query};
-use protocol::{Fault, Kind};
+use protocol_api::s3::{BodyDecoder, FormReader, Rejection};
+use protocol_base::limits::S3_FORM_FIELDS_BYTES_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::s3::UserMetadata;
+use protocol_metadata::metadata::share::{ShareOp, ShareRefusal, Volume};
+use protocol_metadata::metadata::{Actor, Content, FeatureLevel, Op, Refusal, Source, query};
 use tracing::debug;
 
 use super::{Pieces, Visit, pages, path_of, see_other, unavailable};
 use crate::common::client::context_of;
 use crate::common::file_details;
 use crate::common::problem::Failure;
-use node_peer::meta::Freshness;
 use node_peer::objects::{s3, within_quota};
+use node_services::meta::Freshness;
 
 /// The most that a form adds to its file: fields before it and after it.
 const FORM_OVERHEAD_BYTES: u64 = 2 * S3_FORM_FIELDS_BYTES_MAX as u64;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use protocol::Cid;
+use protocol_base::Cid;
 use rawzip::extra_fields::ExtraFieldId;
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, Error, Header, ZipArchiveWriter, ZipEntryWriter};
@@ -101,7 +101,7 @@ pub(super) fn length(entries: &[Entry]) -> u64 {
 mod tests {
     use std::io::{self, Write};
 
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
     use rawzip::{DataDescriptorOutput, ZipArchiveWriter};
 
     use super::{Entry, add_folder, deflate, length, start_file};

@@ -16,10 +16,10 @@ use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderMap, Method, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json, middleware};
-use protocol::api;
-use protocol::api::s3::parse_query;
-use protocol::metadata::policy::Rights;
-use protocol::metadata::{BucketName, Source};
+use protocol_api as api;
+use protocol_api::s3::parse_query;
+use protocol_metadata::metadata::policy::Rights;
+use protocol_metadata::metadata::{BucketName, Source};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::api::FileAttributes;
-use protocol::limits::{KEY_BYTES_MAX, LIST_ROWS_MAX};
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::s3::{self, Version};
-use protocol::metadata::{
+use protocol_api::FileAttributes;
+use protocol_base::limits::{KEY_BYTES_MAX, LIST_ROWS_MAX};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::s3::{self, Version};
+use protocol_metadata::metadata::{
     DIRECTORY_TYPE, ListQuery, NamedObject, ObjectKey, ObjectName, Source, SourceError, query,
 };
-use protocol::{Fault, Kind};
 
 use super::format::Entry;
 use super::names::Paths;
 use crate::common::Api;
 use crate::common::allowance::{Allowance, Claim, Holder};
-use node_peer::meta::Freshness;
 use node_peer::objects::Root;
 use node_peer::objects::loss::ensure_not_lost;
+use node_services::meta::Freshness;
 
 /// Names in one selection.
 pub(super) const NAMES_MAX: usize = 10_000;
@@ -267,7 +267,7 @@ fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<Entr
 
 #[cfg(test)]
 mod tests {
-    use protocol::{Cid, Codec, Kind};
+    use protocol_base::{Cid, Codec, Kind};
 
     use super::{Budget, ENTRIES_MAX, Entry, PATH_BYTES_MAX, Plan, Selection};
 

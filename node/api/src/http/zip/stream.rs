@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use protocol::dag::ByteRange;
-use protocol::limits::UNREAD_MAX;
-use protocol::{Fault, Kind};
+use protocol_base::dag::ByteRange;
+use protocol_base::limits::UNREAD_MAX;
+use protocol_base::{Fault, Kind};
 use rawzip::{DataDescriptorOutput, ZipArchiveWriter};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument as _, debug};
@@ -17,8 +17,8 @@ use tracing::{Instrument as _, debug};
 use super::format::{self, Entry};
 use super::plan::Plan;
 use crate::common::Api;
-use node_peer::env::Env as _;
 use node_peer::objects::{Download, Root};
+use node_runtime::env::Env as _;
 
 /// Output is collected until it has this many bytes, so that small files share a write.
 const PIECE_BYTES_MIN: usize = 64 << 10;

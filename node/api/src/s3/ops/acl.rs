@@ -1,8 +1,8 @@
 //! Canned ACLs. Access for particular users is managed with policies and Shoal's grants.
 
-use protocol::metadata::policy::{Acl, Ownership};
-use protocol::metadata::s3::{BucketChange, VersionChange};
-use protocol::metadata::{BucketSetting, Op, SettingOp, UserName};
+use protocol_metadata::metadata::policy::{Acl, Ownership};
+use protocol_metadata::metadata::s3::{BucketChange, VersionChange};
+use protocol_metadata::metadata::{BucketSetting, Op, SettingOp, UserName};
 use s3s::dto::*;
 
 use crate::s3::call::Call;

@@ -1,11 +1,11 @@
 //! Buckets and their versioning state.
 
-use protocol::api::S3_REGION;
-use protocol::api::documents::VersioningDocument;
-use protocol::limits::TAGS_MAX;
-use protocol::metadata::policy::{Acl, Action, Operation, Ownership, Rights};
-use protocol::metadata::s3::{BucketChange, S3Op, Versioning, query};
-use protocol::metadata::{
+use protocol_api::S3_REGION;
+use protocol_api::documents::VersioningDocument;
+use protocol_base::limits::TAGS_MAX;
+use protocol_metadata::metadata::policy::{Acl, Action, Operation, Ownership, Rights};
+use protocol_metadata::metadata::s3::{BucketChange, S3Op, Versioning, query};
+use protocol_metadata::metadata::{
     Access, BucketName, BucketSetting, Label, Op, Refusal, SettingRefusal, Source, Tags,
 };
 use s3s::S3Request;
@@ -18,9 +18,9 @@ use crate::s3::auth::{self, Caller};
 use crate::s3::call::{Call, Opened, unsigned};
 use crate::s3::error::{Result, error};
 use crate::s3::{describe, fields};
-use node_peer::env::real::RealEnv;
-use node_peer::meta::Freshness;
+use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use node_services::meta::Freshness;
 
 /// The highest `max-buckets`, as in S3.
 const BUCKETS_PER_PAGE_MAX: usize = 10_000;

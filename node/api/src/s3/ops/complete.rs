@@ -5,14 +5,14 @@ use std::time::Duration;
 use axum::http::HeaderMap;
 use futures::FutureExt as _;
 use percent_encoding::utf8_percent_encode;
-use protocol::Cid;
-use protocol::api::s3::customer_key::Nonce;
-use protocol::limits::S3_PARTS_MAX;
-use protocol::metadata::s3::{
+use protocol_api::s3::customer_key::Nonce;
+use protocol_base::Cid;
+use protocol_base::limits::S3_PARTS_MAX;
+use protocol_metadata::metadata::s3::{
     Algorithm, Assembly, Attributes, Checksum, ChecksumType, ListedPart, Multipart, Origin, Part,
     PutObject, S3Op, Version, VersionId, query, select_parts,
 };
-use protocol::metadata::{ObjectName, Source};
+use protocol_metadata::metadata::{ObjectName, Source};
 use s3s::dto::{
     CompleteMultipartUploadInput as Input, CompleteMultipartUploadOutput as Output, CompletedPart,
     ETag,
@@ -24,8 +24,8 @@ use crate::s3::digest::{self, Declared, Hasher, get_checksum, set_checksum};
 use crate::s3::encryption::{self, Subject};
 use crate::s3::error::{Result, error};
 use crate::s3::fields;
-use node_peer::env::Env;
 use node_peer::objects::s3::assemble_as;
+use node_runtime::env::Env;
 
 /// If a completion takes longer than this, the peer starts the response and pads it with
 /// whitespace, so that the client does not time out. Such a response has no version id, because the

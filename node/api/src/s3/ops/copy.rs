@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use protocol::metadata::policy::{Action, Operation};
-use protocol::metadata::s3::{
+use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::s3::{
     Attributes, LifecycleRule, NewObject, Origin, PutObject, ReadCondition, ReadVerdict, S3Op,
     S3Refusal, Version, VersionId, hex, query,
 };
-use protocol::metadata::{Content, ObjectKey, ObjectName, Refusal, Source};
+use protocol_metadata::metadata::{Content, ObjectKey, ObjectName, Refusal, Source};
 use s3s::S3ErrorCode;
 use s3s::dto::*;
 
@@ -19,7 +19,7 @@ use crate::s3::encryption::{self, Subject};
 use crate::s3::error::{Result, error};
 use crate::s3::payload::Payload;
 use crate::s3::{describe, fields};
-use node_peer::env::Env;
+use node_runtime::env::Env;
 
 /// The most attempts for one copy. A copy is retried if its source is replaced before it commits.
 const ATTEMPTS_MAX: usize = 4;

@@ -1,8 +1,8 @@
 //! A bucket's CORS rules.
 
-use protocol::api::documents::{CorsDocument, CorsRuleDocument};
-use protocol::metadata::Source;
-use protocol::metadata::s3::{BucketChange, query};
+use protocol_api::documents::{CorsDocument, CorsRuleDocument};
+use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::s3::{BucketChange, query};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

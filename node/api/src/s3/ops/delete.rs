@@ -1,10 +1,10 @@
 //! Deletes keys and versions.
 
 use futures::{StreamExt as _, stream};
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::Source;
-use protocol::metadata::policy::{Action, Operation};
-use protocol::metadata::s3::{Condition, EtagMatch, S3Op, VersionInfo};
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::s3::{Condition, EtagMatch, S3Op, VersionInfo};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

@@ -1,9 +1,9 @@
 //! Tells a client when a lifecycle rule will remove an object or abort an upload.
 
 use percent_encoding::utf8_percent_encode;
-use protocol::WallTime;
-use protocol::metadata::s3::LifecycleRule;
-use protocol::metadata::{ObjectKey, Tags};
+use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::LifecycleRule;
+use protocol_metadata::metadata::{ObjectKey, Tags};
 use s3s::dto::Timestamp;
 
 use crate::s3::fields;

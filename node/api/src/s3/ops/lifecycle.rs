@@ -1,14 +1,14 @@
 //! A bucket's lifecycle rules.
 
-use protocol::WallTime;
-use protocol::api::documents::{
+use protocol_api::documents::{
     AbortUploads, AllConditions, ExpireCurrent, ExpireNoncurrent, LifecycleDocument,
     LifecycleFilter, LifecycleRuleDocument, TagCondition,
 };
-use protocol::api::s3::parse_date;
-use protocol::limits::TAGS_MAX;
-use protocol::metadata::Source;
-use protocol::metadata::s3::{BucketChange, query};
+use protocol_api::s3::parse_date;
+use protocol_base::WallTime;
+use protocol_base::limits::TAGS_MAX;
+use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::s3::{BucketChange, query};
 use s3s::dto::*;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

@@ -3,9 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::utf8_percent_encode;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::s3::{PageQuery, Version, query as s3_query};
-use protocol::metadata::{ListQuery, Source, query};
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::s3::{PageQuery, Version, query as s3_query};
+use protocol_metadata::metadata::{ListQuery, Source, query};
 use s3s::dto::*;
 use s3s::xml::{SerResult, Serializer};
 

@@ -1,7 +1,7 @@
 //! Object lock: a bucket's configuration, retention periods and legal holds.
 
-use protocol::api::documents::{self, DefaultRetentionDocument, ObjectLockDocument};
-use protocol::metadata::s3::{
+use protocol_api::documents::{self, DefaultRetentionDocument, ObjectLockDocument};
+use protocol_metadata::metadata::s3::{
     Attributes, BucketChange, Retention, RetentionMode, S3Refusal, VersionChange,
 };
 use s3s::dto::*;

@@ -1,10 +1,12 @@
 //! Creates and aborts multipart uploads, and stores and lists their parts.
 
-use protocol::WallTime;
-use protocol::api::s3::customer_key::{Nonce, ObjectKey};
-use protocol::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
-use protocol::metadata::s3::{self, Algorithm, Multipart, S3Op, S3Outcome, S3Refusal, hex, query};
-use protocol::metadata::{ObjectName, Op, Outcome, Source};
+use protocol_api::s3::customer_key::{Nonce, ObjectKey};
+use protocol_base::WallTime;
+use protocol_base::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
+use protocol_metadata::metadata::s3::{
+    self, Algorithm, Multipart, S3Op, S3Outcome, S3Refusal, hex, query,
+};
+use protocol_metadata::metadata::{ObjectName, Op, Outcome, Source};
 use s3s::dto::*;
 
 use super::{expiry, write};

@@ -1,10 +1,10 @@
 //! A bucket's notification rules. The schema check has already refused topics and functions.
 
-use protocol::api::documents::{
+use protocol_api::documents::{
     KeyFilterRule, NotificationDocument, NotificationFilter, NotificationRuleDocument,
 };
-use protocol::metadata::notification::{NotificationOp, query};
-use protocol::metadata::{Op, Source};
+use protocol_metadata::metadata::notification::{NotificationOp, query};
+use protocol_metadata::metadata::{Op, Source};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

@@ -1,8 +1,8 @@
 //! A bucket's policy, public access block and ownership controls.
 
 use axum::http::StatusCode;
-use protocol::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
-use protocol::metadata::{BucketSetting, Source};
+use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::{BucketSetting, Source};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

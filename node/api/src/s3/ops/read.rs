@@ -1,12 +1,12 @@
 //! Reads an object, a range or a part of it, or its attributes.
 
 use axum::http::{HeaderName, HeaderValue, header};
-use protocol::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
-use protocol::metadata::policy::{Action, Operation};
-use protocol::metadata::s3::{
+use protocol_base::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
+use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::s3::{
     Attributes, LifecycleRule, PartSummary, ReadVerdict, S3Refusal, Version, VersionId,
 };
-use protocol::metadata::{ObjectKey, Tags};
+use protocol_metadata::metadata::{ObjectKey, Tags};
 use s3s::dto::*;
 
 use super::expiry;

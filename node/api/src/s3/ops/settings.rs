@@ -1,12 +1,12 @@
 //! A bucket's default encryption and website settings.
 
 use axum::http::StatusCode;
-use protocol::api::documents::{
+use protocol_api::documents::{
     RedirectAll, RedirectCondition, RedirectTarget, RoutingRuleDocument, WebsiteDocument,
     WebsiteError, WebsiteIndex,
 };
-use protocol::metadata::s3::query;
-use protocol::metadata::{BucketSetting, Source};
+use protocol_metadata::metadata::s3::query;
+use protocol_metadata::metadata::{BucketSetting, Source};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

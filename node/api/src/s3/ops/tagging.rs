@@ -1,8 +1,8 @@
 //! Tags of objects and buckets. An object's tags are the ones that the native API shows and searches.
 
-use protocol::limits::TAGS_MAX;
-use protocol::metadata::s3::{BucketChange, VersionChange, query};
-use protocol::metadata::{Source, Tags};
+use protocol_base::limits::TAGS_MAX;
+use protocol_metadata::metadata::s3::{BucketChange, VersionChange, query};
+use protocol_metadata::metadata::{Source, Tags};
 use s3s::dto::*;
 
 use crate::s3::call::{Call, Opened};

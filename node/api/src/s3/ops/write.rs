@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
-use protocol::api::s3::customer_key::{Nonce, ObjectKey};
-use protocol::metadata::s3::{
+use protocol_api::s3::customer_key::{Nonce, ObjectKey};
+use protocol_metadata::metadata::s3::{
     Attributes, ChecksumType, Condition, LifecycleRule, NewObject, Origin, PutObject, S3Op,
     S3Refusal, check_schema, query,
 };
-use protocol::metadata::{ObjectName, Source};
+use protocol_metadata::metadata::{ObjectName, Source};
 use s3s::dto::{ETag, PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput, Tagging};
 use s3s::xml;
 

@@ -4,14 +4,14 @@
 //! remote peer cannot list the removals or the digests disagree, the pull falls back to
 //! reconciliation.
 
-use protocol::catalog::{
+use node_runtime::env::Env;
+use protocol_federation::catalog::{
     CatalogVersion, Entry, EntryId, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry,
     Tally,
 };
 use tracing::debug;
 
 use super::{CatalogPull, PullCursor, PullError, put};
-use crate::env::Env;
 
 impl PullCursor {
     fn of(held: &[(u64, EntryId)]) -> Self {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 
-use crate::env::Env;
 use crate::objects::ObjectContext;
 use crate::objects::replica::unexpected_reply;
 
@@ -35,7 +35,7 @@ pub(crate) fn require_holders<E: Env>(
     }
 }
 
-/// Durably adds the owner's reference to up to [`protocol::limits::HAS_CIDS_MAX`] keys on all their
+/// Durably adds the owner's reference to up to [`protocol_base::limits::HAS_CIDS_MAX`] keys on all their
 /// assigned peers. Returns each key that a peer lacks, with that peer.
 ///
 /// # Errors

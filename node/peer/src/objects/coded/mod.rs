@@ -8,18 +8,19 @@ mod read;
 mod share;
 
 use bytes::Bytes;
-use protocol::erasure::{Coding, Fragment, Point};
-use protocol::metadata::{Source, query};
-use protocol::{Cid, Fault, Kind, PeerId};
+use protocol_base::erasure::{Coding, Fragment, Point};
+use protocol_base::{Cid, Fault, Kind, PeerId};
+use protocol_metadata::metadata::{Source, query};
 
 pub(crate) use claim::{claim, claim_on_holders, require_holders};
 pub(crate) use metrics::CodingMetrics;
 pub(crate) use read::{Reader, decode, decode_any};
 pub(super) use share::{SharedLeaves, share_leaves};
 
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+
 use super::ObjectContext;
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Returns the codings that the local metadata lists as in use.
 pub(crate) async fn codings<E: Env>(context: &ObjectContext<E>) -> Result<Vec<Coding>, Fault> {

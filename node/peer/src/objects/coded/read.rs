@@ -6,15 +6,15 @@
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use protocol::erasure::{Coding, Fragment, StorageClass, decodings};
-use protocol::limits::{BLOCK_REQUEST_TIMEOUT, CANDIDATES_MAX};
-use protocol::transfer::{Gather, GatherStep, LatencyTracker};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+use node_runtime::cache::VerifiedBlock;
+use node_runtime::env::Env;
+use protocol_base::erasure::{Coding, Fragment, StorageClass, decodings};
+use protocol_base::limits::{BLOCK_REQUEST_TIMEOUT, CANDIDATES_MAX};
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::transfer::{Gather, GatherStep, LatencyTracker};
 use tracing::{debug, warn};
 
-use crate::cache::VerifiedBlock;
-use crate::env::Env;
 use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, ReplicaWrite};
 

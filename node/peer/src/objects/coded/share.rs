@@ -4,17 +4,17 @@
 
 use std::collections::BTreeSet;
 
-use protocol::dag::{Leaf, LeafStep, Leaves};
-use protocol::erasure::{Coding, StorageClass};
-use protocol::limits::{CODED_BYTES_MIN, HAS_CIDS_MAX};
-use protocol::metadata::{Actor, ClassOp, Content, Op, query};
-use protocol::wire::Class;
-use protocol::{Cid, Fault, Kind, OwnerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::{Leaf, LeafStep, Leaves};
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::limits::{CODED_BYTES_MIN, HAS_CIDS_MAX};
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::{Actor, ClassOp, Content, Op, query};
 use tracing::debug;
 
 use super::claim::{claim_on_holders, require_holders};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::propose::COMMIT_TIMEOUT;
 use crate::objects::{ObjectContext, Root, block};
 
@@ -57,7 +57,8 @@ async fn share<E: Env>(
     let upload = old.upload;
     let form = context.meta.read(Freshness::Local, move |state| query::upload_form(state, upload));
     let Some(coding) = form.await?.codings().pop_first() else { return Ok(None) };
-    let to_fault = |error: protocol::dag::DagError| Fault::new(error.kind(), error.to_string());
+    let to_fault =
+        |error: protocol_base::dag::DagError| Fault::new(error.kind(), error.to_string());
     let mut shared = SharedLeaves { coding, exceptions: BTreeSet::new() };
     let (mut leaves, mut keys) = (Leaves::new(old.root, old.size), Vec::new());
     let mut is_recorded = false;

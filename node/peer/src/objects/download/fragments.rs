@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol::erasure::{Coding, StorageClass};
-use protocol::transfer::DownloadInput;
-use protocol::wire::Class;
-use protocol::{Cid, Codec, PeerId};
+use node_runtime::env::Env;
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Codec, PeerId};
+use protocol_blocks::transfer::DownloadInput;
 
 use super::{DownloadTask, Event};
-use crate::env::Env;
 use crate::objects::coded::{self, Reader};
 use crate::objects::{ObjectContext, presence, replica};
 

@@ -1,6 +1,6 @@
 //! Streams a range of an object from the replicas of its blocks.
 //!
-//! [`protocol::transfer::Download`] selects replicas, hedges and orders the output. Every block is
+//! [`protocol_blocks::transfer::Download`] selects replicas, hedges and orders the output. Every block is
 //! verified before the state machine sees it, either on receipt or when it entered the cache.
 //! Corrupt replicas found on the way are rewritten from a good one. A leaf that an assigned peer
 //! lacks may be coded, and `fragments` then looks for it.
@@ -15,19 +15,21 @@ use bytes::Bytes;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use protocol::dag::ByteRange;
-use protocol::erasure::Coding;
-use protocol::limits::{BLOCK_REQUEST_TIMEOUT, UNREAD_MAX};
-use protocol::transfer::{Download as Machine, DownloadConfig, DownloadInput, DownloadOutput};
-use protocol::wire::{Class, Request};
-use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::erasure::Coding;
+use protocol_base::limits::{BLOCK_REQUEST_TIMEOUT, UNREAD_MAX};
+use protocol_base::wire::{Class, Request};
+use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
+use protocol_blocks::transfer::{
+    Download as Machine, DownloadConfig, DownloadInput, DownloadOutput,
+};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument, debug};
 
 use self::fragments::CodedReads;
 use super::{ObjectContext, Root, coded, loss, replica};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Pieces buffered in addition to the one being consumed.
 const PIECES_MAX: usize = 1;
@@ -455,7 +457,7 @@ impl<E: Env> DownloadTask<E> {
             } else {
                 let put = Request::PutBlock { cid, owner: OwnerId::REPAIR, root: false, bytes };
                 let call = context.rpc.call(peer, Class::Background, put, BLOCK_REQUEST_TIMEOUT);
-                call.await.map(|_| protocol::wire::BlockOutcome::Stored)
+                call.await.map(|_| protocol_base::wire::BlockOutcome::Stored)
             };
             match outcome {
                 Ok(_) => {

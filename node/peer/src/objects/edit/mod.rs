@@ -13,13 +13,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
-use protocol::dag::ByteRange;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::{
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{
     Content, ObjectName, Precondition, Refusal, RequestId, RequestParams, SettingRefusal, Source,
     SourceError, Tag, Written, check, s3,
 };
-use protocol::{Fault, Kind};
 
 use self::pieces::{Edit, pieces};
 use super::coded::share_leaves;
@@ -29,8 +31,6 @@ use super::staged::Staged;
 use super::upload::UploadOptions;
 use super::write::{Change, Description, check_write, client_of, put_op, rights, written};
 use super::{ObjectContext, Root, download};
-use crate::env::Env;
-use crate::meta::Freshness;
 
 pub(super) use queue::EditQueues;
 

@@ -6,13 +6,13 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
-use protocol::dag::{ByteRange, Leaf, LeafStep, Leaves};
-use protocol::limits::CHUNK_BYTES;
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use protocol_base::dag::{ByteRange, Leaf, LeafStep, Leaves};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Fault, Kind};
 use tokio::sync::mpsc;
 use tracing::Instrument;
 
-use crate::env::Env;
 use crate::objects::coded::SharedLeaves;
 use crate::objects::upload::Piece;
 use crate::objects::{ObjectContext, Root, block, download};
@@ -134,7 +134,8 @@ impl<E: Env> Editor<E> {
     }
 
     async fn next_leaf(&mut self) -> Result<Option<Leaf>, EditError> {
-        let to_fault = |error: protocol::dag::DagError| Fault::new(error.kind(), error.to_string());
+        let to_fault =
+            |error: protocol_base::dag::DagError| Fault::new(error.kind(), error.to_string());
         loop {
             match self.leaves.step().map_err(to_fault)? {
                 LeafStep::Leaf(leaf) => return Ok(Some(leaf)),

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use protocol::metadata::ObjectName;
+use node_runtime::env::Env;
+use protocol_metadata::metadata::ObjectName;
 use tokio::sync::OwnedMutexGuard;
-
-use crate::env::Env;
 
 /// How long an edit waits for those ahead of it.
 const TIMEOUT: Duration = Duration::from_secs(15);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lru::LruCache;
-use protocol::limits::UPLOAD_WINDOW_BYTES;
+use protocol_base::limits::UPLOAD_WINDOW_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Key, Rendered};
@@ -56,7 +56,7 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use protocol::{Cid, Codec};
+    use protocol_base::{Cid, Codec};
     use tokio::sync::Semaphore;
 
     use super::{Cache, ENTRY_OVERHEAD_BYTES, Key};

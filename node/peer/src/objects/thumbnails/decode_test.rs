@@ -3,7 +3,7 @@
 use std::io::Cursor;
 
 use image_webp::{ColorType, WebPDecoder, WebPEncoder};
-use protocol::Prng;
+use protocol_base::Prng;
 use tokio_util::sync::CancellationToken;
 
 use super::decode::{render, working_bytes};

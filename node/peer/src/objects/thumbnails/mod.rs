@@ -16,13 +16,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::dag::ByteRange;
-use protocol::{Cid, Fault, Kind};
+use node_runtime::env::Env;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault, Kind};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::{ObjectContext, Root, download};
-use crate::env::Env;
 use cache::Cache;
 
 /// The largest source file, and the total of those in memory. It fits a 50-megapixel photo.
@@ -200,7 +200,7 @@ async fn acquire(semaphore: &Arc<Semaphore>, permits: u32) -> OwnedSemaphorePerm
 mod tests {
     use std::sync::Arc;
 
-    use protocol::{Cid, Codec, Kind};
+    use protocol_base::{Cid, Codec, Kind};
 
     use super::{Key, PENDING_MAX, ThumbnailSize, Thumbnails, isolated};
 

@@ -8,16 +8,16 @@
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use protocol::dag::{Audit, AuditError, AuditResult, AuditStep};
-use protocol::limits::CHUNK_BYTES;
-use protocol::transfer::UploadInput;
-use protocol::{Cid, Codec, Fault, Kind, OwnerId};
+use node_runtime::env::Env;
+use protocol_base::dag::{Audit, AuditError, AuditResult, AuditStep};
+use protocol_base::limits::CHUNK_BYTES;
+use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
+use protocol_blocks::transfer::UploadInput;
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use super::finish::Durable;
 use super::{BoxFuture, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
-use crate::env::Env;
 use crate::objects::{ObjectContext, Root, download};
 
 /// A block that was read.

@@ -3,12 +3,12 @@
 //! Large blocks are first claimed by CID, which avoids sending bytes that the peer already has.
 
 use bytes::Bytes;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::timeouts::TimeoutPreset;
-use protocol::wire::{BlockOutcome, Class, Reply, Request};
-use protocol::{Cid, Fault, OwnerId, PeerId};
+use node_runtime::env::Env;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::timeouts::TimeoutPreset;
+use protocol_base::wire::{BlockOutcome, Class, Reply, Request};
+use protocol_base::{Cid, Fault, OwnerId, PeerId};
 
-use crate::env::Env;
 use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, Root, coded, download};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use protocol::topology::ReplicaCount;
-use protocol::{Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use node_services::peers::View;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Fault, Kind, PeerId};
 
 use super::UploadTask;
-use crate::env::Env;
-use crate::peers::View;
 
 /// Peer names listed in one message.
 const NAMES_MAX: usize = 5;

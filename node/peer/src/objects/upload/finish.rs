@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use futures::future::Shared;
 use futures::{FutureExt as _, StreamExt as _};
-use protocol::dag::Root;
-use protocol::limits::TRANSFER_LATE_BYTES_MAX;
-use protocol::transfer::UploadInput;
-use protocol::{Fault, Instant, PeerId};
+use node_runtime::env::Env;
+use protocol_base::dag::Root;
+use protocol_base::limits::TRANSFER_LATE_BYTES_MAX;
+use protocol_base::{Fault, Instant, PeerId};
+use protocol_blocks::transfer::UploadInput;
 use tokio::sync::oneshot;
 use tracing::debug;
 
 use super::lag::ReplicaLag;
 use super::{UploadTask, Uploaded};
-use crate::env::Env;
 
 /// Content that has reached its write quorum.
 #[derive(Debug)]

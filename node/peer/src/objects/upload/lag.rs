@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use protocol::PeerId;
-use protocol::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
+use protocol_base::PeerId;
+use protocol_base::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
 
 /// A lag that scheduling and disk jitter can explain.
 const JITTER: Duration = Duration::from_millis(10);

@@ -1,6 +1,6 @@
 //! Splits a byte stream into blocks and replicates them.
 //!
-//! [`protocol::transfer::Upload`] chooses the targets and reports the write quorum. Late
+//! [`protocol_blocks::transfer::Upload`] chooses the targets and reports the write quorum. Late
 //! replicas continue afterwards. A failed upload releases its blocks. Memory is bounded by the
 //! upload window.
 
@@ -20,20 +20,20 @@ use bytes::Bytes;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::{FuturesOrdered, FuturesUnordered};
 use futures::{Stream, StreamExt};
-use protocol::dag::{Block, Chunker, FileBuilder, Root, Splitter};
-use protocol::fault_injection::Bug;
-use protocol::placement::Partition;
-use protocol::repair::Restore;
-use protocol::topology::ReplicaCount;
-use protocol::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
-use protocol::wire::Class;
-use protocol::work::JobKind;
-use protocol::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
+use protocol_base::fault_injection::Bug;
+use protocol_base::placement::Partition;
+use protocol_base::topology::ReplicaCount;
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
+use protocol_blocks::repair::Restore;
+use protocol_blocks::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
+use protocol_blocks::work::JobKind;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::{Instrument, debug, info};
 
 use super::ObjectContext;
-use crate::env::Env;
 pub(super) use adopt::adopt;
 pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
 pub(super) use finish::{Durable, RemainingReplicas};

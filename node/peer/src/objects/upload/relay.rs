@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use protocol::transfer::{ForwardJob, ForwardPolicy, ForwardTimeouts};
-use protocol::wire::BlockOutcome;
-use protocol::{Cid, Fault, Instant, PeerId};
+use node_runtime::env::Env;
+use protocol_base::wire::BlockOutcome;
+use protocol_base::{Cid, Fault, Instant, PeerId};
+use protocol_blocks::transfer::{ForwardJob, ForwardPolicy, ForwardTimeouts};
 use tokio::sync::oneshot;
 use tracing::debug;
 
 use super::copy::{ReplicaWrite, StoredReplica};
-use crate::env::Env;
 
 /// Tracks which other peers hold each block of an upload.
 #[derive(Debug)]
@@ -180,8 +180,8 @@ pub(super) async fn forward<E: Env>(
 
 #[cfg(test)]
 mod tests {
-    use protocol::transfer::ForwardPolicy;
-    use protocol::{Cid, Codec, Instant, PeerId};
+    use protocol_base::{Cid, Codec, Instant, PeerId};
+    use protocol_blocks::transfer::ForwardPolicy;
     use tokio::sync::oneshot;
 
     use super::{RelayPlan, Route};

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use protocol::erasure::StorageClass;
-use protocol::repair::{InventoryRequest, RepairStatus};
-use protocol::{Fault, Kind};
+use node_runtime::env::Env;
+use protocol_base::erasure::StorageClass;
+use protocol_base::{Fault, Kind};
+use protocol_blocks::repair::{InventoryRequest, RepairStatus};
 use tokio::sync::oneshot;
 
 use super::handle::QueuedRequest;
 use super::{Heal, HealInbox, HealSettings, task};
-use crate::env::Env;
 use crate::objects::coded::codings;
 use crate::repair::RepairContext;
 

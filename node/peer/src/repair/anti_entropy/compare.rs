@@ -5,18 +5,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::limits::{INVENTORY_PARTITIONS_MAX, OWNERS_MAX};
-use protocol::placement::Partition;
-use protocol::repair::{
+use node_runtime::env::Env;
+use protocol_base::limits::{INVENTORY_PARTITIONS_MAX, OWNERS_MAX};
+use protocol_base::placement::Partition;
+use protocol_base::topology::Epoch;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::repair::{
     Comparison, Findings, InventoryRequest, InventoryResponse, Missing, RowComparison, RowStep,
     Side, Step, check,
 };
-use protocol::topology::Epoch;
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Fault, Kind, OwnerId, PeerId};
 
 use super::inventory::{InventorySnapshot, page};
-use crate::env::Env;
 use crate::repair::{RepairContext, gc};
 
 /// Request timeout. The peer may need to scan its store first. If that takes longer, the result is

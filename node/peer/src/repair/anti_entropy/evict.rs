@@ -1,24 +1,24 @@
 //! Deletes surplus replicas once the assigned peers confirm that they hold them.
 //!
-//! `protocol::repair::may_drop` decides, and the store checks each partition again against the
+//! `protocol_blocks::repair::may_drop` decides, and the store checks each partition again against the
 //! confirmed digest. Confirmations last for one round and one epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::metadata::query;
-use protocol::placement::Partition;
-use protocol::repair::{Bucket, Confirmations, DropEvidence, KeepReason, may_drop};
-use protocol::topology::Topology;
-use protocol::{Fault, Instant, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::peers::View;
+use node_services::store::{DeletedPartitions, DeletionGuard};
+use protocol_base::placement::Partition;
+use protocol_base::topology::Topology;
+use protocol_base::{Fault, Instant, PeerId};
+use protocol_blocks::repair::{Bucket, Confirmations, DropEvidence, KeepReason, may_drop};
+use protocol_metadata::metadata::query;
 use tracing::debug;
 
 use super::inventory::{Inventory, InventorySnapshot};
 use super::server::ResponseGate;
-use crate::env::Env;
-use crate::meta::Freshness;
-use crate::peers::View;
 use crate::repair::{RepairContext, recovered};
-use crate::store::{DeletedPartitions, DeletionGuard};
 
 #[derive(Clone, Debug)]
 pub(super) struct EvictionContext {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::repair::RepairStatus;
-use protocol::{Fault, Kind, PeerId};
+use protocol_base::{Fault, Kind, PeerId};
+use protocol_blocks::repair::RepairStatus;
 use tokio::sync::{mpsc, oneshot};
 
 use super::HealMetrics;
@@ -63,8 +63,8 @@ impl Heal {
         (Self { requests, status_requests, triggers, metrics }, inbox)
     }
 
-    /// Takes an encoded [`protocol::repair::InventoryRequest`] and returns an encoded
-    /// [`protocol::repair::InventoryResponse`].
+    /// Takes an encoded [`protocol_blocks::repair::InventoryRequest`] and returns an encoded
+    /// [`protocol_blocks::repair::InventoryResponse`].
     ///
     /// # Errors
     /// [`Kind::Busy`] if the queue is full, [`Kind::Invalid`] if the request is malformed, or the

@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use protocol::erasure::StorageClass;
-use protocol::limits::INVENTORY_ROWS_MAX;
-use protocol::placement::{Partition, Placement};
-use protocol::repair::{Page, ReplicaAssignment, RowKey, Scope, Summary, View};
-use protocol::{Fault, Instant, Kind, PeerId};
+use node_runtime::env::Env;
+use node_services::store::{InventoryPage, InventoryQuery, Store, SummaryCache};
+use protocol_base::erasure::StorageClass;
+use protocol_base::limits::INVENTORY_ROWS_MAX;
+use protocol_base::placement::{Partition, Placement};
+use protocol_base::{Fault, Instant, Kind, PeerId};
+use protocol_blocks::repair::{Page, ReplicaAssignment, RowKey, Scope, Summary, View};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
 use super::HealMetrics;
 use super::handle::stopping;
-use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::{InventoryPage, InventoryQuery, Store, SummaryCache};
 
 /// Maximum age of a summary used in responses. One comparison's requests arrive within this time.
 const AGE_MAX: Duration = Duration::from_secs(5);
@@ -46,7 +46,7 @@ pub(super) struct InventorySnapshot {
 }
 
 impl InventorySnapshot {
-    /// Borrows the snapshot for `protocol::repair`.
+    /// Borrows the snapshot for `protocol_blocks::repair`.
     pub(super) fn view(&self) -> View<'_> {
         View { own: self.own, desired: &self.assignment, summary: &self.summary }
     }

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use protocol::membership::Liveness;
-use protocol::repair::{Absence, Absences, Scope};
-use protocol::topology::Epoch;
-use protocol::{Instant, PeerId};
-
-use crate::peers::View;
+use node_services::peers::View;
+use protocol_base::membership::Liveness;
+use protocol_base::topology::Epoch;
+use protocol_base::{Instant, PeerId};
+use protocol_blocks::repair::{Absence, Absences, Scope};
 
 /// Tracks the liveness of the peers in the topology.
 #[derive(Debug)]
@@ -106,8 +105,8 @@ fn replaced(scope: &Scope) -> Vec<PeerId> {
 mod tests {
     use std::time::Duration;
 
-    use protocol::topology::Epoch;
-    use protocol::{Instant, PeerId};
+    use protocol_base::topology::Epoch;
+    use protocol_base::{Instant, PeerId};
 
     use super::{LivenessSnapshot, LivenessTracker, replaced};
 

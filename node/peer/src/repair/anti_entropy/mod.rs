@@ -2,7 +2,7 @@
 //!
 //! One `task` per storage class (`classes`) tracks `liveness` and runs a `round` after each relevant change and every
 //! ten minutes (see [`HealSettings`]). A round compares the local `inventory` with the other peers'
-//! (`compare`, `server`) and queues copy jobs, which any idle peer may run. `protocol::repair`
+//! (`compare`, `server`) and queues copy jobs, which any idle peer may run. `protocol_blocks::repair`
 //! decides what differs, and the order and rate of copying.
 //!
 //! The inventory summary is kept in memory, and only changed partitions are read again.

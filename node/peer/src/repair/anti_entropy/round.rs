@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _};
-use protocol::limits::{INVENTORY_PARTITIONS_MAX, REPAIR_ROWS_MAX, REPAIR_SURVEYED_MAX};
-use protocol::placement::Partition;
-use protocol::repair::{
+use node_runtime::env::Env;
+use node_services::store::DeletedPartitions;
+use protocol_base::limits::{INVENTORY_PARTITIONS_MAX, REPAIR_ROWS_MAX, REPAIR_SURVEYED_MAX};
+use protocol_base::placement::Partition;
+use protocol_base::{Fault, OwnerId, PeerId};
+use protocol_blocks::repair::{
     Findings, Repair, ReplicaAssignment, RoundTimeout, Scope, SurveyOrder, SurveyPosition,
     SurveyRemainder,
 };
-use protocol::{Fault, OwnerId, PeerId};
 use tracing::debug;
 
 use super::compare::PeerComparison;
@@ -21,9 +23,7 @@ use super::evict::{
     CorruptBefore, EvictionContext, EvictionOutcome, SurplusPartitions, incarnation,
 };
 use super::inventory::{InventorySnapshot, SummaryAge};
-use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::DeletedPartitions;
 
 /// Peers compared concurrently, so that a slow one does not delay the rest.
 const COMPARED_MAX: usize = 8;

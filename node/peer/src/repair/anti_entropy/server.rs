@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::repair::{
+use node_runtime::env::Env;
+use protocol_base::{Fault, Kind, PeerId};
+use protocol_blocks::repair::{
     self, InventoryRequest, InventoryResponse, ReplicaAssignment, ResponseAction, Scope, Summary,
 };
-use protocol::{Fault, Kind, PeerId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::handle::QueuedRequest;
 use super::inventory::{Inventory, InventorySnapshot, SummaryAge, page, placement_of};
-use crate::env::Env;
 use crate::repair::RepairContext;
 
 /// Requests served concurrently. Each reads the index or computes for a few milliseconds.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::limits::{REPAIR_AWAY, REPAIR_INTERVAL, REPAIR_SETTLE};
+use protocol_base::limits::{REPAIR_AWAY, REPAIR_INTERVAL, REPAIR_SETTLE};
 
 /// Delays and intervals for anti-entropy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,16 +5,16 @@
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use protocol::repair::{RepairStatus, Restore};
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use node_services::work::Work;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Fault, Kind, PeerId};
+use protocol_blocks::repair::{RepairStatus, Restore};
 use tracing::debug;
 
 use super::Heal;
-use crate::env::Env;
 use crate::objects::replica::unexpected_reply;
 use crate::repair::{RepairContext, Scrub};
-use crate::work::Work;
 
 /// Timeout for a peer's status. It is short because a client is waiting.
 const TIMEOUT: Duration = Duration::from_secs(2);

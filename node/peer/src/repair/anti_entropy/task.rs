@@ -9,15 +9,17 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
-use protocol::erasure::StorageClass;
-use protocol::limits::REPAIR_ROWS_MAX;
-use protocol::placement::Partition;
-use protocol::repair::{
+use node_runtime::env::Env;
+use node_services::work::FailedJobAction;
+use protocol_base::erasure::StorageClass;
+use protocol_base::limits::REPAIR_ROWS_MAX;
+use protocol_base::placement::Partition;
+use protocol_base::{Fault, Instant, Kind, OwnerId};
+use protocol_blocks::repair::{
     Meter, Plan, PlanUpdate, Repair, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd,
     Rounds, Scope, SurveyPosition, status_without,
 };
-use protocol::work::{JobKind, Subject};
-use protocol::{Fault, Instant, Kind, OwnerId};
+use protocol_blocks::work::{JobKind, Subject};
 use tracing::{debug, info};
 
 use super::evict::EvictionContext;
@@ -26,9 +28,7 @@ use super::liveness::LivenessTracker;
 use super::round::{RoundParams, RoundReport, round};
 use super::server::ResponseGate;
 use super::{HealInbox, HealMetrics, HealSettings, server};
-use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::work::FailedJobAction;
 
 /// How often peer liveness is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

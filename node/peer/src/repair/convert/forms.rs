@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::erasure::Coding;
-use protocol::limits::{CODED_BYTES_MIN, MIXED_UPLOADS_MAX};
-use protocol::metadata::{Actor, ClassOp, Op, Source, UploadForm, query};
-use protocol::{Cid, Fault, OwnerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::erasure::Coding;
+use protocol_base::limits::{CODED_BYTES_MIN, MIXED_UPLOADS_MAX};
+use protocol_base::{Cid, Fault, OwnerId};
+use protocol_metadata::metadata::{Actor, ClassOp, Op, Source, UploadForm, query};
 
 use super::COMMIT_TIMEOUT;
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::ObjectContext;
 
 /// The large leaves that a walk found in the local store, by upload.

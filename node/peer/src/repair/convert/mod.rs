@@ -11,18 +11,19 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::limits::REPAIRS_IN_FLIGHT_MAX;
-use protocol::metadata::{BucketName, ObjectKey, PendingVersion, Source, query};
-use protocol::{Fault, Instant, Kind};
+use protocol_base::limits::REPAIRS_IN_FLIGHT_MAX;
+use protocol_base::{Fault, Instant, Kind};
+use protocol_metadata::metadata::{BucketName, ObjectKey, PendingVersion, Source, query};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::{debug, warn};
 
 pub(super) use forms::LocalLeaves;
 pub(crate) use space::{ConversionSpace, conversion_shortage};
 
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+
 use super::RepairContext;
-use crate::env::Env;
-use crate::meta::Freshness;
 
 /// Pause between sweeps.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use node_runtime::rpc::Handler;
+use node_services::store::Store;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Fault, Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
-use crate::env::Env;
 use crate::objects::replica::unexpected_reply;
 use crate::repair::RepairContext;
-use crate::rpc::Handler;
-use crate::store::Store;
 
 /// Inventory format 1, kind 129.
 const REQUEST_BODY: &[u8] = &[1, 129];
@@ -217,7 +217,7 @@ fn check_fit<E: Env>(
 mod tests {
     #[test]
     fn the_request_does_not_collide_with_an_inventory_request() {
-        assert!(protocol::repair::InventoryRequest::decode(super::REQUEST_BODY).is_err());
+        assert!(protocol_blocks::repair::InventoryRequest::decode(super::REQUEST_BODY).is_err());
     }
 
     #[test]

@@ -8,20 +8,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use protocol::erasure::StorageClass;
-use protocol::fault_injection::Bug;
-use protocol::metadata::query::{self, ContentName, NamedContent};
-use protocol::metadata::{Actor, ClassOp, Op, PendingVersion, Source, SourceError, UploadForm};
-use protocol::repair::{ContentRoots, DagWalk, Restore};
-use protocol::wire::Class;
-use protocol::work::{JobKind, JobSpec};
-use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::erasure::StorageClass;
+use protocol_base::fault_injection::Bug;
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::repair::{ContentRoots, DagWalk, Restore};
+use protocol_blocks::work::{JobKind, JobSpec};
+use protocol_metadata::metadata::query::{self, ContentName, NamedContent};
+use protocol_metadata::metadata::{
+    Actor, ClassOp, Op, PendingVersion, Source, SourceError, UploadForm,
+};
 use tokio::sync::Semaphore;
 
 use super::COMMIT_TIMEOUT;
 use super::space::{Demand, Reservation};
-use crate::env::Env;
-use crate::meta::Freshness;
 use crate::objects::coded::{claim_on_holders, require_holders};
 use crate::objects::end_upload;
 use crate::objects::replica::has_each;
@@ -164,7 +166,7 @@ async fn store_all<E: Env>(
 /// Returns the size of the replica or fragment `key` of a block.
 fn stored_bytes(key: Cid, block_bytes: u64) -> u64 {
     let needed = key.class().coding().map_or(1, |coding| coding.needed() as u64);
-    block_bytes.min(protocol::limits::BLOCK_BYTES_MAX.into()) / needed
+    block_bytes.min(protocol_base::limits::BLOCK_BYTES_MAX.into()) / needed
 }
 
 async fn conversion_of<E: Env>(

@@ -8,14 +8,14 @@ mod pass;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use protocol::metadata::{Actor, MemberState, Op, query};
+use node_runtime::env::{Env, Net};
+use node_services::meta::Freshness;
+use protocol_metadata::metadata::{Actor, MemberState, Op, query};
 use tracing::{debug, info};
 
 use self::pass::pass;
 use super::RepairContext;
 use crate::cluster::has_quorum_without;
-use crate::env::{Env, Net};
-use crate::meta::Freshness;
 
 /// How often a peer checks whether it should drain.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

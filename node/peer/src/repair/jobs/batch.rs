@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::repair::Restore;
-use protocol::wire::{BlockOutcome, Class, OwnedBlock, Reply, Request};
-use protocol::{Cid, Fault, PeerId};
+use node_runtime::env::Env;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::wire::{BlockOutcome, Class, OwnedBlock, Reply, Request};
+use protocol_base::{Cid, Fault, PeerId};
+use protocol_blocks::repair::Restore;
 use tracing::debug;
 
 use super::RestoreOutcome;
-use crate::env::Env;
 use crate::objects::replica::{has_each, unexpected_reply};
 use crate::repair::{RepairContext, gc};
 

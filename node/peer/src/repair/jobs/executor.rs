@@ -8,22 +8,22 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, FuturesUnordered};
-use protocol::erasure::Coding;
-use protocol::repair::{Budget, BudgetSettings, Restore};
-use protocol::transfer::ForwardJob;
-use protocol::wire::Class;
-use protocol::work::{Collect, JobSpec, LeaseId, Outcome, Priority, Subject};
-use protocol::{Fault, Instant, Kind};
+use node_runtime::env::Env;
+use node_services::work::Task;
+use protocol_base::erasure::Coding;
+use protocol_base::wire::Class;
+use protocol_base::{Fault, Instant, Kind};
+use protocol_blocks::repair::{Budget, BudgetSettings, Restore};
+use protocol_blocks::transfer::ForwardJob;
+use protocol_blocks::work::{Collect, JobSpec, LeaseId, Outcome, Priority, Subject};
 use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::batch::restore_batch;
 use super::restore::restore;
 use super::{BACKGROUND_SLOTS, IDLE_BACKGROUND_SLOTS};
-use crate::env::Env;
 use crate::objects::{ReplicaWrite, Root, block};
 use crate::repair::{HealMetrics, RepairContext, gc};
-use crate::work::Task;
 
 /// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
 /// disk would hold the job forever, because the lease is renewed while this peer runs.

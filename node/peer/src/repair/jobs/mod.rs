@@ -2,7 +2,7 @@
 //!
 //! `executor` runs local and stolen jobs, `restore` writes one replica or fragment, `source` reads
 //! the block for it, and `batch` copies several small ones.
-//! Scheduling decisions are in `protocol::work`.
+//! Scheduling decisions are in `protocol_blocks::work`.
 
 mod batch;
 mod executor;
@@ -13,16 +13,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::PeerId;
-use protocol::metadata::{FeatureLevel, query};
-use protocol::repair::{BudgetSettings, Restore};
-use protocol::work::{Affinity, Collect, JobKind, JobSpec, Policy, Subject};
+use node_runtime::env::{DiskError, Env};
+use node_services::meta::Freshness;
+use node_services::work::{Inbox, SuitabilityFn, run};
+use protocol_base::PeerId;
+use protocol_blocks::repair::{BudgetSettings, Restore};
+use protocol_blocks::work::{Affinity, Collect, JobKind, JobSpec, Policy, Subject};
+use protocol_metadata::metadata::{FeatureLevel, query};
 use tracing::error;
 
 use super::RepairContext;
-use crate::env::{DiskError, Env};
-use crate::meta::Freshness;
-use crate::work::{Inbox, SuitabilityFn, run};
 
 pub(crate) use executor::run_executor;
 pub(super) use restore::{RestoreOutcome, restore};
@@ -92,7 +92,7 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
     }
 }
 
-fn affinity(peers: &crate::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
+fn affinity(peers: &node_services::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
     match (spec.kind, spec.subject) {
         (JobKind::Repair | JobKind::Rebalance | JobKind::Scrub, _) => {
             Restore::of(spec).map_or(Affinity::Not, |(_, restore)| restore.suits(peer))

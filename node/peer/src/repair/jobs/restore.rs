@@ -1,15 +1,15 @@
 //! Restores one missing replica, fragment or reference on a target peer. The target verifies the
 //! bytes before it stores them.
 
-use protocol::erasure::Coding;
-use protocol::repair::Restore;
-use protocol::transfer::Candidate;
-use protocol::wire::{BlockOutcome, Class};
-use protocol::{Cid, Fault, Kind, OwnerId, PeerId};
+use node_runtime::env::Env;
+use protocol_base::erasure::Coding;
+use protocol_base::wire::{BlockOutcome, Class};
+use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::repair::Restore;
+use protocol_blocks::transfer::Candidate;
 use tracing::debug;
 
 use super::source::block_for;
-use crate::env::Env;
 use crate::objects::{ClaimOutcome, ReplicaWrite, replica};
 use crate::repair::{RepairContext, gc};
 

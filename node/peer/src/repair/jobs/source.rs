@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol::wire::{Class, Reply, Request};
-use protocol::{Cid, Fault, Kind, PeerId};
+use node_runtime::env::Env;
+use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
+use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::{Cid, Fault, Kind, PeerId};
 use tracing::debug;
 
-use crate::env::Env;
 use crate::objects::coded::{self, Reader};
 use crate::objects::replica::unexpected_reply;
 use crate::repair::RepairContext;

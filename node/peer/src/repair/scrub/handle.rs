@@ -1,7 +1,7 @@
 //! The handle to the scrub task.
 
-use protocol::repair::ScrubProgress;
-use protocol::{Fault, Kind};
+use protocol_base::{Fault, Kind};
+use protocol_blocks::repair::ScrubProgress;
 use tokio::sync::{mpsc, oneshot};
 
 use super::ScrubMetrics;

@@ -1,6 +1,6 @@
 //! Scrub: periodically verifies every stored block to find corruption before a read does.
 //!
-//! `task` hashes blocks in the order and at the rate set by `protocol::repair::Scrub`, slowing down
+//! `task` hashes blocks in the order and at the rate set by `protocol_blocks::repair::Scrub`, slowing down
 //! under client load. `rewrite` replaces replicas found corrupt by a scrub, a read or compaction
 //! with verified bytes from another peer. It acts at once, because this peer already knows what is
 //! missing, and falls back to anti-entropy on failure. Scrub never deletes a block.

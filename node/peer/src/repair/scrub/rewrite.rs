@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use protocol::limits::WORK_JOBS_MAX;
-use protocol::repair::Restore;
-use protocol::work::JobKind;
-use protocol::{Cid, Fault, OwnerId, PeerId};
+use node_runtime::env::Env;
+use protocol_base::limits::WORK_JOBS_MAX;
+use protocol_base::{Cid, Fault, OwnerId, PeerId};
+use protocol_blocks::repair::Restore;
+use protocol_blocks::work::JobKind;
 use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::ScrubMetrics;
-use crate::env::Env;
 use crate::repair::{Heal, RepairContext, lost};
 
 /// Queued rewrites: a quarter of the queue, so that a failing disk leaves room for other work.

@@ -4,15 +4,17 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use protocol::repair::{Budget, BudgetSettings, Scrub as Machine, ScrubProgress, ScrubSettings};
-use protocol::{Fault, Instant};
+use node_runtime::env::Env;
+use node_services::store::{IndexedBlock, StoreError};
+use protocol_base::{Fault, Instant};
+use protocol_blocks::repair::{
+    Budget, BudgetSettings, Scrub as Machine, ScrubProgress, ScrubSettings,
+};
 use tracing::{debug, info};
 
 use super::handle::{ScrubInbox, ScrubRequest};
 use super::metrics::ScrubMetrics;
-use crate::env::Env;
 use crate::repair::RepairContext;
-use crate::store::{IndexedBlock, StoreError};
 
 /// How often client load is sampled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

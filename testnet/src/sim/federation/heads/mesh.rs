@@ -5,8 +5,8 @@
 //!
 //! Source: gossipsub v1.1, as implemented by libp2p-gossipsub.
 
-use node_peer::net::GossipParams;
-use protocol::Prng;
+use node_drivers::net::GossipParams;
+use protocol_base::Prng;
 
 use super::network::{Network, Peer, millis};
 
@@ -223,8 +223,8 @@ impl Mesh {
 
 #[cfg(test)]
 mod tests {
-    use node_peer::net::gossip_params;
-    use protocol::Prng;
+    use node_drivers::net::gossip_params;
+    use protocol_base::Prng;
 
     use super::Mesh;
     use crate::sim::federation::heads::network::Network;

@@ -9,10 +9,10 @@
     reason = "peer, head and slot counts are small"
 )]
 
-use node_peer::net::GossipParams;
-use protocol::Prng;
-use protocol::catalog::refresh_period;
-use protocol::limits::{CATALOG_ASK_PAUSE, HEAD_BUDGET_BYTES};
+use node_drivers::net::GossipParams;
+use protocol_base::Prng;
+use protocol_base::limits::{CATALOG_ASK_PAUSE, HEAD_BUDGET_BYTES};
+use protocol_federation::catalog::refresh_period;
 
 use super::mesh::Mesh;
 use super::network::{MEMBERS, Network, Peer, draw, millis};

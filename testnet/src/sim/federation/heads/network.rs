@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use protocol::Prng;
+use protocol_base::Prng;
 
 /// A peer's index. The peers of a cluster have consecutive indexes.
 pub(super) type Peer = u32;
@@ -154,7 +154,7 @@ pub(super) fn draw(peers: u32, prng: &mut Prng) -> Peer {
 
 #[cfg(test)]
 mod tests {
-    use protocol::Prng;
+    use protocol_base::Prng;
 
     use super::{MEMBERS, Network};
 

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use protocol::catalog::{
+use protocol_base::format::Blob;
+use protocol_base::limits::HEADS_PER_RESPONSE_MAX;
+use protocol_base::{Instant, PeerId, Prng, WallTime};
+use protocol_federation::catalog::{
     CatalogRegistry, CatalogVersion, ClusterKey, Head, Heads, OverlayRequest, OverlayResponse,
     RegistryLimits,
 };
-use protocol::format::Blob;
-use protocol::limits::HEADS_PER_RESPONSE_MAX;
-use protocol::metadata::DisplayName;
-use protocol::{Instant, PeerId, Prng, WallTime};
+use protocol_metadata::metadata::DisplayName;
 
 use super::network::MEMBERS;
 

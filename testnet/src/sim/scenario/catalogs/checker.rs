@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::meta::Freshness;
-use protocol::ClusterId;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::{Source, query};
+use node_services::meta::Freshness;
+use protocol_base::ClusterId;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::{Source, query};
 
 use super::super::cluster::{Cluster, Host};
 use crate::sim::World;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::stream;
 use node_peer::objects::{Change, Description};
 use node_peer::{Node, UploadOptions};
-use protocol::Prng;
-use protocol::metadata::{ObjectName, Op, Precondition};
+use protocol_base::Prng;
+use protocol_metadata::metadata::{ObjectName, Op, Precondition};
 
 use super::super::cluster::{Cluster, Host};
 use super::super::requests::{actor, new_request, object_name};

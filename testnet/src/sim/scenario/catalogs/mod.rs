@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use node_peer::peers::Placements;
-use protocol::Prng;
-use protocol::fault_injection::{Bug, inject};
-use protocol::topology::{ReplicaCount, Zone};
+use node_services::peers::Placements;
+use protocol_base::Prng;
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::topology::{ReplicaCount, Zone};
 
 use super::cluster::Cluster;
 use super::operator;

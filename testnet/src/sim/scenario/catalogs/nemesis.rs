@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::{PeerId, Prng};
+use protocol_base::{PeerId, Prng};
 
 use super::super::cluster::{Cluster, Host};
 use super::super::plan::random_link_profile;

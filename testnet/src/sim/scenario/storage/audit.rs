@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node_peer::meta::Freshness;
-use protocol::metadata::s3::{Attributes, Condition, S3Op};
-use protocol::metadata::{Actor, BucketSetting, Op, SettingOp, UserName};
-use protocol::{Cid, Fault, Kind, OwnerId};
+use node_services::meta::Freshness;
+use protocol_base::{Cid, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::s3::{Attributes, Condition, S3Op};
+use protocol_metadata::metadata::{Actor, BucketSetting, Op, SettingOp, UserName};
 
 use super::client::Client;
 use super::incidents::Site;

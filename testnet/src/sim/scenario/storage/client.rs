@@ -9,13 +9,13 @@ use futures::{Stream, stream};
 use node_peer::Node;
 use node_peer::objects::ObjectContext;
 use node_peer::objects::s3::{self, Staged};
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::s3::{BucketChange, S3Op, Version};
-use protocol::metadata::{
+use protocol_base::{Fault, Kind, Prng};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::s3::{BucketChange, S3Op, Version};
+use protocol_metadata::metadata::{
     Access, AccessOp, Actor, BucketName, Grant, Label, ObjectKey, ObjectName, Op, Outcome, Role,
     UserName,
 };
-use protocol::{Fault, Kind, Prng};
 
 use super::ledger::Ledger;
 use super::policy::{OFFICE, Sender};

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_peer::meta::Freshness;
-use protocol::metadata::{Op, Source, query};
-use protocol::topology::Zone;
-use protocol::{Fault, Kind};
+use node_services::meta::Freshness;
+use protocol_base::topology::Zone;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::{Op, Source, query};
 
 use super::incidents::Site;
 use crate::sim::CrashKind;

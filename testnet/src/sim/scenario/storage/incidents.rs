@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use protocol::{Prng, WallTime};
+use protocol_base::{Prng, WallTime};
 
 use super::client::pick_weighted;
 use super::ledger::Ledger;

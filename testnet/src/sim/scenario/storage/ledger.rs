@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_peer::meta::{Observed, Observer};
-use protocol::metadata::{ClusterClock, Draft, StampedCommand, feed, query, session_of};
-use protocol::raft::{Content, Record, decode};
-use protocol::{Cid, OwnerId, WallTime};
+use node_services::meta::{Observed, Observer};
+use protocol_base::{Cid, OwnerId, WallTime};
+use protocol_metadata::metadata::{ClusterClock, Draft, StampedCommand, feed, query, session_of};
+use protocol_metadata::raft::{Content, Record, decode};
 
 use super::checks::{self, Change};
 use super::erasure::RECOVERED_ACROSS;

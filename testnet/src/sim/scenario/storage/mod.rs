@@ -22,9 +22,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_peer::peers::Placements;
-use protocol::fault_injection::{Bug, inject};
-use protocol::{Prng, WallTime};
+use node_services::peers::Placements;
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::{Prng, WallTime};
 
 use super::cluster::Cluster;
 use super::plan::Plan;

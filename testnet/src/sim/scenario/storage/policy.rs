@@ -5,8 +5,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use protocol::metadata::policy::{Acl, Ownership, RequestContext};
-use protocol::metadata::{Access, Actor, BucketName, ObjectName, UserName};
+use protocol_metadata::metadata::policy::{Acl, Ownership, RequestContext};
+use protocol_metadata::metadata::{Access, Actor, BucketName, ObjectName, UserName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use node_peer::env::{Disk as _, Env as _, Map};
-use node_peer::meta::recovery::{self, Survivor};
-use protocol::backup::BackupDecoder;
-use protocol::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
-use protocol::raft::{Progress, decode};
-use protocol::{Fault, Kind};
+use node_runtime::env::{Disk as _, Env as _, Map};
+use node_services::meta::recovery::{self, Survivor};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
+use protocol_metadata::raft::{Progress, decode};
 
 use super::incidents::Site;
 use super::ledger::State;

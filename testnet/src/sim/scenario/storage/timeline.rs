@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use protocol::WallTime;
-use protocol::metadata::ClusterClock;
+use protocol_base::WallTime;
+use protocol_metadata::metadata::ClusterClock;
 
 use super::view::View;
 

@@ -6,20 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use protocol::erasure::{Coding, StorageClass};
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::accounts::{self, GroupName};
-use protocol::metadata::notification::{self, WebhookName};
-use protocol::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
-use protocol::metadata::s3::{
+use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Cid, OwnerId, WallTime};
+use protocol_metadata::metadata::accounts::{self, GroupName};
+use protocol_metadata::metadata::notification::{self, WebhookName};
+use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::s3::{
     self, BucketConfig, LifecycleRule, NewObject, PageQuery, Part, Version, Versioning, Website,
 };
-use protocol::metadata::share::{self, Share};
-use protocol::metadata::{
+use protocol_metadata::metadata::share::{self, Share};
+use protocol_metadata::metadata::{
     Access, Bucket, BucketName, ObjectName, Pin, Principal, Role, Source, SourceError, UploadForm,
     UserName, UserQuota, query, trash,
 };
-use protocol::{Cid, OwnerId, WallTime};
 
 use super::policy::{Rule, rules_of};
 use super::timeline::Timeline;

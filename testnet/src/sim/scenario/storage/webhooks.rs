@@ -5,13 +5,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use node_peer::env::WebhookClient;
-use protocol::Prng;
-use protocol::metadata::notification::{
+use node_runtime::env::WebhookClient;
+use protocol_base::Prng;
+use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_DEFAULT, NotificationOp, Rule, SignedRequest, Webhook, WebhookName,
     WebhookSecret,
 };
-use protocol::metadata::{Actor, Op};
+use protocol_metadata::metadata::{Actor, Op};
 use serde_json::Value;
 
 use super::client::bucket;

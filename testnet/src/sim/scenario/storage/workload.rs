@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol::Prng;
-use protocol::topology::{ReplicaCount, Zone};
+use protocol_base::Prng;
+use protocol_base::topology::{ReplicaCount, Zone};
 
 use super::incidents::{ERASURE_INCIDENTS, INCIDENTS, Incident};
 use super::operations::{ERASURE_OPERATIONS, OPERATIONS, Operation, settings};

@@ -7,7 +7,7 @@ mod oracle;
 mod run;
 mod world;
 
-use protocol::fault_injection::{Bug, inject};
+use protocol_base::fault_injection::{Bug, inject};
 
 use self::oracle::Violation;
 use self::world::World;

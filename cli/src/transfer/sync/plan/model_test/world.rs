@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{Cid, Codec, Prng};
+use protocol_base::{Cid, Codec, Prng};
 
 use crate::transfer::sync::backlog::Backlog;
 use crate::transfer::sync::plan::Doubt;

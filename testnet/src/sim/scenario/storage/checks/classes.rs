@@ -1,7 +1,7 @@
 //! A conversion changes nothing that a user can see.
 
-use protocol::erasure::StorageClass;
-use protocol::metadata::{ClassOp, ObjectName, Op, UploadForm};
+use protocol_base::erasure::StorageClass;
+use protocol_metadata::metadata::{ClassOp, ObjectName, Op, UploadForm};
 
 use super::Change;
 

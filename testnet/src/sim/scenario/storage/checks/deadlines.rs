@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use protocol::limits::S3_UPLOAD_IDLE_MS;
-use protocol::metadata::s3::{Expiration, LifecycleRule, Origin, S3Op, Version};
-use protocol::metadata::{ObjectName, Op};
+use protocol_base::limits::S3_UPLOAD_IDLE_MS;
+use protocol_metadata::metadata::s3::{Expiration, LifecycleRule, Origin, S3Op, Version};
+use protocol_metadata::metadata::{ObjectName, Op};
 
 use super::Change;
 

@@ -1,7 +1,7 @@
 //! The change feed reports every key whose current version changes.
 
-use protocol::metadata::ObjectName;
-use protocol::metadata::feed::Record;
+use protocol_metadata::metadata::ObjectName;
+use protocol_metadata::metadata::feed::Record;
 
 use super::Change;
 use crate::sim::scenario::storage::view::View;

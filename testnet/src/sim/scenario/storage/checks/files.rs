@@ -1,8 +1,8 @@
 //! A save removes only redundant versions, and a link stays with its file or ends.
 
-use protocol::metadata::s3::Version;
-use protocol::metadata::share::{Scope, Share, ShareOp};
-use protocol::metadata::{ObjectName, Op};
+use protocol_metadata::metadata::s3::Version;
+use protocol_metadata::metadata::share::{Scope, Share, ShareOp};
+use protocol_metadata::metadata::{ObjectName, Op};
 
 use super::Change;
 use crate::sim::scenario::storage::policy::{Sender, Verb};

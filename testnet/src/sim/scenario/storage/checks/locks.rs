@@ -1,7 +1,7 @@
 //! A version under a legal hold or a retention period keeps its name, content and metadata.
 
-use protocol::metadata::s3::{Attributes, RetentionMode, S3Op, Version, VersionChange};
-use protocol::metadata::{Access, ObjectName, ObjectVersion, Op};
+use protocol_metadata::metadata::s3::{Attributes, RetentionMode, S3Op, Version, VersionChange};
+use protocol_metadata::metadata::{Access, ObjectName, ObjectVersion, Op};
 
 use super::Change;
 

@@ -15,9 +15,9 @@ pub(super) mod trash;
 
 use std::time::Duration;
 
-use protocol::metadata::policy::RequestContext;
-use protocol::metadata::s3::{S3Op, Version};
-use protocol::metadata::{Command, ObjectName, Op};
+use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::s3::{S3Op, Version};
+use protocol_metadata::metadata::{Command, ObjectName, Op};
 
 use super::view::{Times, VersionTimes, View};
 use crate::sim::properties::Property;

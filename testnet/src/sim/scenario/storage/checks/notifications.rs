@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use protocol::Cid;
-use protocol::metadata::s3::S3Op;
-use protocol::metadata::{ObjectName, Op, Tags};
+use protocol_base::Cid;
+use protocol_metadata::metadata::s3::S3Op;
+use protocol_metadata::metadata::{ObjectName, Op, Tags};
 
 use super::Change;
 use crate::sim::scenario::storage::policy::Sender;

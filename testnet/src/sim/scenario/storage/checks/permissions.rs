@@ -1,10 +1,12 @@
 //! A user changes only what their permissions allow. The rules look at what changed, not at the
 //! command, so they also cover commands that do not exist yet.
 
-use protocol::OwnerId;
-use protocol::metadata::s3::{S3Op, Versioning};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{Access, BucketName, BucketSetting, ObjectName, Op, SettingOp, UserName};
+use protocol_base::OwnerId;
+use protocol_metadata::metadata::s3::{S3Op, Versioning};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{
+    Access, BucketName, BucketSetting, ObjectName, Op, SettingOp, UserName,
+};
 
 use super::Change;
 use crate::sim::scenario::storage::policy::{Sender, Verb};

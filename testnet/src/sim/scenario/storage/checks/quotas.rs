@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use protocol::metadata::{BucketName, UserName};
+use protocol_metadata::metadata::{BucketName, UserName};
 
 use super::Change;
 use crate::sim::scenario::storage::view::View;

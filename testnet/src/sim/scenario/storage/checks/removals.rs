@@ -1,8 +1,8 @@
 //! Nothing disappears unless a user asked for it or a deadline passed.
 
-use protocol::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{BucketName, ObjectKey, ObjectName, Op};
+use protocol_metadata::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Op};
 
 use super::{Change, files};
 use crate::sim::scenario::storage::view::upload_of;

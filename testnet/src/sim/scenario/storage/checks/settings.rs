@@ -1,8 +1,8 @@
 //! Public access blocks hold, settings change only on request, and a sealed key stays with its
 //! content.
 
-use protocol::metadata::policy::{Acl, Ownership};
-use protocol::metadata::{Op, Precondition, SettingOp};
+use protocol_metadata::metadata::policy::{Acl, Ownership};
+use protocol_metadata::metadata::{Op, Precondition, SettingOp};
 
 use super::Change;
 use crate::sim::scenario::storage::policy::Rule;

@@ -1,8 +1,8 @@
 //! A share link begins and ends only for a cause, and a drop box only adds files within its limit.
 
-use protocol::metadata::policy::PublicAccessBlock;
-use protocol::metadata::share::{Scope, Share, ShareOp, Volume};
-use protocol::metadata::{ObjectName, Op};
+use protocol_metadata::metadata::policy::PublicAccessBlock;
+use protocol_metadata::metadata::share::{Scope, Share, ShareOp, Volume};
+use protocol_metadata::metadata::{ObjectName, Op};
 
 use super::{Change, files};
 use crate::sim::scenario::storage::policy::Sender;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol::metadata::trash::TrashOp;
-use protocol::metadata::{BucketSetting, Op, SettingOp};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
 
 use super::Change;
 

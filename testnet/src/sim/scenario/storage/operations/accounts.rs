@@ -1,8 +1,10 @@
 //! Requests that change groups, passwords and browser sessions.
 
-use protocol::Fault;
-use protocol::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash};
-use protocol::metadata::{Access, Actor, Label, Op, Outcome, UserName};
+use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::{
+    GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
+};
+use protocol_metadata::metadata::{Access, Actor, Label, Op, Outcome, UserName};
 
 use crate::sim::properties::Property;
 use crate::sim::scenario::storage::client::Client;

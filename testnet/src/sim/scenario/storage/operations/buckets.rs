@@ -1,11 +1,11 @@
 //! Requests that configure buckets, quotas and permissions.
 
-use protocol::Fault;
-use protocol::metadata::s3::{
+use protocol_base::Fault;
+use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Expiration, LifecycleRule, Period, RetentionMode, RuleFilter,
     S3Op,
 };
-use protocol::metadata::{Access, AccessOp, Actor, BucketName, Grant, Label, Op, QuotaOp};
+use protocol_metadata::metadata::{Access, AccessOp, Actor, BucketName, Grant, Label, Op, QuotaOp};
 
 use crate::sim::properties::Property;
 use crate::sim::scenario::storage::client::{Client, SPARE_BUCKET, bucket};

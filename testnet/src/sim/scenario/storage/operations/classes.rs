@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use protocol::metadata::s3::Version;
-use protocol::metadata::{Access, ClassOp, ObjectName, Op};
-use protocol::{Codec, Fault, Kind};
+use protocol_base::{Codec, Fault, Kind};
+use protocol_metadata::metadata::s3::Version;
+use protocol_metadata::metadata::{Access, ClassOp, ObjectName, Op};
 
 use super::reads::read_back;
 use super::writes::append_to;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::Fault;
-use protocol::metadata::share::ShareOp;
-use protocol::metadata::{
+use protocol_base::Fault;
+use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::{
     Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition, Tags,
 };
 

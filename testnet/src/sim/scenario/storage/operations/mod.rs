@@ -14,7 +14,7 @@ mod versions;
 mod writes;
 
 use futures::future::BoxFuture;
-use protocol::Fault;
+use protocol_base::Fault;
 
 use super::client::Client;
 

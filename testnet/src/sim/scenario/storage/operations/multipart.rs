@@ -1,9 +1,9 @@
 //! S3 multipart uploads. Parts are smaller than the S3 API allows, which keeps runs cheap.
 
 use node_peer::objects::s3;
-use protocol::metadata::s3::{Assembly, Origin, Part, S3Op, S3Outcome};
-use protocol::metadata::{Access, ObjectName, Op, Outcome};
-use protocol::{Fault, Kind, WallTime};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::s3::{Assembly, Origin, Part, S3Op, S3Outcome};
+use protocol_metadata::metadata::{Access, ObjectName, Op, Outcome};
 
 use super::writes::{commit_put, new_object, put_of};
 use crate::sim::properties::Property;

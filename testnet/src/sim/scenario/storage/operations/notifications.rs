@@ -1,8 +1,8 @@
 //! Requests that change webhooks and notification rules.
 
-use protocol::Fault;
-use protocol::metadata::notification::{NotificationOp, Rule, WebhookChange};
-use protocol::metadata::{Access, Actor, Op, UserName};
+use protocol_base::Fault;
+use protocol_metadata::metadata::notification::{NotificationOp, Rule, WebhookChange};
+use protocol_metadata::metadata::{Access, Actor, Op, UserName};
 
 use crate::sim::scenario::storage::client::Client;
 use crate::sim::scenario::storage::webhooks::{self, ALL_EVENTS, CREATIONS, NAMES};

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use node_peer::Root;
-use node_peer::meta::Freshness;
 use node_peer::objects::s3;
-use protocol::dag::ByteRange;
-use protocol::metadata::policy::{Action, Operation, Rights};
-use protocol::metadata::s3::{Attributes, query};
-use protocol::metadata::{Actor, Principal, Source};
-use protocol::{Cid, Fault};
+use node_services::meta::Freshness;
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Fault};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::s3::{Attributes, query};
+use protocol_metadata::metadata::{Actor, Principal, Source};
 
 use crate::sim::properties::Property;
 use crate::sim::scenario::storage::Workload;

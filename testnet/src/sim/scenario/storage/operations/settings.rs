@@ -1,14 +1,14 @@
 //! Requests that set policies and related settings, and writes that test them.
 
-use node_peer::env::Env as _;
 use node_peer::objects::s3;
-use protocol::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
-use protocol::metadata::s3::{NewObject, Origin, S3Op, Website};
-use protocol::metadata::{
+use node_runtime::env::Env as _;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
+use protocol_metadata::metadata::s3::{NewObject, Origin, S3Op, Website};
+use protocol_metadata::metadata::{
     Access, Actor, BucketName, BucketSetting, ObjectName, Op, Refusal, SettingOp, SettingRefusal,
     UserName,
 };
-use protocol::{Fault, Kind};
 
 use super::writes::put_of;
 use crate::sim::properties::Property;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use node_peer::env::Env as _;
-use node_peer::meta::Freshness;
-use protocol::Fault;
-use protocol::metadata::policy::PublicAccessBlock;
-use protocol::metadata::s3::UserMetadata;
-use protocol::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume, query};
-use protocol::metadata::{
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
+use protocol_base::Fault;
+use protocol_metadata::metadata::policy::PublicAccessBlock;
+use protocol_metadata::metadata::s3::UserMetadata;
+use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume, query};
+use protocol_metadata::metadata::{
     Access, Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Source,
 };
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use node_peer::meta::Freshness;
-use protocol::limits::LIST_ROWS_MAX;
-use protocol::metadata::s3::Versioning;
-use protocol::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};
-use protocol::metadata::{
+use node_services::meta::Freshness;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::s3::Versioning;
+use protocol_metadata::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};
+use protocol_metadata::metadata::{
     Access, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp, Source,
     Tag, query,
 };
-use protocol::{Fault, WallTime};
 
 use crate::sim::properties::Property;
 use crate::sim::scenario::storage::client::{Client, bucket};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use node_peer::env::Env as _;
-use protocol::Fault;
-use protocol::metadata::s3::{
+use node_runtime::env::Env as _;
+use protocol_base::Fault;
+use protocol_metadata::metadata::s3::{
     Condition, Retention, RetentionMode, S3Op, UserMetadata, Version, VersionChange,
 };
-use protocol::metadata::{Access, ContentType, ObjectName, Op, Precondition, Tags};
+use protocol_metadata::metadata::{Access, ContentType, ObjectName, Op, Precondition, Tags};
 
 use crate::sim::scenario::storage::client::Client;
 

@@ -9,9 +9,9 @@ use node_peer::objects::{
     Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object,
     refer_with_base,
 };
-use protocol::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
-use protocol::metadata::{Access, Actor, Content, ObjectName, Op, Precondition, Tags};
-use protocol::{Cid, Fault, OwnerId};
+use protocol_base::{Cid, Fault, OwnerId};
+use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
+use protocol_metadata::metadata::{Access, Actor, Content, ObjectName, Op, Precondition, Tags};
 
 use super::versions::retention;
 use crate::sim::properties::Property;

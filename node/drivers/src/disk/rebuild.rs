@@ -1,0 +1,129 @@
+//! Replaces a corrupt block index with a new one that holds the salvaged small blocks.
+//!
+//! The store then re-indexes the segments, and repair restores the references. The corrupt database
+//! is renamed first and stays under that name until the salvage is durable, so an interrupted
+//! rebuild continues at the next start.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use node_runtime::env::Database;
+use rocksdb::{Error, ErrorKind};
+
+use super::options::Resources;
+use super::recovery::{self, OpenError, Recovered};
+use super::salvage;
+
+/// A file in the index directory that requests a rebuild. It contains the error.
+const MARKER: &str = "corrupt";
+
+/// The corrupt database during the salvage.
+const SALVAGING: &str = "index.salvaging";
+
+/// The corrupt database afterwards, if some small blocks may remain in it.
+const RETAINED: &str = "index.corrupt";
+
+/// Returns when the block index in a data directory was found corrupt, if it awaits a rebuild.
+#[must_use]
+pub fn index_marked_corrupt(data_dir: &Path) -> Option<SystemTime> {
+    fs::metadata(data_dir.join("index").join(MARKER)).ok()?.modified().ok()
+}
+
+/// Requests a rebuild at the next start. It needs no sync: the corruption would be found again.
+pub(super) fn mark_corrupt(dir: &Path, error: &str) -> io::Result<()> {
+    fs::write(dir.join(MARKER), error)
+}
+
+/// Returns whether an error is caused by the environment and says nothing about the files. RocksDB
+/// reports some of these as corruption, and its binding exposes only the text.
+pub(super) fn is_transient(error: &Error) -> bool {
+    let causes = [
+        "Too many open files",
+        "No space left on device",
+        "Disk quota exceeded",
+        "Cannot allocate memory",
+        "Permission denied",
+        "Read-only file system",
+    ];
+    causes.iter().any(|cause| error.as_ref().contains(cause))
+}
+
+/// Returns whether an error proves that a database's files are corrupt or incomplete.
+pub(super) fn is_corruption(error: &Error) -> bool {
+    let text: &str = error.as_ref();
+    let lacks_file = text.contains("No such file or directory")
+        && (text.contains("MANIFEST-") || text.contains(".sst"));
+    (error.kind() == ErrorKind::Corruption || lacks_file)
+        && !is_transient(error)
+        && !text.contains("Input/output error")
+}
+
+/// Opens the block index in `dir`, and rebuilds it if it is corrupt.
+pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
+    let open = || recovery::open(Database::Blocks, dir, resources);
+    let old = dir.with_file_name(SALVAGING);
+    let opened = match known_corruption(dir)? {
+        Some(reason) => Err(reason),
+        None => match open() {
+            Err(OpenError::RocksDb(error)) if is_corruption(&error) => Err(error.into_string()),
+            opened => Ok(opened?),
+        },
+    };
+    let recovered = match opened {
+        Ok(recovered) => recovered,
+        Err(reason) => {
+            tracing::warn!(reason, "the block index is corrupt; rebuilding it");
+            if old.try_exists()? {
+                // The replacement from an unfinished rebuild is corrupt too.
+                fs::remove_dir_all(dir)?;
+            } else {
+                fs::rename(dir, &old)?;
+            }
+            fs::create_dir(dir)?;
+            sync_parent(dir)?;
+            open()?
+        }
+    };
+    if old.try_exists()? {
+        let is_complete = salvage::copy_small_blocks(&old, &recovered.db, resources)?;
+        let retained = dir.with_file_name(RETAINED);
+        remove_if_present(&retained)?;
+        fs::rename(&old, &retained)?;
+        sync_parent(dir)?;
+        if is_complete {
+            fs::remove_dir_all(&retained)?;
+        } else {
+            tracing::warn!(
+                path = %retained.display(),
+                "parts of the corrupt index were unreadable; delete it once `shoal fsck` is clean"
+            );
+        }
+    }
+    Ok(recovered)
+}
+
+/// Returns why the database must not be opened, if that is known beforehand.
+fn known_corruption(dir: &Path) -> io::Result<Option<String>> {
+    if dir.join(MARKER).try_exists()? {
+        return Ok(Some(String::from_utf8_lossy(&fs::read(dir.join(MARKER))?).into_owned()));
+    }
+    if dir.join("CURRENT").try_exists()? {
+        return Ok(None);
+    }
+    // RocksDB would create an empty database here and delete the tables.
+    let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
+    let has_data = paths.collect::<io::Result<Vec<PathBuf>>>()?.iter().any(|path| {
+        path.extension().is_some_and(|extension| extension == "sst" || extension == "log")
+    });
+    Ok(has_data.then(|| "the file CURRENT is missing".to_owned()))
+}
+
+fn sync_parent(dir: &Path) -> io::Result<()> {
+    File::open(dir.join(".."))?.sync_all()
+}
+
+pub(super) fn remove_if_present(dir: &Path) -> io::Result<()> {
+    if dir.try_exists()? { fs::remove_dir_all(dir) } else { Ok(()) }
+}

@@ -1,0 +1,55 @@
+//! Tests what tables cost in the shared cache.
+
+use bytes::Bytes;
+use node_runtime::env::{Batch, Database, Map};
+use protocol_base::{Cid, Codec, index};
+use rocksdb::{DB, Options};
+
+use crate::disk::index::{Index, memory};
+use crate::disk::options::{DiskOptions, Resources};
+use crate::disk::thread_pool::Health;
+
+const BLOCKS: u32 = 8_000;
+
+fn key(number: u32) -> Bytes {
+    index::block_key(&Cid::of(Codec::Raw, &number.to_be_bytes()))
+}
+
+/// Returns a block index with one table of 1 KiB blocks.
+fn filled(dir: &std::path::Path, resources: &Resources) -> Index {
+    let index = Index::open(Database::Blocks, dir, resources, Health::default()).unwrap();
+    let mut batch = Batch::default();
+    (0..BLOCKS).for_each(|number| batch.put(Map::Small, key(number), vec![7; 1024]));
+    index.write([&batch].into_iter()).unwrap();
+    index.settle().unwrap();
+    index
+}
+
+#[test]
+fn a_table_index_takes_under_three_bytes_per_small_block() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(filled(dir.path(), &Resources::new(&DiskOptions::default())));
+    let name = Map::Small.name();
+    let db = DB::open_cf_for_read_only(&Options::default(), dir.path(), [name], false).unwrap();
+    let family = db.cf_handle(name).unwrap();
+    let all = db.property_value_cf(family, "rocksdb.aggregated-table-properties").unwrap().unwrap();
+    let size = all.split("; ").find(|property| property.starts_with("index block size")).unwrap();
+    let bytes: u32 = size.rsplit('=').next().unwrap().parse().unwrap();
+    assert!((1..3 * BLOCKS).contains(&bytes), "{all}");
+}
+
+#[test]
+fn paging_through_a_snapshot_caches_nothing_and_a_lookup_does() {
+    let (dir, resources) = (tempfile::tempdir().unwrap(), Resources::new(&DiskOptions::default()));
+    let index = filled(dir.path(), &resources);
+    let cached_bytes = || memory(&[&index], &resources.cache).unwrap().1;
+    let before = cached_bytes();
+    let page = index.freeze().page(Map::Small, &[], None, usize::MAX, usize::MAX).unwrap();
+    assert_eq!(page.len(), BLOCKS as usize);
+    assert!(cached_bytes() < before + (64 << 10));
+
+    assert_eq!(index.get_cached(Map::Small, &[key(1)]).unwrap(), None);
+    let value = index.get(Map::Small, &key(1)).unwrap();
+    assert!(value.is_some());
+    assert_eq!(index.get_cached(Map::Small, &[key(1)]).unwrap(), Some(vec![value]));
+}

@@ -1,0 +1,258 @@
+//! A directory of segment files, and the threads that access it.
+//!
+//! A peer's only volume shares its fate and its reader threads with the databases. Each of several
+//! volumes has its own, so a device that fails or hangs affects no other.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_runtime::env::{DiskError, Space, Volume};
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+
+use super::direct::DirectFile;
+use super::file::{read_part, read_uncached, space_at};
+use super::options::VolumeOptions;
+use super::thread_pool::{Health, ThreadPool};
+
+/// One of several volumes fails if a call takes this many times [`STALL_POLL`]. That is longer than
+/// a spin-up or a driver reset, and shorter than the watchdog's limit for the whole peer.
+const STALL_POLLS_MAX: u32 = 18;
+const STALL_POLL: Duration = Duration::from_secs(5);
+
+/// More than any marker holds.
+const MARKER_BYTES_MAX: usize = 64;
+
+/// The threads of one volume.
+#[derive(Clone)]
+pub(super) struct VolumeThreads {
+    pub(super) reads: ThreadPool,
+    pub(super) writes: ThreadPool,
+}
+
+/// One volume. Its methods block, except for [`Self::run`].
+pub(super) struct VolumeDir {
+    pub(super) volume: Volume,
+    pub(super) health: Health,
+    pub(super) dir: PathBuf,
+    /// The file that identifies one of several volumes, and its contents.
+    marker: Option<(PathBuf, String)>,
+    sharers: u64,
+}
+
+impl VolumeDir {
+    /// Returns a peer's only volume.
+    pub(super) fn only(dir: PathBuf, health: Health) -> Self {
+        let mut volume = Volume::default();
+        volume.path = dir.parent().unwrap_or(&dir).display().to_string();
+        Self { volume, health, dir, marker: None, sharers: 1 }
+    }
+
+    /// Returns one of several volumes. It never creates the directory.
+    pub(super) fn one_of_several(options: &VolumeOptions) -> Self {
+        let VolumeOptions { volume, segments_dir, marker, id, sharers } = options.clone();
+        let health = Health::default();
+        if let Some(reason) = &volume.missing {
+            health.fail(reason.clone());
+        }
+        Self { volume, health, dir: segments_dir, marker: Some((marker, id)), sharers }
+    }
+
+    /// Runs `call` on one of this volume's pools.
+    #[expect(clippy::disallowed_methods, reason = "the driver times the real device")]
+    pub(super) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        pool: &ThreadPool,
+        call: impl FnOnce(&Self) -> Result<T, DiskError> + Send + 'static,
+    ) -> Result<T, DiskError> {
+        self.health.check()?;
+        let volume = Arc::clone(self);
+        let done = pool.run(move || {
+            volume.health.check()?;
+            let result = call(&volume);
+            if matches!(result, Err(DiskError::Corrupt { .. } | DiskError::Missing { .. })) {
+                // Tell a bad sector or a deleted file from a device that is gone.
+                volume.check_marker(|file| {
+                    read_uncached(file, 0, MARKER_BYTES_MAX, DirectFile::reopen)
+                })?;
+            }
+            result
+        });
+        if self.marker.is_none() {
+            return done.await;
+        }
+        let mut done = std::pin::pin!(done);
+        // Count polls instead of elapsed time, so that a suspended process is not mistaken for a
+        // hung disk.
+        for _ in 0..STALL_POLLS_MAX {
+            if let Ok(result) = tokio::time::timeout(STALL_POLL, &mut done).await {
+                return result;
+            }
+            self.health.check()?;
+        }
+        let seconds = (STALL_POLL * STALL_POLLS_MAX).as_secs();
+        Err(self.health.fail(format!("the device has not responded for {seconds} s")))
+    }
+
+    /// Fails the volume unless its marker is still in place.
+    fn check_marker(
+        &self,
+        read: impl FnOnce(&File) -> io::Result<bytes::Bytes>,
+    ) -> Result<(), DiskError> {
+        let Some((path, id)) = &self.marker else { return Ok(()) };
+        let found = File::open(path).inspect(skip_access_times).and_then(|file| read(&file));
+        if found.map_err(|error| self.health.open_error(path, &error))?.trim_ascii()
+            != id.as_bytes()
+        {
+            return Err(self.health.fail(format!("{} names another disk", path.display())));
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::check_marker`], from the page cache, so that an idle device can sleep.
+    fn check_mounted(&self) -> Result<(), DiskError> {
+        self.check_marker(|file| read_part(file, 0, MARKER_BYTES_MAX))
+    }
+
+    pub(super) fn open(&self, name: String, create: bool) -> Result<File, DiskError> {
+        if create {
+            self.check_mounted()?;
+        }
+        open_file(self, name, create).inspect(skip_access_times)
+    }
+
+    pub(super) fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
+        list_files(&self.dir).map_err(|error| self.health.open_error(&self.dir, &error))
+    }
+
+    pub(super) fn remove(&self, name: String) -> Result<(), DiskError> {
+        self.check_mounted()?;
+        change_directory(&self.health, &self.dir, || match fs::remove_file(self.dir.join(&name)) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err(DiskError::Missing { name })
+            }
+            Err(error) => Err(self.health.write_error(&format!("remove {name}"), &error)),
+        })
+    }
+
+    /// Returns this volume's share of its file system.
+    pub(super) fn space(&self) -> Result<Space, DiskError> {
+        self.check_mounted()?;
+        let Space { free_bytes, total_bytes } = space_at(&self.dir, &self.health)?;
+        let sharers = self.sharers.max(1);
+        Ok(Space { free_bytes: free_bytes / sharers, total_bytes: total_bytes / sharers })
+    }
+}
+
+fn open_file(volume: &VolumeDir, name: String, create: bool) -> Result<File, DiskError> {
+    let VolumeDir { volume, health, dir, .. } = volume;
+    let path = dir.join(&name);
+    match OpenOptions::new().read(true).write(volume.read_only.is_none()).open(&path) {
+        Ok(file) => return Ok(file),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && create => {}
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Err(DiskError::Missing { name });
+        }
+        Err(error) => return Err(health.open_error(&path, &error)),
+    }
+    change_directory(health, dir, || {
+        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
+        file.map_err(|error| health.open_error(&path, &error))
+    })
+}
+
+/// Keeps reads, such as those of scrub, from writing access times to an otherwise idle disk.
+fn skip_access_times(file: &File) {
+    // Only the file's owner may set the flag. For anyone else the mount options decide.
+    fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::NOATIME)).ok();
+}
+
+/// Creates or removes a file durably. The directory is opened first, so that running out of file
+/// descriptors cannot leave the change unsynced.
+fn change_directory<T>(
+    health: &Health,
+    dir: &Path,
+    change: impl FnOnce() -> Result<T, DiskError>,
+) -> Result<T, DiskError> {
+    let directory = File::open(dir).map_err(|error| health.open_error(dir, &error))?;
+    let value = change()?;
+    let synced = directory.sync_all();
+    synced.map_err(|error| health.fail(format!("cannot sync {}: {error}", dir.display())))?;
+    Ok(value)
+}
+
+fn list_files(dir: &Path) -> io::Result<Vec<(String, u64)>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        if let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) {
+            files.push((name, metadata.len()));
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use node_runtime::env::{Batch, Disk, DiskError, DiskFile, Durability, Map};
+
+    use super::{ThreadPool, VolumeDir, VolumeOptions};
+    use crate::disk::{DiskOptions, RealDisk};
+
+    fn options(dir: &Path) -> VolumeOptions {
+        fs::create_dir_all(dir.join("segments")).unwrap();
+        fs::write(dir.join("id"), "own\n").unwrap();
+        VolumeOptions {
+            segments_dir: dir.join("segments"),
+            marker: dir.join("id"),
+            id: "own".into(),
+            ..VolumeOptions::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_volume_without_its_marker_fails_alone_and_is_not_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
+        let volumes = paths.iter().map(|path| options(path)).collect();
+        let options = DiskOptions { volumes, ..DiskOptions::default() };
+        let disk = RealDisk::open_with(&dir.path().join("data"), &options).unwrap();
+        fs::remove_file(paths[0].join("id")).unwrap();
+        fs::write(paths[1].join("id"), "other\n").unwrap();
+        fs::remove_dir_all(&paths[2]).unwrap();
+
+        for (index, create) in [(0, true), (1, true), (2, false)] {
+            let opened = disk.volume(index).open("file", create).await;
+            assert!(matches!(opened, Err(DiskError::Failed { .. })), "{index}: {opened:?}");
+            assert!(!paths[index].join("segments/file").exists());
+        }
+        let working = disk.volume(3);
+        assert!(matches!(working.open("file", false).await, Err(DiskError::Missing { .. })));
+        working.open("file", true).await.unwrap().sync().await.unwrap();
+        let mut batch = Batch::default();
+        batch.put(Map::Small, vec![1], vec![2]);
+        disk.write(batch, Durability::Synced).await.unwrap();
+        disk.metadata_space().await.unwrap();
+        disk.close().await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hung_volume_fails() {
+        let dir = tempfile::tempdir().unwrap();
+        let volume = Arc::new(VolumeDir::one_of_several(&options(dir.path())));
+        let pool = ThreadPool::start("test", 1, &mut Vec::new()).unwrap();
+        let (_release, hung) = std::sync::mpsc::channel::<()>();
+        let error = volume.run(&pool, move |_| Ok(hung.recv().ok())).await.unwrap_err();
+        assert!(error.to_string().contains("has not responded for 90 s"), "{error}");
+        assert!(volume.run(&pool, |_| Ok(())).await.is_err());
+    }
+}

@@ -1,0 +1,6 @@
+//! The production implementations of [`node_runtime::env::Env`] and its webhook client.
+
+mod http_webhooks;
+pub mod real;
+
+pub use http_webhooks::check_webhook;

@@ -1,0 +1,137 @@
+//! The production [`Env`]: the operating system's clock and entropy, Tokio, libp2p and RocksDB.
+#![expect(clippy::disallowed_methods, reason = "this module provides the real clock and tasks")]
+
+use std::future::Future;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use futures::FutureExt;
+use node_runtime::env::{Env, WebhookClient};
+use protocol_base::{Instant, Prng, WallTime};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use super::http_webhooks::HttpWebhooks;
+use crate::disk::RealDisk;
+use crate::net::RealNet;
+
+/// Concurrent CPU-bound tasks, such as hashing. This covers the cores of a typical machine.
+const COMPUTE_MAX: usize = 16;
+
+/// The environment of the daemon.
+#[derive(Clone, Debug)]
+pub struct RealEnv {
+    shared: Arc<Shared>,
+    net: RealNet,
+    disk: RealDisk,
+}
+
+#[derive(Debug)]
+struct Shared {
+    origin: std::time::Instant,
+    runtime: Handle,
+    compute: Semaphore,
+    seeds: Mutex<Prng>,
+    failed: CancellationToken,
+    webhooks: Arc<dyn WebhookClient>,
+}
+
+impl RealEnv {
+    /// Tasks run on `runtime`, and a panic in one cancels `failed`.
+    #[must_use]
+    pub fn new(runtime: Handle, net: RealNet, disk: RealDisk, failed: CancellationToken) -> Self {
+        let mut seed = [0; 8];
+        fill(&mut seed);
+        let shared = Shared {
+            origin: std::time::Instant::now(),
+            runtime,
+            compute: Semaphore::new(COMPUTE_MAX),
+            seeds: Mutex::new(Prng::new(u64::from_le_bytes(seed))),
+            failed,
+            webhooks: Arc::new(HttpWebhooks::default()),
+        };
+        Self { shared: Arc::new(shared), net, disk }
+    }
+}
+
+/// Fills `bytes` from the operating system's RNG.
+///
+/// # Panics
+/// If the operating system provides no entropy, which does not happen on supported systems.
+pub fn fill(mut bytes: &mut [u8]) {
+    while !bytes.is_empty() {
+        let got = rustix::rand::getrandom(&mut *bytes, rustix::rand::GetRandomFlags::empty())
+            .expect("the operating system provides entropy");
+        bytes = &mut bytes[got..];
+    }
+}
+
+impl Env for RealEnv {
+    type Net = RealNet;
+    type Disk = RealDisk;
+
+    fn now(&self) -> Instant {
+        let nanos = self.shared.origin.elapsed().as_nanos();
+        Instant::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+
+    fn wall(&self) -> WallTime {
+        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        WallTime::from_unix_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    async fn sleep_until(&self, at: Instant) {
+        let at = self.shared.origin.checked_add(Duration::from_nanos(at.as_nanos()));
+        match at {
+            Some(at) => tokio::time::sleep_until(at.into()).await,
+            // The deadline is beyond the clock's range.
+            None => std::future::pending().await,
+        }
+    }
+
+    fn prng(&self) -> Prng {
+        self.shared.seeds.lock().unwrap_or_else(PoisonError::into_inner).fork()
+    }
+
+    fn fill_secret(&self, bytes: &mut [u8]) {
+        fill(bytes);
+    }
+
+    fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        let failed = self.shared.failed.clone();
+        // An async block would hold the task twice, and some are several kilobytes.
+        self.shared.runtime.spawn(AssertUnwindSafe(task).catch_unwind().map(move |outcome| {
+            if outcome.is_err() {
+                error!(task = name, "task panicked");
+                failed.cancel();
+            }
+        }));
+    }
+
+    async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let _slot = self.shared.compute.acquire().await.expect("the semaphore is never closed");
+        match self.shared.runtime.spawn_blocking(work).await {
+            Ok(result) => result,
+            Err(error) => match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                // The runtime is shutting down, so the result is not needed.
+                Err(_) => std::future::pending().await,
+            },
+        }
+    }
+
+    fn net(&self) -> &RealNet {
+        &self.net
+    }
+
+    fn disk(&self) -> &RealDisk {
+        &self.disk
+    }
+
+    fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        Some(Arc::clone(&self.shared.webhooks))
+    }
+}

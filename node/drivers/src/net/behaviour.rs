@@ -1,0 +1,122 @@
+//! Configures the libp2p protocols and combines them into one network behaviour.
+
+use std::time::Duration;
+
+use libp2p::identity::Keypair;
+use libp2p::swarm::NetworkBehaviour;
+use libp2p::swarm::behaviour::toggle::Toggle;
+use libp2p::{PeerId, StreamProtocol, autonat, dcutr, identify, kad, mdns, ping, relay};
+use node_runtime::env::GuestProtocol;
+use protocol_base::limits::PROVIDER_KEPT;
+
+use super::connection_limits::ConnectionLimits;
+use super::gossip;
+use super::guests::{GuestBehaviour, Limits, guests};
+use super::members::MemberSet;
+use super::nat::{self, MembersOnly};
+use super::provider_store::ProviderStore;
+use super::sessions::Sessions;
+use super::settings::{NetSettings, StartError};
+
+/// A private protocol name keeps this DHT separate from the public IPFS one.
+pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
+
+/// The protocol version that this peer reports through identify.
+const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
+
+/// libp2p reports only the second failure in a row, so a dead connection is detected after about
+/// twice the sum of these.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout of a Kademlia query. Offline peers tie up a query's parallel requests: in a simulation
+/// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
+/// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
+/// refreshes do not overlap.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// Interval between Kademlia routing table refreshes. This is the library's default.
+const REFRESH_PERIOD: Duration = Duration::from_secs(300);
+
+/// All protocols of a peer. `limits` comes first so that it rejects a connection before the other
+/// behaviours see it.
+#[derive(NetworkBehaviour)]
+pub(super) struct ShoalBehaviour {
+    pub(super) limits: ConnectionLimits,
+    pub(super) sessions: Sessions,
+    pub(super) relay_server: relay::Behaviour,
+    pub(super) relay_client: relay::client::Behaviour,
+    pub(super) autonat: MembersOnly<autonat::Behaviour>,
+    pub(super) dcutr: MembersOnly<dcutr::Behaviour>,
+    pub(super) identify: identify::Behaviour,
+    pub(super) kad: kad::Behaviour<ProviderStore>,
+    pub(super) ping: ping::Behaviour,
+    pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
+    pub(super) guests: GuestBehaviour,
+    pub(super) overlay: GuestBehaviour,
+    pub(super) gossip: gossip::Behaviour,
+}
+
+impl ShoalBehaviour {
+    /// Must be called within a Tokio runtime.
+    ///
+    /// # Errors
+    /// [`StartError::Setup`]
+    pub(super) fn new(
+        settings: &NetSettings,
+        key: &Keypair,
+        with_mdns: bool,
+        members: &MemberSet,
+        relay_client: relay::client::Behaviour,
+    ) -> Result<Self, StartError> {
+        let local = key.public().to_peer_id();
+        let connections_max = settings.connections_max as usize;
+        let mdns = with_mdns
+            .then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local))
+            .transpose()
+            .map_err(|source| StartError::Setup { source: source.into() })?;
+        let identify = identify::Config::new(IDENTIFY_PROTOCOL.to_owned(), key.public())
+            .with_agent_version(settings.agent_version.clone())
+            // The swarm task chooses and pushes this peer's addresses, and `Sessions` stores the others'.
+            .with_hide_listen_addrs(true)
+            .with_cache_size(0);
+        Ok(Self {
+            limits: ConnectionLimits::new(
+                members.clone(),
+                connections_max,
+                settings.memory_bytes_max,
+            ),
+            sessions: Sessions::new(local, connections_max / 4 * 3),
+            relay_server: nat::relay_server(local, members),
+            relay_client,
+            autonat: MembersOnly::new(nat::autonat(local), members),
+            dcutr: MembersOnly::new(dcutr::Behaviour::new(local), members),
+            identify: identify::Behaviour::new(identify),
+            kad: kademlia(local),
+            ping: ping::Behaviour::new(
+                ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),
+            ),
+            mdns: mdns.into(),
+            guests: guests(&Limits::of(GuestProtocol::Join, settings.guest_rate)),
+            overlay: guests(&Limits::of(GuestProtocol::Overlay, settings.guest_rate)),
+            gossip: gossip::behaviour()?,
+        })
+    }
+}
+
+fn kademlia(local: PeerId) -> kad::Behaviour<ProviderStore> {
+    let mut config = kad::Config::new(KAD_PROTOCOL);
+    config
+        .set_query_timeout(QUERY_TIMEOUT)
+        .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
+        // Inspect records before storing them: only provider records are kept, and their addresses
+        // are filtered.
+        .set_record_filtering(kad::StoreInserts::FilterBoth)
+        .set_provider_record_ttl(Some(PROVIDER_KEPT))
+        // The federation subsystem decides when to republish.
+        .set_provider_publication_interval(None);
+    let mut kad = kad::Behaviour::with_config(local, ProviderStore::new(local), config);
+    // In automatic mode, a peer serves no queries until it has a confirmed external address.
+    kad.set_mode(Some(kad::Mode::Server));
+    kad
+}

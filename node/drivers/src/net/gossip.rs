@@ -1,0 +1,290 @@
+//! Broadcasts catalog heads across the overlay with gossipsub.
+//!
+//! There is one topic. Messages are a few KiB at most, carry their own signature, and are
+//! identified by their hash. A message is forwarded only after the receiving service has validated
+//! it, and a peer that sends invalid messages is soon graylisted. This module does not parse
+//! messages.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use libp2p::PeerId;
+use libp2p::gossipsub::{
+    self, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter,
+    MessageAcceptance, MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds,
+    PublishError, TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter,
+};
+use node_runtime::env::{Gossip, GossipVerdict};
+use protocol_base::limits::CATALOG_HEAD_BYTES_MAX;
+use protocol_base::{Cid, Codec};
+use tokio::sync::{mpsc, oneshot};
+use tracing::debug;
+
+use super::identity::peer_from_libp2p;
+use super::settings::StartError;
+
+const TOPIC: &str = "shoal/catalogs/1";
+
+/// Allowance for gossipsub's framing around a message.
+const FRAME_BYTES: usize = 1 << 10;
+
+/// Size limit of one gossipsub RPC, which may bundle several messages. The library closes a stream
+/// that exceeds it. This is its default.
+const RPC_BYTES_MAX: usize = 64 << 10;
+
+/// Messages awaiting validation, which takes about 60 µs each. Further messages are ignored.
+const WAITING_MAX: usize = 256;
+
+/// Length of the send queue to one peer. The library bounds it in messages, not bytes.
+const QUEUE_MAX: usize = 256;
+
+/// How long a message id is kept for deduplication. It exceeds any path's delay through the mesh.
+const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(120);
+
+/// Score penalty for invalid messages, multiplied by the square of their count.
+const INVALID_MESSAGE_WEIGHT: f64 = -10.0;
+/// Time for the penalty of one invalid message to decay.
+const INVALID_MESSAGE_DECAY: Duration = Duration::from_secs(1800);
+/// How long a disconnected peer's score is kept, at about 400 bytes each. New identities are free,
+/// so keeping scores longer would only help an attacker exhaust memory.
+const SCORE_RETENTION: Duration = Duration::from_secs(300);
+/// Peers below this score are ignored. Seven invalid messages reach it.
+const GRAYLIST_THRESHOLD: f64 = -400.0;
+
+pub(super) type Behaviour = gossipsub::Behaviour<IdentityTransform, OneTopic>;
+
+/// Rejects subscriptions to other topics, because the library stores every subscription.
+type OneTopic = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
+
+/// The gossipsub parameters in use, exposed so that large overlays can be simulated.
+#[derive(Clone, Copy, Debug)]
+pub struct GossipParams {
+    /// Target number of mesh peers, to which every message is forwarded (`D`).
+    pub mesh: usize,
+    /// Minimum mesh size (`D_lo`).
+    pub mesh_min: usize,
+    /// Maximum mesh size (`D_hi`).
+    pub mesh_max: usize,
+    /// Minimum number of outbound connections in the mesh (`D_out`).
+    pub mesh_dialled_min: usize,
+    /// Number of top-scoring peers that are kept when the mesh is pruned (`D_score`).
+    pub mesh_best: usize,
+    /// Backoff before a pruned peer may be grafted again.
+    pub parted: Duration,
+    /// Heartbeat interval.
+    pub beat: Duration,
+    /// Number of heartbeats for which a message stays in the cache.
+    pub kept_beats: usize,
+    /// Number of heartbeats for which a message is advertised with `IHAVE`.
+    pub told_beats: usize,
+    /// Minimum number of peers that get `IHAVE` at each heartbeat (`D_lazy`).
+    pub told: usize,
+    /// Fraction of the non-mesh peers that get `IHAVE`, if that exceeds [`Self::told`].
+    pub told_share: f64,
+    /// How long to wait for a message requested with `IWANT` before requesting it again.
+    pub patience: Duration,
+    /// Whether a publisher sends to all connected peers (flood publishing).
+    pub tells_all: bool,
+    /// Heartbeats between rounds of opportunistic grafting.
+    pub better_beats: u64,
+    /// Number of peers grafted in one such round.
+    pub better: usize,
+    /// Median mesh score below which opportunistic grafting starts.
+    pub better_below: f64,
+    /// Score gained by being the first to deliver a message.
+    pub first: f64,
+    /// Factor by which that score decays each second.
+    pub first_decay: f64,
+}
+
+/// Returns the gossipsub parameters of this build.
+///
+/// # Errors
+/// [`StartError::Setup`]
+pub fn gossip_params() -> Result<GossipParams, StartError> {
+    let config = config()?;
+    let (params, thresholds) = scores(&IdentTopic::new(TOPIC));
+    let topic_params = params.topics.into_values().next().unwrap_or_default();
+    Ok(GossipParams {
+        mesh: config.mesh_n(),
+        mesh_min: config.mesh_n_low(),
+        mesh_max: config.mesh_n_high(),
+        mesh_dialled_min: config.mesh_outbound_min(),
+        mesh_best: config.retain_scores(),
+        parted: config.prune_backoff(),
+        beat: config.heartbeat_interval(),
+        kept_beats: config.history_length(),
+        told_beats: config.history_gossip(),
+        told: config.gossip_lazy(),
+        told_share: config.gossip_factor(),
+        patience: config.iwant_followup_time(),
+        tells_all: config.flood_publish(),
+        better_beats: config.opportunistic_graft_ticks(),
+        better: config.opportunistic_graft_peers(),
+        better_below: thresholds.opportunistic_graft_threshold,
+        first: topic_params.first_message_deliveries_weight,
+        first_decay: topic_params.first_message_deliveries_decay,
+    })
+}
+
+fn setup(why: String) -> StartError {
+    StartError::Setup { source: why.into() }
+}
+
+fn config() -> Result<gossipsub::Config, StartError> {
+    ConfigBuilder::default()
+        .protocol_id_prefix("/shoal/gossip")
+        // Messages carry their own signature, and the publishing peer need not be revealed.
+        .validation_mode(ValidationMode::Anonymous)
+        .validate_messages()
+        .message_id_fn(|message| {
+            MessageId::from(Cid::of(Codec::Raw, &message.data).digest().to_vec())
+        })
+        .max_transmit_size(RPC_BYTES_MAX)
+        .max_transmit_size_for_topic(
+            CATALOG_HEAD_BYTES_MAX + FRAME_BYTES,
+            IdentTopic::new(TOPIC).hash(),
+        )
+        .connection_handler_queue_len(QUEUE_MAX)
+        .duplicate_cache_time(DUPLICATE_CACHE_TIME)
+        // Send `IHAVE` to only six peers. With the default, a quarter of all peers, it would cost a
+        // well-connected peer more than the heads themselves.
+        .gossip_factor(0.0)
+        .build()
+        .map_err(|error| setup(error.to_string()))
+}
+
+/// Returns a gossipsub behaviour that is subscribed to the topic.
+///
+/// # Errors
+/// [`StartError::Setup`]
+pub(super) fn behaviour() -> Result<Behaviour, StartError> {
+    let topic = IdentTopic::new(TOPIC);
+    let filter = MaxCountSubscriptionFilter {
+        filter: WhitelistSubscriptionFilter(HashSet::from([topic.hash()])),
+        max_subscribed_topics: 1,
+        max_subscriptions_per_request: 4,
+    };
+    let mut behaviour: Behaviour = gossipsub::Behaviour::new_with_subscription_filter(
+        MessageAuthenticity::Anonymous,
+        config()?,
+        filter,
+    )
+    .map_err(|why| setup(why.to_owned()))?;
+    let (params, thresholds) = scores(&topic);
+    behaviour.with_peer_score(params, thresholds).map_err(setup)?;
+    behaviour.subscribe(&topic).map_err(|error| setup(error.to_string()))?;
+    Ok(behaviour)
+}
+
+/// Returns the scoring rules: a large penalty for invalid messages and a small reward for first
+/// deliveries.
+fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
+    let topic_params = TopicScoreParams {
+        topic_weight: 1.0,
+        time_in_mesh_weight: 0.0,
+        first_message_deliveries_weight: 0.1,
+        first_message_deliveries_cap: 100.0,
+        first_message_deliveries_decay: 0.99,
+        // Heads are rare, so a quiet peer is not penalised.
+        mesh_message_deliveries_weight: 0.0,
+        mesh_failure_penalty_weight: 0.0,
+        invalid_message_deliveries_weight: INVALID_MESSAGE_WEIGHT,
+        invalid_message_deliveries_decay: gossipsub::score_parameter_decay(INVALID_MESSAGE_DECAY),
+        ..TopicScoreParams::default()
+    };
+    let params = PeerScoreParams {
+        topics: HashMap::from([(topic.hash(), topic_params)]),
+        topic_score_cap: 10.0,
+        // Peers in one office or on one machine share an IP address.
+        ip_colocation_factor_weight: 0.0,
+        retain_score: SCORE_RETENTION,
+        ..PeerScoreParams::default()
+    };
+    // Three invalid messages stop gossip with a peer, and seven graylist it.
+    let thresholds = PeerScoreThresholds {
+        gossip_threshold: -80.0,
+        publish_threshold: -160.0,
+        graylist_threshold: GRAYLIST_THRESHOLD,
+        accept_px_threshold: 100.0,
+        opportunistic_graft_threshold: 1.0,
+    };
+    (params, thresholds)
+}
+
+/// Passes received messages to the validating service and collects its verdicts.
+pub(super) struct GossipValidator {
+    service: mpsc::Sender<Gossip>,
+    waiting: FuturesUnordered<BoxFuture<'static, (PeerId, MessageId, MessageAcceptance)>>,
+}
+
+impl GossipValidator {
+    pub(super) fn new(service: mpsc::Sender<Gossip>) -> Self {
+        Self { service, waiting: FuturesUnordered::new() }
+    }
+
+    /// Submits a received message for validation, or ignores it if the queue is full.
+    pub(super) fn on_event(&mut self, behaviour: &mut Behaviour, event: gossipsub::Event) {
+        let gossipsub::Event::Message { propagation_source, message_id, message } = event else {
+            return;
+        };
+        let (verdict, validated) = oneshot::channel();
+        let is_taken = self.waiting.len() < WAITING_MAX
+            && peer_from_libp2p(&propagation_source).is_some_and(|from| {
+                let gossip = Gossip { from, bytes: Bytes::from(message.data), verdict };
+                self.service.try_send(gossip).is_ok()
+            });
+        if !is_taken {
+            report(behaviour, (propagation_source, message_id, MessageAcceptance::Ignore));
+            return;
+        }
+        self.waiting.push(Box::pin(async move {
+            let acceptance = match validated.await {
+                Ok(GossipVerdict::Pass) => MessageAcceptance::Accept,
+                Ok(GossipVerdict::Blame) => MessageAcceptance::Reject,
+                Ok(GossipVerdict::Keep) | Err(_) => MessageAcceptance::Ignore,
+            };
+            (propagation_source, message_id, acceptance)
+        }));
+    }
+
+    pub(super) fn has_pending(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Waits for the next verdict. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Option<(PeerId, MessageId, MessageAcceptance)> {
+        self.waiting.next().await
+    }
+}
+
+/// Reports a verdict to gossipsub, which forwards or drops the message.
+pub(super) fn report(
+    behaviour: &mut Behaviour,
+    (from, id, acceptance): (PeerId, MessageId, MessageAcceptance),
+) {
+    let _was_remembered = behaviour.report_message_validation_result(&id, &from, acceptance);
+}
+
+/// Returns whether a peer's score is too low to accept its messages. Scores survive a reconnect.
+pub(super) fn is_graylisted(behaviour: &Behaviour, peer: &PeerId) -> bool {
+    behaviour.peer_score(peer).is_some_and(|score| score < GRAYLIST_THRESHOLD)
+}
+
+/// Returns the connected peers that are graylisted.
+pub(super) fn graylisted(behaviour: &Behaviour) -> Vec<PeerId> {
+    let connected = behaviour.all_peers().map(|(peer, _)| *peer);
+    connected.filter(|peer| is_graylisted(behaviour, peer)).collect()
+}
+
+pub(super) fn publish(behaviour: &mut Behaviour, bytes: &Bytes) {
+    match behaviour.publish(IdentTopic::new(TOPIC), bytes.to_vec()) {
+        Ok(_) | Err(PublishError::Duplicate) => {}
+        // The head is published again later, and peers can also pull it.
+        Err(err) => debug!(%err, "cannot publish gossip message"),
+    }
+}

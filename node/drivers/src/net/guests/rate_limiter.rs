@@ -1,0 +1,156 @@
+//! Limits the request rate and response bandwidth of guests, per peer and in total.
+//!
+//! Identities are free, so the per-peer limits only contain accidents. The total limits bound the
+//! load.
+
+use std::num::NonZeroUsize;
+use std::time::{Duration, Instant};
+
+use libp2p::PeerId;
+use lru::LruCache;
+
+use super::limits::{Limits, Rate, THROTTLE_DELAY_MAX};
+
+/// Number of guests tracked. An evicted guest starts again with full buckets.
+const GUESTS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
+
+/// A token bucket.
+#[derive(Clone, Copy, Debug)]
+struct TokenBucket {
+    /// When the bucket is full again.
+    full_at: Instant,
+}
+
+impl TokenBucket {
+    /// Returns the time until the next token is available.
+    fn wait(&self, rate: Rate, now: Instant) -> Duration {
+        let owed = self.full_at.saturating_duration_since(now);
+        (owed + rate.refill_interval)
+            .saturating_sub(rate.refill_interval.saturating_mul(rate.burst))
+    }
+
+    fn count(&mut self, rate: Rate, number: u32, now: Instant) {
+        self.full_at = self.full_at.max(now) + rate.refill_interval.saturating_mul(number);
+    }
+}
+
+/// The request and bandwidth buckets of one guest, or of all guests.
+#[derive(Clone, Copy, Debug)]
+struct Buckets {
+    requests: TokenBucket,
+    kib: TokenBucket,
+}
+
+impl Buckets {
+    const fn full(now: Instant) -> Self {
+        Self { requests: TokenBucket { full_at: now }, kib: TokenBucket { full_at: now } }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct RateLimiter {
+    limits: Limits,
+    all: Buckets,
+    guests: LruCache<PeerId, Buckets>,
+}
+
+impl RateLimiter {
+    pub(super) fn new(limits: Limits, now: Instant) -> Self {
+        Self { limits, all: Buckets::full(now), guests: LruCache::new(GUESTS_MAX) }
+    }
+
+    /// Counts a request and returns how long to delay its response, or `None` to reject it. A
+    /// rejected request consumes no tokens, so it does not affect other guests.
+    pub(super) fn admits(&mut self, guest: PeerId, now: Instant) -> Option<Duration> {
+        let Limits { peer_requests, total_requests, peer_kib, total_kib, .. } = self.limits;
+        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(now));
+        let request_wait =
+            one.requests.wait(peer_requests, now) + self.all.requests.wait(total_requests, now);
+        let wait = one.kib.wait(peer_kib, now).max(self.all.kib.wait(total_kib, now));
+        if request_wait > Duration::ZERO || wait > THROTTLE_DELAY_MAX {
+            return None;
+        }
+        one.requests.count(peer_requests, 1, now);
+        self.all.requests.count(total_requests, 1, now);
+        Some(wait)
+    }
+
+    /// Charges a response's size to the bandwidth buckets.
+    pub(super) fn charge(&mut self, guest: PeerId, bytes: usize, now: Instant) {
+        let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX);
+        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(now));
+        one.kib.count(self.limits.peer_kib, kib, now);
+        self.all.kib.count(self.limits.total_kib, kib, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
+    use std::time::{Duration, Instant};
+
+    use libp2p::PeerId;
+    use node_runtime::env::GuestProtocol;
+
+    use super::super::limits::{Limits, THROTTLE_DELAY_MAX};
+    use super::{GUESTS_MAX, RateLimiter};
+
+    fn limits() -> Limits {
+        Limits::of(GuestProtocol::Join, 0)
+    }
+
+    fn admitted(rate_limiter: &mut RateLimiter, guest: PeerId, times: u32, now: Instant) -> u32 {
+        (0..times).map(|_| u32::from(rate_limiter.admits(guest, now).is_some())).sum()
+    }
+
+    #[test]
+    fn limits_each_guest_independently() {
+        let (start, peer_requests) = (Instant::now(), limits().peer_requests);
+        let mut rate_limiter = RateLimiter::new(limits(), start);
+        let (greedy, modest) = (PeerId::random(), PeerId::random());
+        assert_eq!(admitted(&mut rate_limiter, greedy, 10_000, start), peer_requests.burst);
+        assert_eq!(admitted(&mut rate_limiter, modest, 2, start), 2);
+        let later = start + 3 * peer_requests.refill_interval;
+        assert_eq!(admitted(&mut rate_limiter, greedy, 10_000, later), 3);
+        let much_later = start + Duration::from_secs(3600);
+        assert_eq!(admitted(&mut rate_limiter, greedy, 10_000, much_later), peer_requests.burst);
+    }
+
+    #[test]
+    fn total_limit_holds_across_identities() {
+        let (start, total_requests) = (Instant::now(), limits().total_requests);
+        let mut rate_limiter = RateLimiter::new(limits(), start);
+        let mut request = |now| {
+            (0..5000).filter(|_| rate_limiter.admits(PeerId::random(), now).is_some()).count()
+        };
+        assert_eq!(request(start), total_requests.burst as usize);
+        assert_eq!(request(start + 10 * total_requests.refill_interval), 10);
+        assert_eq!(rate_limiter.guests.len(), GUESTS_MAX.get());
+    }
+
+    #[test]
+    fn throttles_only_the_heavy_reader() {
+        let (start, mib) = (Instant::now(), 1 << 20);
+        // 8 MiB/s in total, and 4 MiB/s per guest.
+        let mut rate_limiter = RateLimiter::new(Limits::of(GuestProtocol::Overlay, 8 << 20), start);
+        let (greedy, modest) = (PeerId::random(), PeerId::random());
+        let mut now = start;
+        let mut taken = 0;
+        while now < start + Duration::from_secs(10) {
+            now += rate_limiter.admits(greedy, now).expect("delayed, not rejected")
+                + Duration::from_micros(1);
+            rate_limiter.charge(greedy, mib, now);
+            taken += 1;
+        }
+        assert!(
+            (44..=52).contains(&taken),
+            "{taken} MiB in 10 s, at 4 MiB/s with a burst of 8 MiB"
+        );
+        assert!(rate_limiter.admits(greedy, now).expect("delayed, not rejected") > Duration::ZERO);
+        assert_eq!(rate_limiter.admits(modest, now), Some(Duration::ZERO));
+        // A request whose delay would exceed the maximum is rejected.
+        rate_limiter.charge(greedy, 100 * mib, now);
+        assert_eq!(rate_limiter.admits(greedy, now), None);
+        assert!(rate_limiter.admits(modest, now).is_none_or(|wait| wait <= THROTTLE_DELAY_MAX));
+    }
+}

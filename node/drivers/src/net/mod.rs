@@ -1,0 +1,60 @@
+//! The production implementation of [`Net`](node_runtime::env::Net), and the only module that uses libp2p.
+//!
+//! One task owns the swarm. It has its own runtime, so that bulk work or a slow service cannot
+//! delay a heartbeat. Members exchange frames over long-lived streams, one per peer, traffic class
+//! and direction. Each stream has its own task, so backpressure affects only that stream. A pair of
+//! members uses one connection for control traffic and another for blocks.
+//!
+//! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
+//! overlay. Apart from discovery, the layers above decide which peers to contact.
+
+mod behaviour;
+mod bootstrap;
+mod connection_limits;
+mod connections;
+mod discovery;
+mod gossip;
+mod guests;
+pub mod identity;
+mod latest;
+mod members;
+mod metrics;
+mod nat;
+mod outboxes;
+mod pending_connects;
+mod provider_queries;
+mod provider_store;
+mod real;
+mod sessions;
+mod settings;
+mod stream_tasks;
+mod streams;
+mod swarm;
+mod transport;
+
+#[cfg(test)]
+mod bad_input_test;
+#[cfg(test)]
+mod bench_test;
+#[cfg(test)]
+mod gossip_test;
+#[cfg(test)]
+mod guests_test;
+#[cfg(test)]
+mod members_test;
+#[cfg(test)]
+mod nat_test;
+#[cfg(test)]
+mod provider_queries_test;
+#[cfg(test)]
+mod real_test;
+#[cfg(test)]
+mod test_peer;
+#[cfg(test)]
+mod test_proxy;
+
+pub use gossip::{GossipParams, gossip_params};
+pub use metrics::NetMetrics;
+pub use real::RealNet;
+pub use settings::check_announced;
+pub use settings::{NetOptions, NetSettings, StartError, check_address};

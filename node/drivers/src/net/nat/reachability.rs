@@ -1,0 +1,249 @@
+//! Decides whether this peer needs relays, which members to use, and which addresses to advertise.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use libp2p::core::transport::ListenerId;
+use libp2p::multiaddr::Protocol;
+use libp2p::swarm::ConnectionId;
+use libp2p::{Multiaddr, PeerId};
+use protocol_base::address::is_public_ip;
+use protocol_base::limits::PEER_ADDRESSES_MAX;
+
+use super::RESERVATION_DURATION;
+use crate::net::discovery::{ip_of, is_quic, usable};
+
+/// Relays in use at once, so that losing one does not isolate this peer.
+const RELAYS_MAX: usize = 2;
+
+/// Delay before asking a relay again after a reservation has failed or ended.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// What a member reported on a direct connection that this peer dialled.
+#[derive(Debug)]
+pub(in crate::net) struct Observation {
+    pub(in crate::net) member: PeerId,
+    /// The address at which this peer reached the member.
+    pub(in crate::net) dialled: Multiaddr,
+    /// This peer's address as the member sees it.
+    pub(in crate::net) observed: IpAddr,
+    /// Whether the member offers AutoNAT and a relay, and needs no relay itself.
+    pub(in crate::net) can_relay: bool,
+}
+
+/// The result of AutoNAT's dial-back.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::net) enum Verdict {
+    #[default]
+    Unknown,
+    Reachable(Multiaddr),
+    Unreachable,
+}
+
+#[derive(Debug)]
+struct Reservation {
+    listener: ListenerId,
+    address: Multiaddr,
+    /// When the relay last accepted or renewed it.
+    accepted: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::net) struct Reachability {
+    announced: Vec<Multiaddr>,
+    /// Interface addresses, without relay addresses.
+    pub(in crate::net) listening: BTreeSet<Multiaddr>,
+    pub(in crate::net) observations: BTreeMap<ConnectionId, Observation>,
+    pub(in crate::net) verdict: Verdict,
+    reservations: BTreeMap<PeerId, Reservation>,
+    /// When each relay's last reservation ended.
+    ended: BTreeMap<PeerId, Instant>,
+}
+
+impl Reachability {
+    pub(in crate::net) fn new(announced: Vec<Multiaddr>) -> Self {
+        Self { announced, ..Self::default() }
+    }
+
+    fn is_local(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() || self.listening.iter().any(|address| ip_of(address) == Some(ip))
+    }
+
+    /// Returns the observations of members on other networks that can test and relay for this peer.
+    /// A member on the same private network would always find it reachable.
+    pub(in crate::net) fn helpers(&self) -> impl Iterator<Item = &Observation> {
+        self.observations.values().filter(|seen| {
+            seen.can_relay && (is_public_ip(seen.observed) || !self.is_local(seen.observed))
+        })
+    }
+
+    fn needs_relay(&self) -> bool {
+        match self.verdict {
+            Verdict::Reachable(_) => false,
+            Verdict::Unreachable => true,
+            // A dial-back takes over 10 s to fail, and most peers behind NAT are unreachable.
+            Verdict::Unknown => {
+                self.announced.is_empty()
+                    && self.helpers().any(|seen| !self.is_local(seen.observed))
+            }
+        }
+    }
+
+    /// Returns a relay to ask for a reservation, and the address to listen on.
+    pub(in crate::net) fn next_relay(
+        &mut self,
+        now: Instant,
+        has_session: impl Fn(&PeerId) -> bool,
+    ) -> Option<(PeerId, Multiaddr)> {
+        self.ended.retain(|relay, _| self.observations.values().any(|seen| seen.member == *relay));
+        if self.reservations.len() >= RELAYS_MAX || !self.needs_relay() {
+            return None;
+        }
+        let last_end = |seen: &Observation| self.ended.get(&seen.member).copied();
+        let relay = self
+            .helpers()
+            .filter(|seen| has_session(&seen.member))
+            .filter(|seen| !self.reservations.contains_key(&seen.member))
+            .filter(|seen| last_end(seen).is_none_or(|ended| now >= ended + RETRY_DELAY))
+            .min_by_key(|seen| last_end(seen))?;
+        let address = relay.dialled.clone().with_p2p(relay.member).ok()?;
+        Some((relay.member, address.with(Protocol::P2pCircuit)))
+    }
+
+    pub(in crate::net) fn requested(
+        &mut self,
+        relay: PeerId,
+        listener: ListenerId,
+        address: Multiaddr,
+    ) {
+        self.reservations.insert(relay, Reservation { listener, address, accepted: None });
+    }
+
+    pub(in crate::net) fn accepted(&mut self, relay: &PeerId, now: Instant) {
+        if let Some(reservation) = self.reservations.get_mut(relay) {
+            reservation.accepted = Some(now);
+        }
+    }
+
+    /// Forgets the reservation of a closed listener, and returns its relay if it had one.
+    pub(in crate::net) fn closed(&mut self, listener: ListenerId, now: Instant) -> Option<PeerId> {
+        let (&relay, _) = self.reservations.iter().find(|(_, held)| held.listener == listener)?;
+        self.reservations.remove(&relay);
+        self.ended.insert(relay, now);
+        Some(relay)
+    }
+
+    /// Returns the listeners of reservations that are no longer needed.
+    pub(in crate::net) fn surplus(&self, now: Instant) -> Vec<ListenerId> {
+        if !matches!(self.verdict, Verdict::Reachable(_)) {
+            return Vec::new();
+        }
+        // libp2p-relay 0.22 panics if a listener closes while its request or renewal is in flight.
+        let is_idle = |held: &&Reservation| {
+            held.accepted.is_some_and(|accepted| now < accepted + RESERVATION_DURATION / 2)
+        };
+        self.reservations.values().filter(is_idle).map(|held| held.listener).collect()
+    }
+
+    /// Returns the addresses to advertise, best first.
+    pub(in crate::net) fn addresses(&self) -> Vec<Multiaddr> {
+        let held = self.reservations.values().filter(|held| held.accepted.is_some());
+        let relayed: Vec<Multiaddr> = held.map(|held| held.address.clone()).collect();
+        let mut addresses = self.announced.clone();
+        let confirmed = match &self.verdict {
+            Verdict::Reachable(address) => Some(address.clone()),
+            Verdict::Unknown | Verdict::Unreachable => None,
+        };
+        for address in confirmed.into_iter().chain(usable(self.listening.iter().cloned())) {
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        addresses.truncate(PEER_ADDRESSES_MAX - relayed.len());
+        addresses.extend(relayed);
+        addresses
+    }
+
+    /// Returns the addresses for hole punching: each QUIC port on the `observed` IP address.
+    pub(in crate::net) fn punch_addresses(&self, observed: IpAddr) -> BTreeSet<Multiaddr> {
+        let quic = self.listening.iter().filter(|address| {
+            is_quic(address) && ip_of(address).is_some_and(|ip| ip.is_ipv4() == observed.is_ipv4())
+        });
+        quic.filter_map(|address| address.replace(0, |_| Some(observed.into()))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
+    use std::time::Instant;
+
+    use libp2p::core::transport::ListenerId;
+    use libp2p::swarm::ConnectionId;
+    use libp2p::{Multiaddr, PeerId};
+
+    use super::{Observation, RETRY_DELAY, Reachability, Verdict};
+
+    fn tcp(ip: &str) -> Multiaddr {
+        format!("/ip4/{ip}/tcp/4779").parse().unwrap()
+    }
+
+    /// Returns a peer that listens on `local` and that one member sees at `observed`.
+    fn peer(local: &str, observed: &str) -> Reachability {
+        let mut peer = Reachability::default();
+        peer.listening.insert(tcp(local));
+        let observation = Observation {
+            member: PeerId::random(),
+            dialled: tcp("203.0.113.1"),
+            observed: observed.parse().unwrap(),
+            can_relay: true,
+        };
+        peer.observations.insert(ConnectionId::new_unchecked(1), observation);
+        peer
+    }
+
+    #[test]
+    fn peers_on_one_private_network_neither_test_nor_relay() {
+        for (local, observed) in [("192.168.1.2", "192.168.1.2"), ("127.0.0.2", "127.0.0.1")] {
+            let mut peer = peer(local, observed);
+            assert_eq!(peer.helpers().count(), 0);
+            assert_eq!(peer.next_relay(Instant::now(), |_| true), None);
+        }
+    }
+
+    #[test]
+    fn a_public_address_needs_a_relay_only_behind_a_firewall() {
+        let mut peer = peer("203.0.113.2", "203.0.113.2");
+        assert_eq!(peer.next_relay(Instant::now(), |_| true), None);
+        peer.verdict = Verdict::Unreachable;
+        assert!(peer.next_relay(Instant::now(), |_| true).is_some());
+    }
+
+    #[test]
+    fn a_peer_behind_nat_holds_a_reservation_until_a_dial_back_succeeds() {
+        let (mut peer, now) = (peer("192.168.1.2", "203.0.113.2"), Instant::now());
+        assert_eq!(peer.next_relay(now, |_| false), None);
+        let (relay, circuit) = peer.next_relay(now, |_| true).unwrap();
+        let listener = ListenerId::next();
+        peer.requested(relay, listener, circuit.clone());
+        assert_eq!(peer.addresses(), [tcp("192.168.1.2")]);
+        peer.accepted(&relay, now);
+        assert_eq!(peer.addresses(), [tcp("192.168.1.2"), circuit]);
+        assert!(peer.surplus(now).is_empty());
+
+        peer.verdict = Verdict::Reachable(tcp("203.0.113.2"));
+        assert_eq!(peer.surplus(now), [listener]);
+        assert_eq!(peer.closed(listener, now), Some(relay));
+        assert_eq!(peer.addresses(), [tcp("203.0.113.2"), tcp("192.168.1.2")]);
+        assert_eq!(peer.next_relay(now + RETRY_DELAY, |_| true), None);
+    }
+
+    #[test]
+    fn announced_addresses_come_first_and_container_bridges_last() {
+        let announced: Multiaddr = "/dns4/a.example.net/tcp/1".parse().unwrap();
+        let mut peer = Reachability::new(vec![announced.clone()]);
+        peer.listening.extend(["127.0.0.1", "172.17.0.1", "192.168.1.2"].map(tcp));
+        assert_eq!(peer.addresses(), [announced, tcp("192.168.1.2"), tcp("172.17.0.1")]);
+    }
+}

@@ -1,0 +1,115 @@
+//! Announces this peer as a content provider in Kademlia, and looks up other providers.
+//!
+//! Both kinds of query are limited in number. A lookup reports each provider as soon as it is
+//! found, without checking that the provider has the content.
+
+use std::collections::BTreeSet;
+
+use libp2p::core::Endpoint;
+use libp2p::kad::store::RecordStore as _;
+use libp2p::kad::{self, GetProvidersOk, InboundRequest, QueryId, QueryResult, RecordKey};
+use libp2p::swarm::{ConnectionId, NetworkBehaviour as _};
+use libp2p::{Multiaddr, PeerId};
+use protocol_base::limits::{PROVIDER_SEARCHES_MAX, PROVIDING_MAX};
+use protocol_federation::catalog::ProviderKey;
+use tokio::sync::{mpsc, oneshot};
+use tracing::debug;
+
+use super::discovery::usable;
+use super::provider_store::ProviderStore;
+
+type Kademlia = kad::Behaviour<ProviderStore>;
+
+/// The running provider queries and their callers.
+#[derive(Debug, Default)]
+pub(super) struct ProviderQueries {
+    announcements: Vec<(QueryId, oneshot::Sender<bool>)>,
+    lookups: Vec<(QueryId, mpsc::Sender<String>)>,
+}
+
+impl ProviderQueries {
+    /// Announces this peer as a provider of `name`. `done` receives whether that succeeded.
+    pub(super) fn announce(
+        &mut self,
+        kad: &mut Kademlia,
+        name: ProviderKey,
+        done: oneshot::Sender<bool>,
+    ) {
+        // Otherwise `done` is dropped, which the caller treats as failure.
+        if self.announcements.len() < PROVIDING_MAX
+            && let Ok(query) = kad.start_providing(RecordKey::new(&name.0))
+        {
+            self.announcements.push((query, done));
+        }
+    }
+
+    /// Starts a lookup that sends the addresses of providers to `found`.
+    pub(super) fn find(
+        &mut self,
+        kad: &mut Kademlia,
+        name: ProviderKey,
+        found: mpsc::Sender<String>,
+    ) {
+        self.cancel_abandoned(kad);
+        if self.lookups.len() < PROVIDER_SEARCHES_MAX {
+            let query = kad.get_providers(RecordKey::new(&name.0));
+            self.lookups.push((query, found));
+        }
+    }
+
+    /// Cancels lookups whose callers have gone.
+    pub(super) fn cancel_abandoned(&mut self, kad: &mut Kademlia) {
+        self.lookups.retain(|(query, found)| {
+            if found.is_closed()
+                && let Some(mut query) = kad.query_mut(query)
+            {
+                query.finish();
+            }
+            !found.is_closed()
+        });
+    }
+
+    /// Stores inbound provider records, and passes query results to their callers.
+    pub(super) fn on_event(&mut self, kad: &mut Kademlia, own: PeerId, event: kad::Event) {
+        if let kad::Event::InboundRequest {
+            request: InboundRequest::AddProvider { record: Some(mut record) },
+        } = event
+        {
+            record.addresses = usable(record.addresses);
+            if let Err(err) = kad.store_mut().add_provider(record) {
+                debug!(%err, "cannot store provider record");
+            }
+            return;
+        }
+        let kad::Event::OutboundQueryProgressed { id, result, step, .. } = event else { return };
+        if let QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, .. })) =
+            &result
+            && let Some((_, found)) = self.lookups.iter().find(|(query, _)| *query == id)
+        {
+            for peer in providers.iter().filter(|peer| **peer != own).collect::<BTreeSet<_>>() {
+                let address = addresses_of(kad, *peer).into_iter().next();
+                let address = address.map(|address| format!("{address}/p2p/{peer}"));
+                // A full channel means that the caller has enough providers.
+                address.into_iter().for_each(|address| drop(found.try_send(address)));
+            }
+        }
+        if step.last {
+            self.lookups.retain(|(query, _)| *query != id);
+            if let Some(at) = self.announcements.iter().position(|(query, _)| *query == id) {
+                let (_, done) = self.announcements.swap_remove(at);
+                // The caller may have stopped waiting.
+                let _has_gone =
+                    done.send(matches!(result, QueryResult::StartProviding(Ok(_)))).is_err();
+            }
+        }
+    }
+}
+
+/// Returns the addresses of a peer that a Kademlia response named.
+fn addresses_of(kad: &mut Kademlia, peer: PeerId) -> Vec<Multiaddr> {
+    // The library exposes these addresses only through its dial hook, which ignores every argument
+    // but the peer.
+    let dial = ConnectionId::new_unchecked(0);
+    let addresses = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
+    usable(addresses.unwrap_or_default())
+}

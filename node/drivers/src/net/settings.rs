@@ -1,0 +1,111 @@
+//! The network's settings, address validation and startup errors.
+
+use libp2p::multiaddr::Protocol;
+
+use super::discovery::is_usable;
+use super::identity::SecretKey;
+
+/// Longest announced address. It leaves room for a peer id and `/p2p-circuit` within
+/// [`protocol_base::limits::ADDRESS_BYTES_MAX`].
+const ANNOUNCED_BYTES_MAX: usize = 128;
+
+/// Required network settings.
+#[derive(Clone, Debug)]
+pub struct NetSettings {
+    /// This peer's identity.
+    pub key: SecretKey,
+    /// Multiaddresses to listen on: TCP or QUIC (`/ip4/0.0.0.0/tcp/4101`, `/ip4/0.0.0.0/udp/4101/quic-v1`).
+    pub listen: Vec<String>,
+    /// Multiaddresses of bootstrap peers, with or without a `/p2p/<id>` suffix.
+    pub bootstrap: Vec<String>,
+    /// Whether to find peers on the local network by multicast; ignored when every listen address is loopback.
+    pub mdns: bool,
+    /// Total bandwidth for serving public content to other clusters, in bytes per second. One peer
+    /// may use half of it.
+    pub guest_rate: u64,
+    /// Connections above which non-members are refused.
+    pub connections_max: u32,
+    /// Anonymous memory of the process, in bytes, above which non-members are refused.
+    pub memory_bytes_max: usize,
+    /// The human-readable version reported to other peers, such as `shoal/0.1.0`.
+    pub agent_version: String,
+}
+
+/// Optional network settings.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct NetOptions {
+    /// Multiaddresses to advertise ahead of the listening addresses.
+    pub announce: Vec<String>,
+    /// The multi-threaded runtime that serves the connections. Sharing that of the network's users
+    /// saves two thread handoffs per message. By default the network starts its own.
+    pub runtime: Option<tokio::runtime::Handle>,
+}
+
+/// Checks that other peers could dial `text`, and otherwise returns the reason.
+///
+/// # Errors
+/// The address is malformed or cannot be dialled.
+pub fn check_announced(text: &str) -> Result<(), String> {
+    let address: libp2p::Multiaddr =
+        text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
+    if text.len() > ANNOUNCED_BYTES_MAX {
+        return Err(format!("it is longer than {ANNOUNCED_BYTES_MAX} bytes"));
+    }
+    if address.iter().any(|part| matches!(part, Protocol::P2p(_) | Protocol::P2pCircuit)) {
+        return Err("omit the /p2p part, which is added automatically".to_owned());
+    }
+    if let Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) =
+        address.iter().next()
+    {
+        let is_label = |label: &str| {
+            (1..=63).contains(&label.len())
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        };
+        if !name.strip_suffix('.').unwrap_or(&name).split('.').all(is_label) {
+            return Err(format!("{name:?} is not a valid host name"));
+        }
+    }
+    if !is_usable(&address) {
+        return Err("other peers cannot dial it; give a specific host, followed by /tcp/PORT or \
+                    /udp/PORT/quic-v1 with a port other than 0"
+            .to_owned());
+    }
+    Ok(())
+}
+
+/// Checks that `text` is a multiaddress with a TCP or UDP port.
+///
+/// # Errors
+/// A short reason, for use in an error message.
+pub fn check_address(text: &str) -> Result<(), String> {
+    let address: libp2p::Multiaddr =
+        text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
+    let has_port = |part| matches!(part, Protocol::Tcp(_) | Protocol::Udp(_));
+    if address.iter().any(has_port) { Ok(()) } else { Err("the address has no port".to_owned()) }
+}
+
+/// Why the network did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A setting is not a valid multiaddress.
+    #[error("{address:?} is not a multiaddress")]
+    Address {
+        /// The invalid value.
+        address: String,
+    },
+    /// A listen address is in use, not local, or of an unsupported kind.
+    #[error("cannot listen on {address}")]
+    Listen {
+        /// The address.
+        address: String,
+        /// The underlying error.
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
+    /// Threads, a resolver or sockets could not be created, or the key is unusable.
+    #[error("cannot initialize the network")]
+    Setup {
+        /// The underlying error.
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
+}

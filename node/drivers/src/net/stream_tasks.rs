@@ -1,0 +1,178 @@
+//! Starts and stops the tasks that read and write members' streams.
+//!
+//! Each member and traffic class has one writer task for the duration of the session. Each inbound
+//! stream has a reader task, which keeps draining the stream after a newer one replaces it.
+
+#![expect(clippy::disallowed_methods, reason = "a driver spawns its tasks on its own runtime")]
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use libp2p::{PeerId, Stream};
+use node_runtime::env::Inbound;
+use protocol_base::limits::OUTBOX_FRAMES_MAX;
+use protocol_base::wire::{Class, FrameError};
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tracing::debug;
+
+use super::identity::peer_from_libp2p;
+use super::metrics::NetMetrics;
+use super::outboxes::{Outboxes, PerClass};
+use super::streams::{ReadEnd, read_frames, write_frames};
+
+/// Capacity of the report channel. A task blocks while it is full.
+const FAILURES_MAX: usize = 64;
+
+/// Streams queued for a writer: the one it should use next, and a newer one.
+const STREAMS_WAITING_MAX: usize = 2;
+
+/// Concurrent readers per peer and class.
+const READERS_MAX: usize = 8;
+
+/// A failure that a reader or writer reports to the swarm task.
+#[derive(Debug)]
+pub(super) enum StreamFailure {
+    /// A write failed, and the writer needs a new stream.
+    WriteFailed { peer: PeerId, class: Class },
+    /// The peer sent an invalid frame header.
+    Malformed { peer: PeerId, class: Class, err: FrameError },
+}
+
+/// The reader and writer tasks of all connected members.
+#[derive(Debug)]
+pub(super) struct StreamTasks {
+    links: Arc<Outboxes>,
+    metrics: NetMetrics,
+    inboxes: PerClass<mpsc::Sender<Inbound>>,
+    failures: mpsc::Sender<StreamFailure>,
+    writers: BTreeMap<PeerId, PerClass<Writer>>,
+    readers: BTreeMap<PeerId, PerClass<Readers>>,
+}
+
+/// Handle to a writer task.
+#[derive(Debug)]
+struct Writer {
+    /// Passes replacement streams to the task.
+    streams: mpsc::Sender<Stream>,
+    task: AbortHandle,
+}
+
+impl Drop for Writer {
+    /// Aborts the task, even if it is blocked on a stalled peer. Queued frames are dropped.
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// The reader tasks of one peer and class, oldest first.
+#[derive(Debug, Default)]
+struct Readers(VecDeque<AbortHandle>);
+
+impl Readers {
+    /// Adds a reader and keeps the older ones, because frames may still be in flight on their
+    /// streams. Several streams can replace each other while two peers settle on a connection.
+    fn add(&mut self, reader: AbortHandle) {
+        self.0.retain(|reader| !reader.is_finished());
+        self.0.push_back(reader);
+        if self.0.len() > READERS_MAX
+            && let Some(oldest) = self.0.pop_front()
+        {
+            oldest.abort();
+        }
+    }
+}
+
+impl Drop for Readers {
+    fn drop(&mut self) {
+        self.0.iter().for_each(AbortHandle::abort);
+    }
+}
+
+impl StreamTasks {
+    /// Also returns the channel on which the tasks report failures.
+    pub(super) fn new(
+        links: Arc<Outboxes>,
+        metrics: NetMetrics,
+        inboxes: PerClass<mpsc::Sender<Inbound>>,
+    ) -> (Self, mpsc::Receiver<StreamFailure>) {
+        let (failures, failures_out) = mpsc::channel(FAILURES_MAX);
+        let (writers, readers) = (BTreeMap::new(), BTreeMap::new());
+        (Self { links, metrics, inboxes, failures, writers, readers }, failures_out)
+    }
+
+    /// Returns whether frames can be sent to a peer.
+    pub(super) fn has_session(&self, peer: &PeerId) -> bool {
+        self.writers.contains_key(peer)
+    }
+
+    /// Returns whether no member has a session.
+    pub(super) fn is_empty(&self) -> bool {
+        self.writers.is_empty()
+    }
+
+    /// Switches the writer of `peer` and `class` to `stream`.
+    pub(super) fn write(&mut self, peer: PeerId, class: Class, stream: Stream) {
+        if !self.has_session(&peer) {
+            self.start_writers(peer);
+        }
+        if let Some(writers) = self.writers.get(&peer)
+            && writers.get(class).streams.try_send(stream).is_err()
+        {
+            // The writer already has two streams queued, or has ended. It requests another one if a
+            // write fails.
+            debug!(%peer, class = class.name(), "dropping an unneeded stream");
+        }
+    }
+
+    /// Starts a reader for a stream that `peer` opened.
+    pub(super) fn read(&mut self, peer: PeerId, class: Class, stream: Stream) {
+        let Some(name) = peer_from_libp2p(&peer) else { return };
+        let inbox = self.inboxes.get(class).clone();
+        let counters = self.metrics.received(class);
+        let failures = self.failures.clone();
+        let task = tokio::spawn(async move {
+            if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, counters).await {
+                // The send fails only during shutdown.
+                let _has_stopped =
+                    failures.send(StreamFailure::Malformed { peer, class, err }).await.is_err();
+            }
+        });
+        let readers =
+            self.readers.entry(peer).or_insert_with(|| PerClass::from_fn(|_| Readers::default()));
+        readers.get_mut(class).add(task.abort_handle());
+    }
+
+    /// Stops the writers of a peer whose session has ended. Blocked senders get an error.
+    pub(super) fn end_writers(&mut self, peer: PeerId) {
+        self.writers.remove(&peer);
+        self.metrics.set_peers(self.writers.len());
+        if let Some(name) = peer_from_libp2p(&peer) {
+            self.links.remove(name);
+        }
+    }
+
+    /// Stops the readers of a peer that has disconnected or is no longer a member.
+    pub(super) fn end_readers(&mut self, peer: PeerId) {
+        self.readers.remove(&peer);
+    }
+
+    fn start_writers(&mut self, peer: PeerId) {
+        let Some(name) = peer_from_libp2p(&peer) else { return };
+        let (outboxes, frames) = PerClass::from_fn(|_| mpsc::channel(OUTBOX_FRAMES_MAX)).unzip();
+        let writers = frames.map(|class, frames| {
+            let (streams, streams_out) = mpsc::channel(STREAMS_WAITING_MAX);
+            let failures = self.failures.clone();
+            let counters = self.metrics.sent(class);
+            let task = tokio::spawn(write_frames(frames, streams_out, counters, async move || {
+                // The send fails only during shutdown.
+                let _has_stopped =
+                    failures.send(StreamFailure::WriteFailed { peer, class }).await.is_err();
+            }));
+            Writer { streams, task: task.abort_handle() }
+        });
+        self.writers.insert(peer, writers);
+        self.metrics.set_peers(self.writers.len());
+        self.links.add(name, outboxes);
+    }
+}

@@ -1,0 +1,300 @@
+//! Handles swarm events: connections, identify results, pings, guest requests and session streams.
+//!
+//! Handlers do not block, and each emits only a few `NetEvent`s.
+
+use std::sync::PoisonError;
+use std::time::Instant;
+
+use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
+use libp2p::{Multiaddr, PeerId, identify, kad, mdns, ping, request_response};
+use node_runtime::env::{GuestProtocol, NetEvent};
+use tracing::{debug, info, warn};
+
+use super::SwarmTask;
+use crate::net::behaviour::{KAD_PROTOCOL, ShoalBehaviourEvent};
+use crate::net::discovery::{is_relayed, usable, usable_for_member, without_peer};
+use crate::net::gossip;
+use crate::net::guests::GuestEvent;
+use crate::net::identity::peer_from_libp2p;
+use crate::net::sessions::SessionEvent;
+
+impl SwarmTask {
+    pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {
+        match event {
+            SwarmEvent::Behaviour(event) => self.on_behaviour(event),
+            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+                self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
+                self.bootstrap.reached(connection_id, peer_id);
+                self.count_connections();
+                if gossip::is_graylisted(&self.swarm.behaviour().gossip, &peer_id) {
+                    self.disconnect_graylisted(peer_id);
+                }
+            }
+            SwarmEvent::ConnectionClosed {
+                peer_id, connection_id, num_established, cause, ..
+            } => {
+                debug!(peer = %peer_id, ?cause, num_established, "connection closed");
+                self.count_connections();
+                self.parts.connections.remove(connection_id);
+                self.reachability.observations.remove(&connection_id);
+                self.unverified.remove(&connection_id);
+                let was_dead = self.dead.remove(&connection_id);
+                if num_established == 0 {
+                    self.relay_peers.remove(&peer_id);
+                    self.stream_tasks.end_readers(peer_id);
+                    self.report_unreachable(peer_id);
+                    if was_dead && self.parts.members.contains(&peer_id) {
+                        self.dial(peer_id, false);
+                    }
+                }
+            }
+            SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
+                self.on_dial_error(connection_id, peer_id, &error);
+            }
+            SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
+                self.warn_if_certificate_rejected(&send_back_addr, &error);
+                self.parts.metrics.handshake_failed();
+                debug!(err = %error, "incoming connection failed");
+            }
+            // A reservation is advertised at the address by which this peer reached the relay.
+            SwarmEvent::NewListenAddr { address, .. } if !is_relayed(&address) => {
+                info!(%address, "listening");
+                self.reachability.listening.insert(address);
+                self.advertise();
+            }
+            SwarmEvent::ExpiredListenAddr { address, .. } => {
+                self.reachability.listening.remove(&address);
+                self.advertise();
+            }
+            SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
+                if let Some(relay) = self.reachability.closed(listener_id, Instant::now()) {
+                    debug!(%relay, ?reason, "relay reservation ended");
+                } else if let Err(err) = reason {
+                    warn!(%err, "listener closed");
+                }
+                for address in addresses {
+                    self.reachability.listening.remove(&address);
+                }
+                self.advertise();
+            }
+            SwarmEvent::ListenerError { error, .. } => {
+                debug!(err = %error, "listener reported a non-fatal error")
+            }
+            // Dials in progress, and external addresses, which `advertise` manages.
+            SwarmEvent::IncomingConnection { .. }
+            | SwarmEvent::Dialing { .. }
+            | SwarmEvent::NewExternalAddrCandidate { .. }
+            | SwarmEvent::ExternalAddrConfirmed { .. }
+            | SwarmEvent::ExternalAddrExpired { .. }
+            | SwarmEvent::NewExternalAddrOfPeer { .. }
+            | _ => {}
+        }
+    }
+
+    /// Disconnects a graylisted peer, because even reading its messages has a cost. Members stay
+    /// connected.
+    pub(super) fn disconnect_graylisted(&mut self, peer: PeerId) {
+        let behaviour = self.swarm.behaviour_mut();
+        if behaviour.sessions.admits(&peer) {
+            return;
+        }
+        debug!(%peer, "connection closed: peer sent too many invalid messages");
+        behaviour.kad.remove_peer(&peer);
+        // The table stays consistent even if the lock is poisoned.
+        self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
+        // The peer may already have disconnected.
+        let _was_connected = self.swarm.disconnect_peer_id(peer);
+    }
+
+    /// A peer whose clock is unset rejects every certificate, and otherwise just appears offline.
+    fn warn_if_certificate_rejected(&mut self, address: &Multiaddr, error: &ListenError) {
+        // The sender is unauthenticated, so all share one log limit.
+        const ANY_PEER: protocol_base::PeerId = protocol_base::PeerId::from_public_key([0; 32]);
+        // libp2p's error wrappers expose the TLS alert only through `Debug`.
+        let is_rejected = format!("{error:?}").contains("AlertReceived(CertificateUnknown)");
+        if is_rejected && self.limiter.may_log(ANY_PEER, self.now()) {
+            warn!(%address, "a peer rejected this peer's TLS certificate; check that peer's clock");
+        }
+    }
+
+    fn on_dial_error(&mut self, dial: ConnectionId, peer: Option<PeerId>, error: &DialError) {
+        debug!(?peer, err = %error, "dial failed");
+        if matches!(error, DialError::LocalPeerId { .. }) {
+            self.bootstrap.forget_own(dial);
+        } else {
+            self.bootstrap.failed(dial, matches!(error, DialError::WrongPeerId { .. }));
+        }
+        if let DialError::WrongPeerId { address, .. } | DialError::LocalPeerId { address } = error
+            && peer.is_some_and(|peer| self.dial_elsewhere(peer, address))
+        {
+            return;
+        }
+        match peer {
+            // The peer may have connected to us meanwhile.
+            Some(peer) if self.swarm.is_connected(&peer) => {}
+            // New addresses arrived during the dial, for example because the peer restarted.
+            Some(peer) if self.pending_connects.take_new_address(&peer) => self.dial(peer, false),
+            Some(peer) => self.report_unreachable(peer),
+            None => self.parts.metrics.dial_failed(),
+        }
+    }
+
+    fn on_behaviour(&mut self, event: ShoalBehaviourEvent) {
+        match event {
+            ShoalBehaviourEvent::Sessions(event) => self.on_session(event),
+            ShoalBehaviourEvent::Identify(identify::Event::Received {
+                connection_id,
+                peer_id,
+                info,
+            }) => {
+                self.observe(connection_id, peer_id, &info);
+                self.on_identified(peer_id, info);
+            }
+            ShoalBehaviourEvent::Kad(
+                kad::Event::RoutingUpdated { peer, .. }
+                | kad::Event::RoutablePeer { peer, .. }
+                | kad::Event::PendingRoutablePeer { peer, .. },
+            ) => {
+                if !self.swarm.is_connected(&peer) {
+                    self.dial_queue.add(peer, Instant::now());
+                }
+            }
+            ShoalBehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
+                for (peer, address) in found {
+                    let addresses = usable([address]);
+                    self.swarm.behaviour_mut().sessions.add_addresses(peer, addresses);
+                    self.dial_queue.add(peer, Instant::now());
+                }
+            }
+            ShoalBehaviourEvent::Ping(event) => self.on_ping(event),
+            ShoalBehaviourEvent::RelayServer(event) => self.on_relay_server(&event),
+            ShoalBehaviourEvent::RelayClient(event) => self.on_relay_client(&event),
+            ShoalBehaviourEvent::Autonat(event) => debug!(?event, "AutoNAT event"),
+            ShoalBehaviourEvent::Dcutr(event) => debug!(?event, "hole punching finished"),
+            ShoalBehaviourEvent::Guests(event) => self.on_guest(GuestProtocol::Join, event),
+            ShoalBehaviourEvent::Overlay(event) => self.on_guest(GuestProtocol::Overlay, event),
+            ShoalBehaviourEvent::Gossip(event) => {
+                self.gossip_validator.on_event(&mut self.swarm.behaviour_mut().gossip, event);
+            }
+            ShoalBehaviourEvent::Limits(never) => match never {},
+            ShoalBehaviourEvent::Kad(event) => {
+                let own = *self.swarm.local_peer_id();
+                self.provider_queries.on_event(&mut self.swarm.behaviour_mut().kad, own, event);
+            }
+            ShoalBehaviourEvent::Identify(_) | ShoalBehaviourEvent::Mdns(_) => {}
+        }
+    }
+
+    fn on_ping(&mut self, ping::Event { peer, connection, result }: ping::Event) {
+        match result {
+            Ok(rtt) => {
+                for relayed in self.parts.connections.record_ping(connection, rtt, Instant::now()) {
+                    debug!(%peer, "closing relayed connection: a direct one works");
+                    self.swarm.close_connection(relayed);
+                }
+            }
+            Err(ping::Failure::Unsupported) => {}
+            // A stopped peer causes `Other`, because the second ping cannot open its stream.
+            Err(err @ (ping::Failure::Timeout | ping::Failure::Other { .. })) => {
+                for failed in self.parts.connections.record_ping_failure(connection) {
+                    debug!(%peer, %err, "closing connection: ping failed");
+                    if self.swarm.close_connection(failed) {
+                        self.dead.insert(failed);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Dials a peer at its other addresses, after a different peer responded at `address`.
+    ///
+    /// Sites reuse private ranges, so such an address would otherwise win against a relay every time.
+    fn dial_elsewhere(&mut self, peer: PeerId, address: &Multiaddr) -> bool {
+        let sessions = &mut self.swarm.behaviour_mut().sessions;
+        if !sessions.admits(&peer)
+            || !sessions.forget_address(&peer, &without_peer(address.clone()))
+        {
+            return false;
+        }
+        let options = DialOpts::peer_id(peer).addresses(sessions.addresses(&peer)).build();
+        self.swarm.dial(options).is_ok()
+    }
+
+    fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
+        let addresses = usable(info.listen_addrs.iter().cloned());
+        let behaviour = self.swarm.behaviour_mut();
+        behaviour.sessions.add_addresses(peer, addresses.clone());
+        if info.protocols.contains(&KAD_PROTOCOL) {
+            for address in &addresses {
+                behaviour.kad.add_address(&peer, address.clone());
+            }
+        }
+        let is_member = behaviour.sessions.admits(&peer);
+        // The table stays consistent even if the lock is poisoned.
+        let mut overlay_peers =
+            self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner);
+        match addresses.first() {
+            Some(address) if !is_member => overlay_peers.insert(peer, address.clone()),
+            Some(_) | None => overlay_peers.forget(&peer),
+        }
+        drop(overlay_peers);
+        if is_member && let Some(peer) = peer_from_libp2p(&peer) {
+            let addresses = usable_for_member(info.listen_addrs);
+            let addresses = addresses.iter().map(Multiaddr::to_string).collect();
+            self.backlog.push_back(NetEvent::Discovered { peer, addresses });
+        }
+    }
+
+    fn on_guest(&mut self, protocol: GuestProtocol, event: GuestEvent) {
+        use request_response::{Event, Message};
+        let (endpoint, guests) = self.endpoint(protocol);
+        match event {
+            Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
+                if !endpoint.server.take(peer, request, channel) {
+                    self.parts.metrics.guest_refused();
+                }
+            }
+            Event::Message { message: Message::Response { request_id, response }, .. } => {
+                endpoint.client.on_response(guests, request_id, response);
+            }
+            Event::OutboundFailure { peer, request_id, error, .. } => {
+                debug!(%peer, err = %error, "outbound request failed");
+                endpoint.client.on_failure(guests, request_id);
+            }
+            Event::InboundFailure { peer, error, .. } => {
+                debug!(%peer, err = %error, "cannot respond to a non-member peer");
+            }
+            Event::ResponseSent { .. } => {}
+        }
+    }
+
+    fn on_session(&mut self, event: SessionEvent) {
+        // The peer may have been removed since the event was queued.
+        let is_admitted = |peer: &PeerId| self.swarm.behaviour().sessions.admits(peer);
+        match event {
+            SessionEvent::Opened { peer, class, stream } if is_admitted(&peer) => {
+                let is_new = !self.stream_tasks.has_session(&peer);
+                self.stream_tasks.write(peer, class, stream);
+                if is_new {
+                    self.pending_connects.settle(&peer, true);
+                    self.emit(peer, NetEvent::Connected);
+                }
+            }
+            SessionEvent::Accepted { peer, class, stream } if is_admitted(&peer) => {
+                self.stream_tasks.read(peer, class, stream);
+            }
+            SessionEvent::Opened { .. } | SessionEvent::Accepted { .. } => {}
+            SessionEvent::Refused { peer } => self.report_unreachable(peer),
+            SessionEvent::Interrupted { peer, class } => {
+                self.emit(peer, |peer| NetEvent::Interrupted { peer, class });
+            }
+            SessionEvent::Lost { peer } => self.end_session(peer),
+        }
+    }
+
+    fn count_connections(&mut self) {
+        let counters = self.swarm.network_info();
+        self.parts.metrics.set_connections(counters.connection_counters().num_established());
+    }
+}

@@ -1,0 +1,196 @@
+//! Connects [`Reachability`](crate::net::nat::Reachability) to the swarm: reservations, dial-back
+//! tests, hole punching and the advertised addresses.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::{Duration, Instant};
+
+use libp2p::multiaddr::Protocol;
+use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
+use libp2p::swarm::{
+    ConnectionId, ExternalAddrExpired, FromSwarm, NetworkBehaviour as _, NewExternalAddrCandidate,
+};
+use libp2p::{Multiaddr, PeerId, autonat, identify, relay};
+use node_runtime::env::NetEvent;
+use tracing::{debug, info};
+
+use super::SwarmTask;
+use crate::net::discovery::{ip_of, is_quic, is_relayed, usable, without_peer};
+use crate::net::nat::{Observation, Verdict};
+
+/// Interval between attempts to reach relayed peers at their direct addresses.
+const DIRECT_DIAL_INTERVAL: Duration = Duration::from_secs(30);
+
+impl SwarmTask {
+    /// Records how a peer sees this one. It takes effect once the peer is known to be a member.
+    pub(super) fn observe(&mut self, id: ConnectionId, member: PeerId, info: &identify::Info) {
+        let offers_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME)
+            && info.protocols.contains(&autonat::DEFAULT_PROTOCOL_NAME)
+            && !info.listen_addrs.iter().any(is_relayed);
+        // A QUIC address that the member does not advertise is a punched hole, closed to others.
+        let can_relay = |dialled: &Multiaddr| {
+            offers_relay && (!is_quic(dialled) || info.listen_addrs.contains(dialled))
+        };
+        // An update arrives on only one of the peer's connections.
+        for seen in self.reachability.observations.values_mut().filter(|seen| seen.member == member)
+        {
+            seen.can_relay = can_relay(&seen.dialled);
+        }
+        let Some(dialled) = self.parts.connections.dialled_directly(id) else { return };
+        let Some(observed) = ip_of(&info.observed_addr) else { return };
+        let dialled = without_peer(dialled);
+        let observation = Observation { member, can_relay: can_relay(&dialled), dialled, observed };
+        if self.parts.members.contains(&member) {
+            self.add_observation(id, observation);
+        } else {
+            self.unverified.insert(id, observation);
+        }
+    }
+
+    /// Applies the observations of new members, and sets aside those of former members.
+    pub(super) fn review_observations(&mut self) {
+        let members = &self.parts.members;
+        let observations = &mut self.reachability.observations;
+        self.unverified
+            .extend(observations.extract_if(.., |_, seen| !members.contains(&seen.member)));
+        let verified: Vec<_> =
+            self.unverified.extract_if(.., |_, seen| members.contains(&seen.member)).collect();
+        for (id, observation) in verified {
+            self.add_observation(id, observation);
+        }
+    }
+
+    fn add_observation(&mut self, id: ConnectionId, observation: Observation) {
+        let mut candidates = self.reachability.punch_addresses(observation.observed);
+        // Peers behind one router may reach each other only at their private addresses.
+        candidates
+            .extend(usable(self.reachability.listening.iter().filter(|a| is_quic(a)).cloned()));
+        for addr in &candidates {
+            let event = FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr });
+            self.swarm.behaviour_mut().dcutr.inner.on_swarm_event(event);
+        }
+        self.reachability.observations.insert(id, observation);
+    }
+
+    pub(super) fn traverse(&mut self, now: Instant) {
+        self.update_autonat();
+        let stream_tasks = &self.stream_tasks;
+        if let Some((relay, address)) =
+            self.reachability.next_relay(now, |peer| stream_tasks.has_session(peer))
+        {
+            match self.swarm.listen_on(address.clone()) {
+                Ok(listener) => self.reachability.requested(relay, listener, address),
+                Err(err) => debug!(%relay, %err, "cannot request a relay reservation"),
+            }
+        }
+        for listener in self.reachability.surplus(now) {
+            self.swarm.remove_listener(listener);
+        }
+        if now >= self.next_direct_dial {
+            self.next_direct_dial = now + DIRECT_DIAL_INTERVAL;
+            for peer in self.parts.connections.relayed_peers() {
+                self.dial_directly(peer);
+            }
+        }
+    }
+
+    /// Keeps AutoNAT's servers current, and discards its result if this peer's address has changed.
+    fn update_autonat(&mut self) {
+        let helpers =
+            self.reachability.helpers().filter(|seen| self.stream_tasks.has_session(&seen.member));
+        let (servers, observed): (BTreeSet<PeerId>, BTreeSet<IpAddr>) =
+            helpers.map(|seen| (seen.member, seen.observed)).unzip();
+        let autonat = &mut self.swarm.behaviour_mut().autonat.inner;
+        for gone in self.autonat_servers.difference(&servers) {
+            autonat.remove_server(gone);
+        }
+        for new in servers.difference(&self.autonat_servers) {
+            autonat.add_server(*new, None);
+        }
+        if let Some(addr) = autonat.public_address().cloned()
+            && !servers.is_empty()
+            && ip_of(&addr).is_some_and(|ip| !observed.contains(&ip))
+        {
+            autonat.on_swarm_event(FromSwarm::ExternalAddrExpired(ExternalAddrExpired {
+                addr: &addr,
+            }));
+        }
+        let verdict = match autonat.nat_status() {
+            autonat::NatStatus::Public(address) => {
+                usable([address]).pop().map_or(Verdict::Unknown, Verdict::Reachable)
+            }
+            autonat::NatStatus::Private => Verdict::Unreachable,
+            autonat::NatStatus::Unknown => Verdict::Unknown,
+        };
+        self.autonat_servers = servers;
+        if verdict == self.reachability.verdict {
+            return;
+        }
+        match &verdict {
+            Verdict::Reachable(address) => info!(%address, "other networks can reach this peer"),
+            Verdict::Unreachable => info!("other networks cannot reach this peer directly"),
+            Verdict::Unknown => {}
+        }
+        self.reachability.verdict = verdict;
+        self.advertise();
+    }
+
+    /// Adds the port of an announced address to those that AutoNAT tests.
+    pub(super) fn test_announced(&mut self, address: &Multiaddr) {
+        // The server replaces the host with the IP address that it observes.
+        let any = Protocol::Ip4(Ipv4Addr::UNSPECIFIED);
+        if let Some(candidate) = address.replace(0, |_| Some(any)) {
+            self.swarm.behaviour_mut().autonat.inner.probe_address(candidate);
+        }
+    }
+
+    fn dial_directly(&mut self, peer: PeerId) {
+        let mut addresses = self.swarm.behaviour().sessions.addresses(&peer);
+        addresses.retain(|address| !is_relayed(address));
+        let options = DialOpts::peer_id(peer).condition(PeerCondition::NotDialing);
+        if let Err(err) = self.swarm.dial(options.addresses(addresses).build()) {
+            debug!(%peer, %err, "cannot dial relayed peer directly");
+        }
+    }
+
+    pub(super) fn on_relay_client(&mut self, event: &relay::client::Event) {
+        if let relay::client::Event::ReservationReqAccepted { relay_peer_id, renewal, .. } = event {
+            if !renewal {
+                info!(relay = %relay_peer_id, "accepting connections through a relay");
+            }
+            self.relay_peers.insert(*relay_peer_id);
+            self.reachability.accepted(relay_peer_id, Instant::now());
+            self.advertise();
+        }
+    }
+
+    pub(super) fn on_relay_server(&mut self, event: &relay::Event) {
+        debug!(?event, "relay event");
+        if let relay::Event::ReservationReqAccepted { src_peer_id, .. }
+        | relay::Event::CircuitReqAccepted { src_peer_id, .. } = event
+            && self.swarm.is_connected(src_peer_id)
+        {
+            self.relay_peers.insert(*src_peer_id);
+        }
+    }
+
+    /// Publishes this peer's addresses to identify, Kademlia and the cluster, if they have changed.
+    pub(super) fn advertise(&mut self) {
+        let addresses = self.reachability.addresses();
+        if addresses == self.advertised {
+            return;
+        }
+        let before: Vec<Multiaddr> = self.swarm.external_addresses().cloned().collect();
+        for gone in before.iter().filter(|address| !addresses.contains(address)) {
+            self.swarm.remove_external_address(gone);
+        }
+        for new in addresses.iter().filter(|address| !before.contains(address)) {
+            self.swarm.add_external_address(new.clone());
+        }
+        let peers: Vec<PeerId> = self.swarm.connected_peers().copied().collect();
+        self.swarm.behaviour_mut().identify.push(peers);
+        let texts = addresses.iter().map(Multiaddr::to_string).collect();
+        self.backlog.push_back(NetEvent::Listening(texts));
+        self.advertised = addresses;
+    }
+}

@@ -1,0 +1,108 @@
+//! Divides the `memory` setting among the daemon's caches and buffers.
+
+const MIB: u64 = 1 << 20;
+
+/// Code, thread stacks, connections, and the small queues and caches that have a fixed size.
+const OVERHEAD_BYTES: u64 = 48 * MIB;
+
+/// Per search index. tantivy refuses less than 15 MB, and commits every second, so more rarely helps.
+const SEARCH_WRITER_BYTES_MIN: u64 = 16 * MIB;
+const SEARCH_WRITER_BYTES_MAX: u64 = 64 * MIB;
+
+/// Larger write buffers would only lengthen the WAL replay at startup.
+const WRITE_BUFFER_BYTES_MAX: u64 = 192 * MIB;
+
+/// A full window for 64 transfers at once.
+const TRANSFER_BYTES_MAX: u64 = 1024 * MIB;
+
+/// The size of each cache and buffer, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemoryBudget {
+    /// The `memory` setting.
+    pub total_bytes: u64,
+    /// The block read cache, unless the `cache` setting overrides it.
+    pub block_cache_bytes: u64,
+    /// The RocksDB block cache, which both databases share.
+    pub database_cache_bytes: usize,
+    /// The RocksDB write buffers of both databases together.
+    pub write_buffer_bytes: usize,
+    /// The writer of each of the two search indexes.
+    pub search_writer_bytes: usize,
+    /// Blocks in flight for uploads. Downloads size their read-ahead by the same amount.
+    pub transfer_bytes: u32,
+}
+
+impl MemoryBudget {
+    /// The smallest total that leaves room for one upload's full window.
+    pub const TOTAL_BYTES_MIN: u64 = 128 * MIB;
+
+    /// Divides `total_bytes`. Returns `None` below [`Self::TOTAL_BYTES_MIN`].
+    #[must_use]
+    pub fn new(total_bytes: u64) -> Option<Self> {
+        (total_bytes >= Self::TOTAL_BYTES_MIN).then(|| Self::divide(total_bytes))
+    }
+
+    fn divide(total_bytes: u64) -> Self {
+        let search_writer =
+            (total_bytes / 32).clamp(SEARCH_WRITER_BYTES_MIN, SEARCH_WRITER_BYTES_MAX);
+        let flexible = total_bytes - OVERHEAD_BYTES - 2 * search_writer;
+        let transfers = (flexible / 11 * 4).min(TRANSFER_BYTES_MAX);
+        let write_buffers = (flexible / 11 * 3).min(WRITE_BUFFER_BYTES_MAX);
+        // The two read caches take the rest, because they can use any amount.
+        let cache = (flexible - transfers - write_buffers) / 2;
+        let addressable = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        Self {
+            total_bytes,
+            block_cache_bytes: cache,
+            database_cache_bytes: addressable(cache),
+            write_buffer_bytes: addressable(write_buffers),
+            search_writer_bytes: addressable(search_writer),
+            transfer_bytes: u32::try_from(transfers).unwrap_or(u32::MAX),
+        }
+    }
+}
+
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self::divide(256 * MIB)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use protocol_base::limits;
+
+    use super::{MemoryBudget, OVERHEAD_BYTES};
+
+    #[test]
+    fn the_default_shares_are_the_published_limits() {
+        let budget = MemoryBudget::default();
+        assert_eq!(budget.block_cache_bytes, limits::CACHE_BYTES);
+        assert_eq!(budget.transfer_bytes, limits::TRANSFER_BYTES_MAX);
+    }
+
+    #[test]
+    fn the_minimum_fits_one_upload_and_less_is_refused() {
+        let smallest = MemoryBudget::new(MemoryBudget::TOTAL_BYTES_MIN).unwrap();
+        assert!(smallest.transfer_bytes >= limits::UPLOAD_WINDOW_BYTES);
+        assert_eq!(MemoryBudget::new(MemoryBudget::TOTAL_BYTES_MIN - 1), None);
+    }
+
+    proptest! {
+        #[test]
+        fn the_shares_add_up_to_the_total(raw in any::<u64>(), shift in 0..36_u32) {
+            let total = (raw >> shift).max(MemoryBudget::TOTAL_BYTES_MIN);
+            let budget = MemoryBudget::new(total).unwrap();
+            let buffers = budget.database_cache_bytes
+                + budget.write_buffer_bytes
+                + 2 * budget.search_writer_bytes;
+            let sum = OVERHEAD_BYTES
+                + budget.block_cache_bytes
+                + buffers as u64
+                + u64::from(budget.transfer_bytes);
+            prop_assert!(total - sum <= 1);
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! The network interface: frames between cluster members, and requests, gossip and provider lookups
+//! among peers of any cluster.
+//!
+//! The guarantees are deliberately weak. A frame may be lost, duplicated, delayed or reordered, and
+//! a connection may close at any time. A frame that arrives is intact and its sender is
+//! authenticated. Callers that need more must retry.
+
+use std::collections::BTreeSet;
+use std::future::Future;
+
+use bytes::Bytes;
+use protocol_base::wire::{Class, Frame};
+use protocol_base::{ClusterId, PeerId};
+use protocol_federation::catalog::ProviderKey;
+use tokio::sync::{mpsc, oneshot};
+
+/// Why a frame or request could not be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NetError {
+    /// The peer is not a member, or no connection to it could be established.
+    #[error("peer {peer} is not reachable")]
+    Unreachable { peer: PeerId },
+    /// No address produced a response from the peer that it names.
+    #[error("no response from any of {addresses} addresses")]
+    Unanswered { addresses: usize },
+    /// This peer is shutting down.
+    #[error("the network has stopped")]
+    Stopped,
+}
+
+/// A received frame.
+#[derive(Clone, Debug)]
+pub struct Inbound {
+    /// The authenticated sender.
+    pub from: PeerId,
+    pub frame: Frame,
+}
+
+/// A change in connectivity or addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NetEvent {
+    /// A session with a member has opened.
+    Connected(PeerId),
+    /// The session with a member has ended.
+    Disconnected(PeerId),
+    /// A member is still connected, but frames in flight in one traffic class may have been lost.
+    Interrupted { peer: PeerId, class: Class },
+    /// Dialling a peer failed.
+    Unreachable(PeerId),
+    /// Addresses of a member were learned through Kademlia or identify.
+    Discovered {
+        peer: PeerId,
+        /// Multiaddresses without a `/p2p/<id>` suffix.
+        addresses: Vec<String>,
+    },
+    /// This peer's addresses changed. Holds the full list, without `/p2p/<id>` suffixes.
+    Listening(Vec<String>),
+}
+
+/// This peer's current view of its cluster's membership.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Membership {
+    /// The cluster id, which is part of the stream protocol names.
+    pub cluster: ClusterId,
+    /// The peers that may use those protocols. The set need not include this peer.
+    pub members: BTreeSet<PeerId>,
+}
+
+/// A request-response protocol that is open to non-members (*guests*).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GuestProtocol {
+    /// Joining with a ticket. Messages are limited by
+    /// [`protocol_base::limits::JOIN_REQUEST_BYTES_MAX`] and
+    /// [`protocol_base::limits::JOIN_RESPONSE_BYTES_MAX`].
+    Join,
+    /// Reading public content. Messages are limited by
+    /// [`protocol_base::limits::OVERLAY_REQUEST_BYTES_MAX`] and
+    /// [`protocol_base::limits::OVERLAY_RESPONSE_BYTES_MAX`].
+    Overlay,
+}
+
+/// A gossip message that awaits validation.
+#[derive(Debug)]
+pub struct Gossip {
+    /// The peer that forwarded it, which need not be its author.
+    pub from: PeerId,
+    /// The payload, of at most [`protocol_base::limits::CATALOG_HEAD_BYTES_MAX`] bytes.
+    pub bytes: Bytes,
+    /// Receives the validation result. Dropping it ignores the message.
+    pub verdict: oneshot::Sender<GossipVerdict>,
+}
+
+/// The result of validating a gossip message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GossipVerdict {
+    /// Accept the message and forward it.
+    Pass,
+    /// Do not forward it, and do not penalise the sender.
+    Keep,
+    /// Reject it and penalise the peer that forwarded it.
+    Blame,
+}
+
+/// A request from a guest, which waits at most [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`] for
+/// the response.
+#[derive(Debug)]
+pub struct GuestRequest {
+    /// The authenticated sender. Any peer can create new identities at no cost.
+    pub from: PeerId,
+    /// The request payload, within the protocol's size limit.
+    pub question: Bytes,
+    /// Receives the response, which must fit the protocol's size limit. Dropping it refuses the
+    /// request.
+    pub answer: oneshot::Sender<Bytes>,
+}
+
+/// A peer's network. Clones share it.
+pub trait Net: Clone + Send + Sync + 'static {
+    /// Returns this peer's id.
+    fn local_peer(&self) -> PeerId;
+
+    /// Queues a frame for a member, connecting first if necessary. Success does not imply delivery.
+    ///
+    /// Waits while that member's queue for `class` holds [`protocol_base::limits::OUTBOX_FRAMES_MAX`]
+    /// frames. Cancel-safe: a cancelled call queues nothing.
+    ///
+    /// # Errors
+    /// [`NetError`]
+    fn send(
+        &self,
+        to: PeerId,
+        class: Class,
+        frame: Frame,
+    ) -> impl Future<Output = Result<(), NetError>> + Send;
+
+    /// Connects to a peer at these or previously known addresses, unless it is already connected.
+    /// The result arrives as a [`NetEvent`].
+    fn dial(&self, peer: PeerId, addresses: Vec<String>);
+
+    /// Takes the receiver of frames in `class`. Later calls for that class return `None`.
+    fn take_inbox(&self, class: Class) -> Option<mpsc::Receiver<Inbound>>;
+
+    /// Takes the event receiver. Later calls return `None`.
+    fn take_events(&self) -> Option<mpsc::Receiver<NetEvent>>;
+
+    /// Sets the peers that may use the cluster's protocols. `None`, the initial state, admits no
+    /// peer.
+    ///
+    /// A removed member's streams close at once and its queued frames are dropped. If it was
+    /// connected, [`NetEvent::Disconnected`] follows. An added member connects when either side
+    /// dials, or at once if a connection exists and it has also added this peer.
+    fn set_membership(&self, membership: Option<Membership>);
+
+    /// Sends a guest request to each address in turn until one responds. Returns the responding
+    /// peer and its response.
+    ///
+    /// Each address must end in `/p2p/<peer id>`, and only that peer's response is accepted.
+    /// `question` must fit the protocol's size limit, and may be delivered more than once. Each
+    /// address gets at most [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`]. Cancel-safe.
+    ///
+    /// # Errors
+    /// [`NetError::Unanswered`], [`NetError::Stopped`]
+    fn ask_guest(
+        &self,
+        protocol: GuestProtocol,
+        addresses: Vec<String>,
+        question: Bytes,
+    ) -> impl Future<Output = Result<(PeerId, Bytes), NetError>> + Send;
+
+    /// Takes the receiver of guest requests in `protocol`. Later calls for it return `None`.
+    fn take_guests(&self, protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>>;
+
+    /// Broadcasts a message to the overlay, with no delivery guarantee or acknowledgement.
+    fn gossip(&self, bytes: Bytes);
+
+    /// Takes the receiver of gossip messages. Later calls return `None`.
+    fn take_gossip(&self) -> Option<mpsc::Receiver<Gossip>>;
+
+    /// Announces this peer as a provider of `name`, and returns whether that succeeded. Other peers
+    /// keep the record for [`protocol_base::limits::PROVIDER_KEPT`]. It usually takes under a second,
+    /// and at most a minute.
+    fn provide(&self, name: ProviderKey) -> impl Future<Output = bool> + Send;
+
+    /// Looks up other providers of `name`, and yields each address as it is found, in the form that
+    /// [`Self::ask_guest`] takes. Ends when the lookup completes or the receiver is dropped.
+    fn providers(&self, name: ProviderKey) -> mpsc::Receiver<String>;
+
+    /// Returns the addresses of some non-member peers, most recently seen first, in the form that
+    /// [`Self::ask_guest`] takes.
+    fn strangers(&self) -> Vec<String>;
+}

@@ -1,0 +1,305 @@
+//! [`Index`], the handle that opens and updates a search index.
+//!
+//! The indexing task is the only writer. Searches run concurrently against the last commit. Calls
+//! block on disk I/O, so do not make them on an async thread.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use node_runtime::env::MemoryBudget;
+use protocol_base::{ClusterId, Fault, Kind};
+use tantivy::schema::IndexRecordOption;
+use tantivy::{DocSet, IndexWriter, Searcher, SegmentReader, TERMINATED, TantivyError, Term};
+use tracing::warn;
+
+use super::document::{Document, Fields, Id, VERSION};
+use super::integrity::Health;
+use super::removal::Removal;
+use super::storage::Storage;
+
+/// An update to the index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IndexChange {
+    /// Adds or replaces a document.
+    Put(Box<Document>),
+    /// Removes a document.
+    Remove(Id),
+    /// Removes all entries of a cluster.
+    RemoveCluster(ClusterId),
+}
+
+/// A search index. Clones share it.
+#[derive(Clone)]
+pub struct Index(pub(super) Arc<Inner>);
+
+pub(super) struct Inner {
+    /// `None` for an index in memory.
+    pub(super) folder: Option<PathBuf>,
+    /// Replaced when the index is rebuilt.
+    pub(super) storage: RwLock<Arc<Storage>>,
+    pub(super) health: Arc<Health>,
+    pub(super) fields: Fields,
+    /// `None` before the first change and after a failed one.
+    writer: Mutex<Option<IndexWriter>>,
+    /// The writer's memory budget between commits.
+    writer_bytes: usize,
+}
+
+impl fmt::Debug for Index {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Index").finish_non_exhaustive()
+    }
+}
+
+impl Index {
+    /// Opens or creates the index in a folder and verifies its checksums. An outdated or corrupt
+    /// index is rebuilt from its stored documents, or emptied if that is not possible.
+    ///
+    /// # Errors
+    /// [`Kind::Internal`] when the folder cannot be written.
+    pub fn open(folder: &Path) -> Result<Self, Fault> {
+        Self::open_within(folder, &MemoryBudget::default())
+    }
+
+    /// Like [`Self::open`], with a writer sized by `memory`.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_within(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
+        let fields = Fields::new();
+        let storage = Storage::open(folder, &fields).map_err(|error| {
+            let detail = format!("cannot open the search index in {}: {error}", folder.display());
+            Fault::new(Kind::Internal, detail)
+        })?;
+        Ok(Self::new(Some(folder.to_owned()), storage, fields, memory))
+    }
+
+    /// Returns an empty index in memory.
+    ///
+    /// # Errors
+    /// [`Kind::Internal`] if it cannot be created.
+    pub fn in_memory() -> Result<Self, Fault> {
+        let fields = Fields::new();
+        let storage = Storage::in_memory(&fields).map_err(|error| failed(&error))?;
+        Ok(Self::new(None, storage, fields, &MemoryBudget::default()))
+    }
+
+    fn new(
+        folder: Option<PathBuf>,
+        storage: Storage,
+        fields: Fields,
+        memory: &MemoryBudget,
+    ) -> Self {
+        let (storage, writer) = (RwLock::new(Arc::new(storage)), Mutex::new(None));
+        let (health, writer_bytes) = (Arc::default(), memory.search_writer_bytes);
+        Self(Arc::new(Inner { folder, storage, health, fields, writer, writer_bytes }))
+    }
+
+    pub(super) fn storage(&self) -> Arc<Storage> {
+        Arc::clone(&self.0.storage.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn searcher(&self) -> Searcher {
+        self.storage().reader.searcher()
+    }
+
+    /// Returns the Raft log position of the last commit: the index reflects every change before it.
+    /// An empty index returns 0.
+    ///
+    /// # Errors
+    /// [`Kind::Internal`] when it cannot be read.
+    pub fn position(&self) -> Result<u64, Fault> {
+        Ok(self.payload()?.split(' ').next().and_then(|text| text.parse().ok()).unwrap_or(0))
+    }
+
+    /// Returns the state given to [`Self::seal`], unless there has been a commit since.
+    pub fn sealed_state(&self) -> Result<Option<String>, Fault> {
+        Ok(self.payload()?.split_once(' ').map(|(_, state)| state.to_owned()))
+    }
+
+    /// Returns the text stored with the last commit: `POSITION`, or `POSITION STATE` if sealed.
+    fn payload(&self) -> Result<String, Fault> {
+        let metas =
+            self.checked(|| self.storage().index.load_metas().map_err(|error| failed(&error)))?;
+        Ok(metas.payload.unwrap_or_default())
+    }
+
+    /// Returns the number of documents.
+    #[must_use]
+    pub fn documents(&self) -> u64 {
+        self.searcher().num_docs()
+    }
+
+    /// Applies changes, which become searchable at the next commit.
+    ///
+    /// # Errors
+    /// [`Kind::Internal`] if they cannot be written. All changes since the last commit are then
+    /// lost.
+    pub fn change(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
+        let fields = &self.0.fields;
+        self.write(|writer| {
+            for change in changes {
+                let term = match &change {
+                    IndexChange::Put(document) => {
+                        Term::from_field_text(fields.id, document.id().as_str())
+                    }
+                    IndexChange::Remove(id) => Term::from_field_text(fields.id, id.as_str()),
+                    IndexChange::RemoveCluster(cluster) => {
+                        Term::from_field_text(fields.cluster, &cluster.to_string())
+                    }
+                };
+                writer.delete_query(Box::new(Removal(term))).map_err(|error| failed(&error))?;
+                if let IndexChange::Put(document) = change {
+                    let document = fields.document(&document)?;
+                    writer.add_document(document).map_err(|error| failed(&error))?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Makes the pending changes durable and searchable, and records the log position that they
+    /// cover.
+    ///
+    /// # Errors
+    /// As [`Self::change`].
+    pub fn commit(&self, position: u64) -> Result<(), Fault> {
+        self.commit_with(&position.to_string())
+    }
+
+    /// Like [`Self::commit`], and records that the index holds exactly the objects of `state`.
+    pub fn seal(&self, position: u64, state: &str) -> Result<(), Fault> {
+        self.commit_with(&format!("{position} {state}"))
+    }
+
+    fn commit_with(&self, payload: &str) -> Result<(), Fault> {
+        self.write(|writer| {
+            let mut commit = writer.prepare_commit().map_err(|error| failed(&error))?;
+            commit.set_payload(payload);
+            commit.commit().map(drop).map_err(|error| failed(&error))
+        })?;
+        self.checked(|| self.storage().reader.reload().map_err(|error| failed(&error)))
+    }
+
+    /// Runs `what` on the writer, and discards the writer on failure because its state is then
+    /// unknown.
+    fn write<T>(
+        &self,
+        what: impl FnOnce(&mut IndexWriter) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut writer = self.lock();
+        let outcome = self.checked(|| match writer.as_mut() {
+            Some(open) => what(open),
+            None => {
+                let opened =
+                    self.storage().writer(self.0.writer_bytes).map_err(|error| failed(&error))?;
+                opened.set_merge_policy(self.merge_policy());
+                what(writer.insert(opened))
+            }
+        });
+        if outcome.is_err() {
+            *writer = None;
+        }
+        outcome
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<IndexWriter>> {
+        // After a panic the writer's state is unknown, so discard it.
+        self.0.writer.lock().unwrap_or_else(|poisoned: PoisonError<_>| {
+            let mut writer = poisoned.into_inner();
+            *writer = None;
+            writer
+        })
+    }
+
+    /// Drops the writer and waits for its merges. Nothing more is written until the next change.
+    pub fn close(&self) {
+        if let Some(writer) = self.lock().take()
+            && let Err(error) = writer.wait_merging_threads()
+        {
+            warn!(err = %error, "cannot finish merging search index segments");
+        }
+    }
+
+    /// Returns up to `limit` committed ids with their versions, in order, where `after < id <=
+    /// last`.
+    ///
+    /// # Errors
+    /// [`Kind::Internal`] when it cannot be read.
+    pub fn ids(
+        &self,
+        after: Option<&Id>,
+        last: Option<&Id>,
+        limit: usize,
+    ) -> Result<Vec<(Id, u64)>, Fault> {
+        let found = self.ids_with_visibility(after, last, limit)?;
+        Ok(found.into_iter().map(|(id, version, _)| (id, version)).collect())
+    }
+
+    /// Like [`Self::ids`], and also returns whether each document is indexed as public.
+    pub fn ids_with_visibility(
+        &self,
+        after: Option<&Id>,
+        last: Option<&Id>,
+        limit: usize,
+    ) -> Result<Vec<(Id, u64, bool)>, Fault> {
+        let mut found = BTreeSet::new();
+        for segment in self.searcher().segment_readers() {
+            let read =
+                || self.ids_of(segment, (after, last), limit).map_err(|error| failed(&error));
+            found.extend(self.checked(read)?);
+        }
+        Ok(found.into_iter().take(limit).collect())
+    }
+
+    fn ids_of(
+        &self,
+        segment: &SegmentReader,
+        (after, last): (Option<&Id>, Option<&Id>),
+        limit: usize,
+    ) -> Result<Vec<(Id, u64, bool)>, TantivyError> {
+        let versions = segment.fast_fields().u64(VERSION)?;
+        let index = segment.inverted_index(self.0.fields.id)?;
+        let mut range = index.terms().range();
+        if let Some(after) = after {
+            range = range.gt(after.as_str());
+        }
+        if let Some(last) = last {
+            range = range.le(last.as_str());
+        }
+        let mut terms = range.into_stream()?;
+        let mut found = Vec::new();
+        while found.len() < limit
+            && let Some((term, info)) = terms.next()
+        {
+            let mut docs = index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
+            let is_alive = |doc| segment.alive_bitset().is_none_or(|alive| alive.is_alive(doc));
+            while docs.doc() != TERMINATED && !is_alive(docs.doc()) {
+                docs.advance();
+            }
+            if docs.doc() != TERMINATED
+                && let Some(id) = Id::from_term(term)
+            {
+                found.push((docs.doc(), id));
+            }
+        }
+        // Postings can only be read forwards.
+        found.sort_unstable();
+        let term = Term::from_field_bool(self.0.fields.public, true);
+        let index = segment.inverted_index(self.0.fields.public)?;
+        let mut public = index.read_postings(&term, IndexRecordOption::Basic)?;
+        let described = found.into_iter().map(|(doc, id)| {
+            let is_public = public.as_mut().is_some_and(|public| {
+                public.doc() == doc || (public.doc() < doc && public.seek(doc) == doc)
+            });
+            (id, versions.first(doc).unwrap_or(0), is_public)
+        });
+        Ok(described.collect())
+    }
+}
+
+pub(super) fn failed(error: &TantivyError) -> Fault {
+    Fault::new(Kind::Internal, format!("search index error: {error}"))
+}

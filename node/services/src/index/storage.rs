@@ -1,0 +1,184 @@
+//! Opens, verifies and rebuilds the tantivy index behind an [`Index`](super::Index).
+//!
+//! An index stores every document next to its terms. An outdated or corrupt index is rebuilt from
+//! those documents, which preserves the catalogs of clusters that are offline. A rebuild keeps all
+//! documents or none: the catalog registry would take a partial catalog for a complete one.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use node_runtime::env::MemoryBudget;
+use tantivy::directory::error::OpenReadError;
+use tantivy::directory::{Directory, META_LOCK};
+use tantivy::fastfield::AliveBitSet;
+use tantivy::index::SegmentComponent;
+use tantivy::store::StoreReader;
+use tantivy::{IndexReader, IndexWriter, ReloadPolicy, TantivyDocument, TantivyError};
+use tracing::{info, warn};
+
+use super::directory::{self, CheckedDirectory, META_FILE};
+use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT};
+use super::words;
+
+/// A larger index of local objects is not copied, because that would delay startup. It is refilled
+/// from the metadata in the background.
+const LOCAL_COPY_DOCUMENTS_MAX: u64 = 100_000;
+
+/// Holds a new index until it is complete.
+const STAGING_DIR: &str = "staging";
+/// Holds an old index while it is deleted, so that a crash never leaves half of one in place.
+const TRASH_DIR: &str = "trash";
+
+pub(super) struct Storage {
+    pub(super) index: tantivy::Index,
+    pub(super) reader: IndexReader,
+    /// `None` for an index in memory.
+    pub(super) directory: Option<CheckedDirectory>,
+}
+
+impl Storage {
+    pub(super) fn in_memory(fields: &Fields) -> tantivy::Result<Self> {
+        Self::new(tantivy::Index::create_in_ram(fields.schema.clone()), None)
+    }
+
+    /// Opens the index under `folder`, creating, upgrading or rebuilding it as needed.
+    pub(super) fn open(folder: &Path, fields: &Fields) -> tantivy::Result<Self> {
+        remove_if_present(&folder.join(STAGING_DIR))?;
+        remove_if_present(&folder.join(TRASH_DIR))?;
+        let current = folder.join(LAYOUT.to_string());
+        let previous = folder.join(PREVIOUS_LAYOUT.to_string());
+        // If both exist, an older build ran last or an upgrade was interrupted.
+        if previous.is_dir() {
+            info!(path = %folder.display(), "upgrading the search index");
+            rebuild(&CheckedDirectory::open_previous(&previous)?, &current, fields)?;
+            discard(&previous)?;
+        }
+        Self::open_verified(&current, fields).or_else(|err| {
+            if !is_corruption(&err) {
+                return Err(err);
+            }
+            warn!(path = %folder.display(), %err, "search index is corrupt; rebuilding it");
+            rebuild(&CheckedDirectory::open(&current)?, &current, fields)?;
+            Self::open_verified(&current, fields)
+        })
+    }
+
+    fn open_verified(path: &Path, fields: &Fields) -> tantivy::Result<Self> {
+        if !path.join(META_FILE).try_exists()? {
+            remove_if_present(path)?;
+            fs::create_dir_all(path)?;
+        }
+        let directory = CheckedDirectory::open(path)?;
+        // The previous process may have renamed its last commit into place without syncing that.
+        directory.sync_directory()?;
+        let index = tantivy::Index::open_or_create(directory.clone(), fields.schema.clone())?;
+        verify(&index, &directory)?;
+        Self::new(index, Some(directory))
+    }
+
+    fn new(index: tantivy::Index, directory: Option<CheckedDirectory>) -> tantivy::Result<Self> {
+        words::register(index.tokenizers());
+        let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
+        Ok(Self { index, reader, directory })
+    }
+
+    pub(super) fn writer(&self, memory_bytes: usize) -> tantivy::Result<IndexWriter> {
+        self.index.writer_with_num_threads(1, memory_bytes)
+    }
+
+    /// Verifies every file of the last commit. Writes may continue meanwhile.
+    pub(super) fn verify(&self) -> tantivy::Result<()> {
+        self.directory.as_ref().map_or(Ok(()), |directory| verify(&self.index, directory))
+    }
+}
+
+fn verify(index: &tantivy::Index, directory: &CheckedDirectory) -> tantivy::Result<()> {
+    // Garbage collection spares the files of loaded segments. The lock covers the loading.
+    let lock = directory.acquire_lock(&META_LOCK);
+    let segments = index.searchable_segment_metas()?;
+    drop(lock?);
+    Ok(segments.iter().try_for_each(|segment| directory.verify_segment(segment))?)
+}
+
+/// Whether an error means that the index is damaged, as opposed to temporarily unreadable.
+#[expect(clippy::wildcard_enum_match_arm, reason = "every other error is about file contents")]
+pub(super) fn is_corruption(error: &TantivyError) -> bool {
+    match error {
+        TantivyError::IoError(io_error)
+        | TantivyError::OpenReadError(OpenReadError::IoError { io_error, .. }) => {
+            directory::is_corruption(io_error)
+        }
+        TantivyError::LockFailure(..)
+        | TantivyError::OpenDirectoryError(_)
+        | TantivyError::OpenWriteError(_)
+        | TantivyError::SystemError(_) => false,
+        _ => true,
+    }
+}
+
+/// Replaces `target` with a new index of the documents in `source`. If they cannot be copied,
+/// only removes `target`.
+fn rebuild(source: &CheckedDirectory, target: &Path, fields: &Fields) -> io::Result<()> {
+    let staging = target.with_file_name(STAGING_DIR);
+    let copied = copy_documents(source, &staging, fields);
+    discard(target)?;
+    match copied {
+        Ok(()) => rename_durably(&staging, target),
+        Err(err) => {
+            warn!(
+                path = %target.display(), %err,
+                "cannot reuse the stored documents; the search index will be refilled in the background"
+            );
+            remove_if_present(&staging)
+        }
+    }
+}
+
+fn copy_documents(source: &CheckedDirectory, target: &Path, fields: &Fields) -> anyhow::Result<()> {
+    let old = tantivy::Index::open(source.clone())?;
+    let metas = old.load_metas()?;
+    let total: u64 = metas.segments.iter().map(|segment| u64::from(segment.max_doc())).sum();
+    let memory_bytes = MemoryBudget::default().search_writer_bytes;
+    let mut writer = Storage::open_verified(target, fields)?.writer(memory_bytes)?;
+    for meta in metas.segments {
+        source.verify_documents(&meta)?;
+        let open = |component| old.directory().open_read(&meta.relative_path(component));
+        let alive = match meta.has_deletes() {
+            true => Some(AliveBitSet::open(open(SegmentComponent::Delete)?.read_bytes()?)),
+            false => None,
+        };
+        let store = StoreReader::open(open(SegmentComponent::Store)?, 1)?;
+        for stored in store.iter::<TantivyDocument>(alive.as_ref()) {
+            let document = Fields::stored_document(&stored?)?;
+            if document.listed.is_none() && total > LOCAL_COPY_DOCUMENTS_MAX {
+                return Ok(());
+            }
+            writer.add_document(fields.document(&document)?)?;
+        }
+    }
+    let mut commit = writer.prepare_commit()?;
+    commit.set_payload(&metas.payload.unwrap_or_default());
+    commit.commit()?;
+    Ok(writer.wait_merging_threads()?)
+}
+
+fn discard(path: &Path) -> io::Result<()> {
+    let trash = path.with_file_name(TRASH_DIR);
+    if path.try_exists()? {
+        rename_durably(path, &trash)?;
+    }
+    remove_if_present(&trash)
+}
+
+fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    File::open(to.join(".."))?.sync_all()
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}

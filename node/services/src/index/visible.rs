@@ -1,0 +1,109 @@
+//! Limits a search to the local objects that one user may find.
+
+use std::sync::Arc;
+
+use protocol_metadata::metadata::policy::Rights;
+use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
+use tantivy::query::{
+    BooleanQuery, ConstScorer, EnableScoring, Explanation, Query, Scorer, TermSetQuery, Weight,
+};
+use tantivy::schema::{Field, IndexRecordOption};
+use tantivy::{DocId, DocSet, Score, SegmentReader, TERMINATED, Term};
+
+use super::document::{Fields, Id};
+
+/// The objects that a user may find.
+#[derive(Clone, Debug, Default)]
+pub struct Visible {
+    whole: Vec<BucketName>,
+    /// The buckets in which a policy decides about each key.
+    by_key: Vec<Rights>,
+}
+
+impl Visible {
+    /// Returns `None` if the user may find every object.
+    ///
+    /// # Errors
+    /// The metadata cannot be read.
+    pub fn to(state: &dyn Source, user: &Principal) -> Result<Option<Self>, SourceError> {
+        if user.may_find_all(state)? {
+            return Ok(None);
+        }
+        let buckets = user.listed_buckets(state, None, usize::MAX)?;
+        let (whole, by_key): (Vec<_>, _) = buckets.into_iter().partition(Rights::may_find_all);
+        Ok(Some(Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }))
+    }
+
+    /// Returns a query that matches those objects. Filtering inside the query keeps the others out
+    /// of totals and pages.
+    pub(super) fn query(&self, fields: &Fields) -> Box<dyn Query> {
+        let term = |name: &BucketName| Term::from_field_text(fields.all.bucket, name.as_str());
+        let whole = Box::new(TermSetQuery::new(self.whole.iter().map(term)));
+        if self.by_key.is_empty() {
+            return whole;
+        }
+        let keys = AllowedKeys { id: fields.id, buckets: self.by_key.as_slice().into() };
+        Box::new(BooleanQuery::union(vec![whole, Box::new(keys)]))
+    }
+}
+
+/// Matches the keys that policies allow. Cost: one check for each object in their buckets.
+#[derive(Clone, Debug)]
+struct AllowedKeys {
+    id: Field,
+    buckets: Arc<[Rights]>,
+}
+
+impl Query for AllowedKeys {
+    fn weight(&self, _: EnableScoring<'_>) -> tantivy::Result<Box<dyn Weight>> {
+        Ok(Box::new(self.clone()))
+    }
+}
+
+impl Weight for AllowedKeys {
+    fn scorer(&self, segment: &SegmentReader, boost: Score) -> tantivy::Result<Box<dyn Scorer>> {
+        let (index, mut documents) = (segment.inverted_index(self.id)?, Vec::new());
+        for rights in self.buckets.iter() {
+            let first = Id::of(rights.bucket().name.as_str(), "");
+            let mut ids = index.terms().range().ge(first.as_str()).into_stream()?;
+            while let Some((id, info)) = ids.next()
+                && let Some(key) = id.strip_prefix(first.as_str().as_bytes())
+            {
+                if str::from_utf8(key).is_ok_and(|key| rights.may_find(key, None)) {
+                    let mut found =
+                        index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
+                    while found.doc() != TERMINATED {
+                        documents.push(found.doc());
+                        found.advance();
+                    }
+                }
+            }
+        }
+        documents.sort_unstable();
+        Ok(Box::new(ConstScorer::new(SortedDocuments { documents, at: 0 }, boost)))
+    }
+
+    fn explain(&self, _: &SegmentReader, _: DocId) -> tantivy::Result<Explanation> {
+        Ok(Explanation::new("allowed by a policy", 0.0))
+    }
+}
+
+struct SortedDocuments {
+    documents: Vec<DocId>,
+    at: usize,
+}
+
+impl DocSet for SortedDocuments {
+    fn advance(&mut self) -> DocId {
+        self.at += 1;
+        self.doc()
+    }
+
+    fn doc(&self) -> DocId {
+        self.documents.get(self.at).copied().unwrap_or(TERMINATED)
+    }
+
+    fn size_hint(&self) -> u32 {
+        u32::try_from(self.documents.len()).unwrap_or(u32::MAX)
+    }
+}

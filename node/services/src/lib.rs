@@ -1,0 +1,11 @@
+//! The services that own a peer's state: blocks, metadata, sessions, peers, jobs and the search index.
+//!
+//! This crate is internal; programs depend on `node`.
+
+mod compat;
+pub mod index;
+pub mod meta;
+pub mod peers;
+pub mod sessions;
+pub mod store;
+pub mod work;

@@ -1,0 +1,48 @@
+//! Supplies the readings that advance cluster time (see `protocol_metadata::metadata::ClusterClock`).
+
+use std::sync::atomic::Ordering;
+
+use node_runtime::env::Env;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use protocol_base::fault_injection::Bug;
+use protocol_metadata::metadata::{ClockReading, Effect, FeatureLevel, query};
+use tracing::warn;
+
+use super::handle::Meta;
+use super::read::Freshness;
+
+impl<E: Env> Meta<E> {
+    /// Reads this peer's monotonic clock. Returns `None` while a member might not decode a reading.
+    pub(super) fn clock_reading(&self) -> Option<ClockReading> {
+        if !self.has_cluster_time().load(Ordering::Relaxed) {
+            return None;
+        }
+        if self.bugs().has(Bug::TrustWallClock) {
+            let millis = self.env().wall().as_unix_millis();
+            return Some(ClockReading { leader: 0, term: 0, millis });
+        }
+        let term = self.raft().metrics().borrow_watched().current_term;
+        let millis = self.env().now().as_nanos() / 1_000_000;
+        Some(ClockReading { leader: self.clock_id(), term, millis })
+    }
+
+    /// Enables readings now or as soon as the cluster reaches their feature level.
+    pub(super) async fn enable_cluster_time(&self) {
+        let mut changes = self.effects(|effect| *effect == Effect::SettingsChanged);
+        if self.check_time_level().await {
+            return;
+        }
+        let meta = self.clone();
+        self.env().spawn("meta.cluster_time", async move {
+            while changes.next().await.is_some() && !meta.check_time_level().await {}
+        });
+    }
+
+    async fn check_time_level(&self) -> bool {
+        let level = self.read(Freshness::Local, query::level).await;
+        let level = level.inspect_err(|fault| warn!(err = %fault, "cannot read the feature level"));
+        let is_reached = level.is_ok_and(|level| level >= FeatureLevel::DATA_SAFETY);
+        self.has_cluster_time().store(is_reached, Ordering::Relaxed);
+        is_reached
+    }
+}

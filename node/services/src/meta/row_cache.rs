@@ -1,0 +1,171 @@
+//! An LRU cache of the metadata rows that are read repeatedly, such as users, keys and buckets.
+//!
+//! In a large database, each of them would cost every request a lookup in every level. The cache is
+//! bounded in bytes. A write updates a cached row but does not insert one.
+//!
+//! A reader works on a disk snapshot, and the cache must not show it any other state. It therefore
+//! notes the [`Epoch`] before it takes the snapshot, and uses only rows that have not changed since.
+
+use std::cell::Cell;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use lru::LruCache;
+use protocol_metadata::metadata::{Source, SourceError};
+
+use super::machine::Changes;
+use super::source::Generation;
+
+/// Cache capacity. The rows that every request reads take a few hundred bytes.
+const CACHE_BYTES_MAX: usize = 4 << 20;
+/// Approximate overhead per cached row.
+const ROW_BYTES: usize = 128;
+/// Rows that one reader may insert, so that a listing or a batch of writes evicts few others.
+const INSERTS_MAX: usize = 32;
+
+/// Counts the starts and ends of the state machine's writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Epoch(u64);
+
+/// The row cache.
+#[derive(Debug)]
+pub(super) struct RowCache {
+    cache: Mutex<CacheState>,
+}
+
+#[derive(Debug)]
+struct CacheState {
+    /// The generation that the cached rows belong to.
+    generation: u32,
+    epoch: Epoch,
+    is_writing: bool,
+    rows: LruCache<Bytes, Row>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct Row {
+    /// `None` caches the absence of a row.
+    value: Option<Bytes>,
+    /// Since when the disk has had this value. `None` while it is being overwritten.
+    since: Option<Epoch>,
+}
+
+/// A [`Source`] that reads a snapshot through the cache.
+pub(super) struct CachedGeneration<'a> {
+    disk: &'a Generation<'a>,
+    rows: &'a RowCache,
+    began: Epoch,
+    inserts_left: Cell<usize>,
+}
+
+impl RowCache {
+    pub(super) fn new() -> Self {
+        let (epoch, rows) = (Epoch(0), LruCache::unbounded());
+        let cache = CacheState { generation: 0, epoch, is_writing: false, rows, bytes: 0 };
+        Self { cache: Mutex::new(cache) }
+    }
+
+    pub(super) fn epoch(&self) -> Epoch {
+        self.lock().epoch
+    }
+
+    /// Returns a cached reader of `disk`, a snapshot that was taken no earlier than `began`.
+    pub(super) fn over<'a>(
+        &'a self,
+        disk: &'a Generation<'a>,
+        began: Epoch,
+    ) -> CachedGeneration<'a> {
+        let mut cache = self.lock();
+        if cache.generation < disk.number() {
+            (cache.generation, cache.bytes) = (disk.number(), 0);
+            cache.rows.clear();
+        }
+        CachedGeneration { disk, rows: self, began, inserts_left: Cell::new(INSERTS_MAX) }
+    }
+
+    /// Hides the rows that a write is about to change. A write that failed may begin again.
+    pub(super) fn begin_write(&self, changes: &Changes) {
+        let mut cache = self.lock();
+        (cache.epoch, cache.is_writing) = (Epoch(cache.epoch.0 + 1), true);
+        for (key, _) in changes {
+            if let Some(row) = cache.rows.peek_mut(key) {
+                row.since = None;
+            }
+        }
+    }
+
+    /// Updates the cached rows once the write is visible on disk.
+    pub(super) fn end_write(&self, changes: Changes) {
+        let mut cache = self.lock();
+        (cache.epoch, cache.is_writing) = (Epoch(cache.epoch.0 + 1), false);
+        for (key, value) in changes {
+            if cache.rows.contains(&key) {
+                cache.insert(key, value);
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, CacheState> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CacheState {
+    fn insert(&mut self, key: Bytes, value: Option<Bytes>) {
+        let row = Row { value, since: Some(self.epoch) };
+        self.bytes += weight(&key, &row);
+        if let Some((key, old)) = self.rows.push(key, row) {
+            self.bytes -= weight(&key, &old);
+        }
+        while self.bytes > CACHE_BYTES_MAX {
+            let Some((key, row)) = self.rows.pop_lru() else { break };
+            self.bytes -= weight(&key, &row);
+        }
+    }
+}
+
+fn weight(key: &Bytes, row: &Row) -> usize {
+    ROW_BYTES + key.len() + row.value.as_ref().map_or(0, Bytes::len)
+}
+
+impl CachedGeneration<'_> {
+    /// Locks the cache, unless it belongs to another generation.
+    fn cache(&self) -> Option<MutexGuard<'_, CacheState>> {
+        Some(self.rows.lock()).filter(|cache| cache.generation == self.disk.number())
+    }
+}
+
+impl Source for CachedGeneration<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, SourceError> {
+        if let Some(mut cache) = self.cache()
+            && let Some(row) = cache.rows.get(key)
+            && row.since.is_some_and(|since| since <= self.began)
+        {
+            return Ok(row.value.clone());
+        }
+        let value = self.disk.get(key)?;
+        if let Some(left) = self.inserts_left.get().checked_sub(1)
+            && let Some(mut cache) = self.cache()
+            && cache.epoch == self.began
+            && !cache.is_writing
+        {
+            self.inserts_left.set(left);
+            cache.insert(Bytes::copy_from_slice(key), value.clone());
+        }
+        Ok(value)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, SourceError> {
+        self.disk.scan(from, until, limit)
+    }
+}
+
+#[cfg(test)]
+#[path = "row_cache_test.rs"]
+mod tests;

@@ -1,0 +1,327 @@
+//! Segment compaction: copies a segment's live blocks to the active segment, then deletes its file.
+//!
+//! A segment qualifies when over half of it is garbage. The threshold is lower when the store is
+//! idle, and lower still when a put needs the space. Each step copies a bounded number of bytes, so
+//! puts are delayed only briefly. The file is deleted only after the index durably records that it
+//! has no live blocks. The segments of a draining volume are compacted whatever their garbage.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use node_runtime::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
+use protocol_base::Cid;
+use protocol_base::index::{self, BlockEntry, BlockLocation, Segment, block_in, segment_key};
+use protocol_base::limits::{STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
+
+use super::error::StoreError;
+use super::read::ReadResult;
+use super::segment;
+use super::task::Writer;
+use super::update::IndexUpdate;
+
+/// Even a full store compacts a segment only if at least one byte in this many is garbage. Copying
+/// more than fifteen bytes to gain one would wear out the disk.
+const GARBAGE_DIVISOR: u64 = 16;
+
+/// The same threshold for an idle store, which copies at most seven bytes per byte reclaimed.
+const IDLE_GARBAGE_DIVISOR: u64 = 8;
+
+/// An idle store also compacts while it has more than one byte of garbage per this many live bytes.
+/// It starts with the segments that have the largest share of garbage.
+const IDLE_STORE_DIVISOR: u64 = 32;
+
+/// Bytes of freed small blocks that make an index flush worthwhile. A flush writes a few files.
+const UNFLUSHED_BYTES_MAX: u64 = 256 << 10;
+
+/// Time without commands after which the store counts as idle.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
+
+/// Delay before an idle store retries a compaction that lacked space.
+const IDLE_RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// How urgently space is needed, which sets the garbage threshold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Urgency {
+    /// The store is serving commands.
+    Low,
+    /// The store is idle.
+    Idle,
+    /// A put is waiting for space.
+    Urgent,
+}
+
+/// A possibly live record in the segment being compacted.
+struct Candidate {
+    key: Bytes,
+    cid: Cid,
+    offset: u64,
+    /// The block's verified checksum, if the index has it.
+    verified: Option<u64>,
+}
+
+impl<E: Env> Writer<E> {
+    /// Returns whether background compaction has work to do.
+    pub(super) fn has_garbage(&self) -> bool {
+        !self.blocked && (self.victim.is_some() || self.pick(self.urgency()).is_some())
+    }
+
+    /// Returns how long to wait without a command before starting idle compaction, or `None` if it
+    /// has nothing to do.
+    pub(super) fn idle_timeout(&self) -> Option<Duration> {
+        let pause = match (self.is_idle, self.blocked) {
+            (false, _) => IDLE_AFTER,
+            (true, true) => IDLE_RETRY_AFTER,
+            (true, false) => return None,
+        };
+        let is_worth_it =
+            self.victim.is_some() || self.pick(Urgency::Idle).is_some() || self.needs_flush();
+        is_worth_it.then_some(pause)
+    }
+
+    /// Returns whether enough small blocks were freed to justify flushing the index.
+    pub(super) fn needs_flush(&self) -> bool {
+        self.freed_small_bytes >= UNFLUSHED_BYTES_MAX
+    }
+
+    /// Flushes the index so that RocksDB can reclaim the space of freed small blocks.
+    pub(super) async fn flush_index(&mut self) {
+        // Reset this even on failure. The flush is retried once more blocks are freed.
+        self.freed_small_bytes = 0;
+        if let Err(error) = self.shared.env.disk().settle(Database::Blocks).await {
+            let error = self.fatal(error);
+            tracing::warn!(err = %error, "cannot compact the block index");
+        }
+    }
+
+    fn urgency(&self) -> Urgency {
+        if self.is_idle { Urgency::Idle } else { Urgency::Low }
+    }
+
+    /// Runs one background compaction step, if there is work.
+    pub(super) async fn compact(&mut self) {
+        if !self.has_garbage() {
+            return;
+        }
+        match self.compaction_step(self.urgency()).await {
+            Ok(true) => {}
+            Ok(false) => self.blocked = true,
+            // The next step continues without the volume that failed.
+            Err(_) if self.table.absent().0.len() < self.shared.volumes.absent().0.len() => {
+                self.blocked = self.note_absent().await.is_err();
+            }
+            Err(error) => {
+                self.blocked = true;
+                tracing::warn!(err = %error, "cannot reclaim space");
+            }
+        }
+    }
+
+    /// Chooses a volume for `bytes` more, and compacts until they fit or no more space can be
+    /// reclaimed.
+    pub(super) async fn make_room(&mut self, bytes: u64) -> Result<(), StoreError> {
+        self.choose_volume(bytes).await?;
+        while !self.fits(bytes) {
+            let has_advanced = match self.compaction_step(Urgency::Urgent).await {
+                Err(StoreError::Full { .. }) => false,
+                stepped => stepped?,
+            };
+            self.choose_volume(bytes).await?;
+            if !has_advanced {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves some blocks out of the segment being compacted, or deletes it if none are left.
+    /// Returns whether that made progress.
+    async fn compaction_step(&mut self, urgency: Urgency) -> Result<bool, StoreError> {
+        self.note_absent().await?;
+        let Some(victim) = self.victim.or_else(|| self.pick(urgency)) else { return Ok(false) };
+        let live = self.table.segment(victim).live;
+        self.choose_volume(live).await?;
+        let needs_no_room = live == 0 && self.table.draining.contains(&victim);
+        if self.victim.is_none() && !needs_no_room && !self.fits_moved(victim, live) {
+            // A compaction that cannot finish would use space without freeing any.
+            return Ok(false);
+        }
+        if self.active.as_ref().is_some_and(|active| active.number == victim) {
+            self.rotate().await?;
+        }
+        self.victim = Some(victim);
+        let candidates = self.candidates(victim).await?;
+        if candidates.is_empty() {
+            self.victim = None;
+            self.remove_segment(victim).await?;
+            return Ok(true);
+        }
+        let moved = self.move_blocks(victim, candidates).await;
+        if !matches!(moved, Ok(true)) {
+            self.victim = None;
+        }
+        moved
+    }
+
+    /// Returns the next segment to compact.
+    fn pick(&self, urgency: Urgency) -> Option<u32> {
+        let (live, garbage) = self.table.live_and_garbage();
+        let draining = self.table.draining.first().copied().filter(|_| urgency != Urgency::Urgent);
+        self.pick_sparse(urgency).or(draining).or_else(|| {
+            if urgency != Urgency::Idle || garbage <= live / IDLE_STORE_DIVISOR {
+                return None;
+            }
+            let live_share = |(_, segment): &(&u32, &Segment)| {
+                (u128::from(segment.live) << 32) / u128::from(segment.indexed)
+            };
+            let dirty = self.reclaimable_segments().filter(|(_, it)| it.indexed > it.live);
+            dirty.min_by_key(live_share).map(|(number, _)| *number)
+        })
+    }
+
+    fn reclaimable_segments(&self) -> impl Iterator<Item = (&u32, &Segment)> {
+        self.table.segments().iter().filter(|(number, _)| {
+            !self.table.absent().contains(**number) && !self.shared.volumes.is_read_only(**number)
+        })
+    }
+
+    /// Returns the segment with the fewest live bytes among those above the garbage threshold.
+    fn pick_sparse(&self, urgency: Urgency) -> Option<u32> {
+        let active = self.active.as_ref().map(|active| active.number);
+        let worth_it = |(number, segment): &(&u32, &Segment)| {
+            let garbage = segment.indexed.saturating_sub(segment.live);
+            // Compacting the active segment closes it, so a busy store first lets it grow.
+            let grown = Some(**number) != active
+                || urgency != Urgency::Low
+                || segment.indexed >= self.settings.segment_bytes / 8;
+            let enough = match urgency {
+                Urgency::Low => garbage > segment.indexed / 2,
+                Urgency::Idle => garbage >= segment.indexed / IDLE_GARBAGE_DIVISOR,
+                Urgency::Urgent => garbage >= segment.indexed / GARBAGE_DIVISOR,
+            };
+            garbage > 0 && grown && enough
+        };
+        let candidates = self.reclaimable_segments().filter(worth_it);
+        candidates.min_by_key(|(_, segment)| segment.live).map(|(number, _)| *number)
+    }
+
+    async fn candidates(&self, victim: u32) -> Result<Vec<Candidate>, StoreError> {
+        let (from, until) = index::range_of(&index::records_of(victim));
+        let found =
+            self.shared.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
+        let found = found.map_err(|error| self.shared.disk_error(error))?;
+        let candidates = found.into_iter().filter_map(|(key, value)| {
+            let (cid, offset) = (block_in(&value)?, index::offset_in(&key)?);
+            Some(Candidate { key, cid, offset, verified: index::verified_checksum(&value, &cid) })
+        });
+        Ok(candidates.collect())
+    }
+
+    /// Copies live blocks to the active segment and updates the index.
+    async fn move_blocks(
+        &mut self,
+        victim: u32,
+        candidates: Vec<Candidate>,
+    ) -> Result<bool, StoreError> {
+        self.ensure_active().await?;
+        let Some(number) = self.active.as_ref().map(|active| active.number) else {
+            return Ok(false);
+        };
+        let start = self.table.segment(number).indexed;
+        let mut update = IndexUpdate::new(&self.table);
+        let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
+        for Candidate { key, cid, offset, verified } in candidates {
+            let entry = self.shared.lookup(&cid).await?;
+            let Some(entry) = entry.filter(|entry| {
+                matches!(entry.location(), BlockLocation::Segment { number, offset: at, .. }
+                    if (number, at) == (victim, offset))
+            }) else {
+                update.drop_record_key(key);
+                continue;
+            };
+            let taken = self.table.footprint(entry.stored_bytes());
+            let beyond_step = moved_bytes + taken > u64::from(STORE_RECLAIM_STEP_BYTES);
+            if moved_bytes > 0 && beyond_step {
+                break;
+            }
+            if !self.fits_moved(victim, moved_bytes + taken) {
+                break;
+            }
+            update.vacate(&cid, entry);
+            match self.shared.read_twice(&cid, entry).await? {
+                ReadResult::Intact((Some(mut header), payload)) => {
+                    header.record.moved = true;
+                    parts.push(Bytes::from(header.encode()));
+                    parts.push(payload);
+                    let moved = BlockEntry::of_record(number, start + moved_bytes, &header);
+                    update.set_location(&cid, moved);
+                    if let Some(checksum) = verified {
+                        update.set_verified(&cid, moved.location(), checksum);
+                    }
+                    moved_bytes += taken;
+                }
+                ReadResult::Intact((None, _)) | ReadResult::Corrupt => {
+                    corrupt.push(cid);
+                    update.set_location(&cid, BlockLocation::Corrupt.into());
+                }
+                ReadResult::Absent => return Err(DiskError::Closed.into()),
+            }
+        }
+        if update.is_empty() {
+            return Ok(false);
+        }
+        update.indexed(number, start + moved_bytes);
+        let changes = update.finish();
+        self.append(parts, true).await?;
+        if let Err(error) = self.commit(changes, Durability::Buffered).await {
+            self.truncate_active().await?;
+            return Err(error);
+        }
+        corrupt.into_iter().for_each(|cid| self.shared.found_corrupt(cid));
+        self.count_written(moved_bytes);
+        self.shared.metrics.moved_bytes.inc_by(moved_bytes);
+        Ok(true)
+    }
+
+    /// Deletes a segment that has no live blocks.
+    async fn remove_segment(&mut self, number: u32) -> Result<(), StoreError> {
+        let segment = self.table.segment(number);
+        let mut batch = Batch::default();
+        let doomed = Segment { doomed: true, ..segment };
+        batch.put(Map::Segments, segment_key(number), doomed.encode());
+        // This sync also covers the moves, so the new locations are durable before the old file is
+        // deleted.
+        self.write(batch, Durability::Synced).await?;
+        self.table.remove(number);
+        // The last reference to a file frees its space, which is slow. Leave that to the disk thread.
+        self.shared.open_files().pop(&number);
+        let forgotten = self.delete_segment_file(number).await;
+        // A reader may have opened it again meanwhile.
+        self.shared.open_files().pop(&number);
+        forgotten?;
+        self.room = None;
+        self.publish_usage();
+        self.shared.metrics.reclaimed_bytes.inc_by(segment.indexed);
+        tracing::debug!(number, bytes = segment.indexed, "segment removed");
+        Ok(())
+    }
+
+    /// Deletes a segment's file, then its index row.
+    pub(super) async fn delete_segment_file(&self, number: u32) -> Result<(), StoreError> {
+        if self.shared.volumes.is_read_only(number) {
+            // The row remains, so a start that can write to the volume repeats the deletion.
+            return Ok(());
+        }
+        if let Some(volume) = self.shared.volumes.home(number) {
+            match self.shared.env.disk().volume(volume).remove(&segment::name_of(number)).await {
+                Ok(()) | Err(DiskError::Missing { .. }) => self.shared.volumes.forget(number),
+                Err(error) => return Err(self.file_error(volume, error)),
+            }
+        } else if self.shared.volumes.first_failed().is_some() {
+            // The file may be on that volume. Without a row, it would look like a lost index.
+            return Ok(());
+        }
+        let mut batch = Batch::default();
+        batch.delete(Map::Segments, segment_key(number));
+        self.write(batch, Durability::Buffered).await
+    }
+}

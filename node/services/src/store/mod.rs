@@ -1,0 +1,77 @@
+//! The block store: a peer's blocks and the references to them.
+//!
+//! Blocks of at least [`StoreSettings::small_block_bytes`] are records in append-only segment
+//! files, and smaller ones are stored in the index. One writer task makes all changes, and groups
+//! many puts into one sync. Readers go directly to the disk.
+//!
+//! Segments may be compressed and encrypted record by record, and spread over several volumes. The
+//! store runs on while at least one volume works.
+//!
+//! Acknowledged writes are durable. After a crash the index may lag behind a segment, so recovery
+//! replays the segment's tail. A failed sync is never retried. Callers must verify a block against
+//! its CID before they put it. `docs/internals/protocol.md` specifies the formats.
+
+mod batch;
+mod changes;
+mod command;
+mod compaction;
+#[cfg(test)]
+mod compression_test;
+mod delete;
+#[cfg(test)]
+mod delete_test;
+mod disks;
+#[cfg(test)]
+mod disks_test;
+#[cfg(test)]
+mod encryption_test;
+mod error;
+mod fragments;
+mod group;
+mod handle;
+mod inventory;
+#[cfg(test)]
+mod inventory_test;
+mod lost;
+mod metrics;
+#[cfg(test)]
+mod model_test;
+mod payload;
+mod placeholder;
+mod planted;
+mod progress;
+mod read;
+#[cfg(test)]
+mod real_test;
+mod recent;
+mod recovery;
+mod references;
+mod release;
+mod scrub;
+#[cfg(test)]
+mod scrub_test;
+mod segment;
+mod settings;
+mod space;
+#[cfg(test)]
+mod store_test;
+mod summary;
+mod task;
+#[cfg(test)]
+pub(crate) mod testing;
+mod update;
+mod verified;
+#[cfg(test)]
+mod verified_test;
+mod volumes;
+
+pub use delete::{DeletedPartitions, DeletionGuard};
+pub use disks::DiskReport;
+pub use error::StoreError;
+pub use handle::{Store, start};
+pub use inventory::{InventoryPage, InventoryQuery};
+pub use metrics::StoreMetrics;
+pub use planted::StorePlanted as Planted;
+pub use scrub::IndexedBlock;
+pub use settings::{StoreSettings, Usage};
+pub use summary::{RefreshedSummary, SummaryCache};

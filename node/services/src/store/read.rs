@@ -1,0 +1,293 @@
+//! Reads blocks directly from the disk, without the writer, and verifies their checksums.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use node_runtime::env::{Disk, DiskError, DiskFile, Env, Map};
+use protocol_base::Cid;
+use protocol_base::index::{BlockEntry, BlockLocation, block_key, small_checksum};
+use protocol_base::record::StoredHeader;
+
+use super::command::Command;
+use super::error::StoreError;
+use super::handle::{Shared, Store};
+use super::recent::RecentBlocks;
+use super::segment;
+
+/// Read attempts before a block that keeps moving is reported as corrupt.
+const MOVES_MAX: usize = 8;
+
+/// Smaller records are mostly written through the page cache, so they may still be in it.
+const DIRECT_BYTES_MIN: u64 = 512 << 10;
+
+/// How a segment is read.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum PageCache {
+    /// Only for a record that is small or was read recently. Filling the page cache costs more CPU
+    /// than the read itself, and a restore or a repair reads each block once.
+    IfRepeated,
+    Bypass,
+}
+
+/// The result of reading a block's location.
+#[derive(Debug)]
+pub(super) enum ReadResult<T> {
+    Intact(T),
+    /// The data is missing or fails its checksum.
+    Corrupt,
+    /// The volume is out of use. The data may well be intact.
+    Absent,
+}
+
+/// A block as it is stored, with its record header unless it is a small block.
+pub(super) type StoredBlock = (Option<StoredHeader>, Bytes);
+
+/// A block whose checksum is intact.
+pub(super) struct LoadedBlock {
+    pub(super) location: BlockLocation,
+    /// The checksum that identifies a record's block. `None` for a small block.
+    pub(super) checksum: Option<u64>,
+    pub(super) bytes: Bytes,
+}
+
+impl<E: Env> Store<E> {
+    /// Returns a block, or `None` if it is not stored. A checksum detects disk corruption with high
+    /// probability, but verifying the CID is left to the caller.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`] until the block is rewritten, [`StoreError::Disk`] or
+    /// [`StoreError::Stopped`].
+    pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        Ok(self.load(cid, PageCache::IfRepeated).await?.map(|block| block.bytes))
+    }
+
+    /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
+    pub async fn get_uncached(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        Ok(self.load(cid, PageCache::Bypass).await?.map(|block| block.bytes))
+    }
+
+    /// Like [`Self::get`], but returns a block that was just written from memory.
+    pub async fn get_recent(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
+        let written = self.shared.recent().written(&cid);
+        if written.is_some() && self.has(vec![cid]).await? == [true] {
+            return Ok(written);
+        }
+        self.get(cid).await
+    }
+
+    /// Returns a block whose checksum is intact.
+    pub(super) async fn load(
+        &self,
+        cid: Cid,
+        cache: PageCache,
+    ) -> Result<Option<LoadedBlock>, StoreError> {
+        self.shared.check()?;
+        let mut seen = None;
+        for _ in 0..MOVES_MAX {
+            let Some(entry) = self.shared.lookup(&cid).await? else { return Ok(None) };
+            let location = entry.location();
+            if !location.is_held() {
+                return Err(StoreError::Corrupt { cid });
+            }
+            match self.shared.read(&cid, entry, cache).await? {
+                ReadResult::Intact(block) => {
+                    self.shared.metrics.read_bytes.inc_by(block.bytes.len() as u64);
+                    return Ok(Some(block));
+                }
+                ReadResult::Absent => return Ok(None),
+                ReadResult::Corrupt => {}
+            }
+            // The block may have been moved or freed since the lookup, or the read error may be
+            // transient. Treat it as corrupt only after two failures at the same location.
+            if seen.replace(location) == Some(location) {
+                break;
+            }
+        }
+        let marked = self.call_writer(|reply| Command::MarkCorrupt { cid, seen, reply }).await;
+        if let Err(error) = marked {
+            tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
+        }
+        Err(StoreError::Corrupt { cid })
+    }
+}
+
+impl<E: Env> Shared<E> {
+    /// Returns a block's row in the index, even if its volume is absent.
+    pub(super) async fn lookup(&self, cid: &Cid) -> Result<Option<BlockEntry>, StoreError> {
+        let value = self.env.disk().get(Map::Blocks, block_key(cid)).await;
+        let value = value.map_err(|error| self.disk_error(error))?;
+        Ok(value.and_then(|value| BlockEntry::decode(&value)))
+    }
+
+    /// Returns the rows of those of `cids` that are held.
+    pub(super) async fn held_entries(
+        &self,
+        cids: BTreeSet<Cid>,
+    ) -> Result<BTreeMap<Cid, BlockEntry>, StoreError> {
+        let values = self.env.disk().get_many(Map::Blocks, cids.iter().map(block_key).collect());
+        let values = values.await.map_err(|error| self.disk_error(error))?;
+        let absent = self.volumes.absent();
+        let entries = cids.into_iter().zip(values).filter_map(|(cid, value)| {
+            Some((cid, BlockEntry::decode(&value?).filter(|it| absent.is_held(it.location()))?))
+        });
+        Ok(entries.collect())
+    }
+
+    /// Reads, decrypts and decompresses a block.
+    pub(super) async fn read(
+        &self,
+        cid: &Cid,
+        entry: BlockEntry,
+        cache: PageCache,
+    ) -> Result<ReadResult<LoadedBlock>, StoreError> {
+        let location = entry.location();
+        Ok(match self.read_stored(cid, entry, cache).await? {
+            ReadResult::Intact((None, bytes)) => {
+                ReadResult::Intact(LoadedBlock { location, checksum: None, bytes })
+            }
+            ReadResult::Intact((Some(header), payload)) => match self.unpack(header, payload).await
+            {
+                Some((bytes, sum)) => {
+                    ReadResult::Intact(LoadedBlock { location, checksum: Some(sum), bytes })
+                }
+                None => ReadResult::Corrupt,
+            },
+            ReadResult::Corrupt => ReadResult::Corrupt,
+            ReadResult::Absent => ReadResult::Absent,
+        })
+    }
+
+    /// Reads a block as it is stored. An encrypted payload is not authenticated yet.
+    async fn read_stored(
+        &self,
+        cid: &Cid,
+        entry: BlockEntry,
+        cache: PageCache,
+    ) -> Result<ReadResult<StoredBlock>, StoreError> {
+        let location = entry.location();
+        let (read, volume) = match location {
+            _ if self.volumes.absent().covers(location) => return Ok(ReadResult::Absent),
+            BlockLocation::Small { bytes, checksum } => {
+                (self.read_small(cid, bytes, checksum).await, None)
+            }
+            BlockLocation::Segment { number, offset, .. } => {
+                let volume = self.volumes.home(number);
+                (self.read_record(cid, number, offset, entry, cache).await, volume)
+            }
+            BlockLocation::Corrupt => (Ok(None), None),
+        };
+        match read {
+            Ok(Some(found)) => Ok(ReadResult::Intact(found)),
+            Err(error @ DiskError::Failed { .. })
+                if volume.is_some_and(|volume| self.isolate(volume, &error)) =>
+            {
+                Ok(ReadResult::Absent)
+            }
+            _ if self.volumes.absent().covers(location) => Ok(ReadResult::Absent),
+            Ok(None) | Err(DiskError::Missing { .. } | DiskError::Corrupt { .. }) => {
+                Ok(ReadResult::Corrupt)
+            }
+            Err(error @ (DiskError::Full | DiskError::Failed { .. } | DiskError::Closed)) => {
+                Err(self.disk_error(error))
+            }
+        }
+    }
+
+    /// Reads a block as it is stored. Retries once, so that a transient error does not condemn a
+    /// good replica.
+    pub(super) async fn read_twice(
+        &self,
+        cid: &Cid,
+        entry: BlockEntry,
+    ) -> Result<ReadResult<StoredBlock>, StoreError> {
+        for _ in 0..2 {
+            let read = self.read_stored(cid, entry, PageCache::IfRepeated).await?;
+            let is_corrupt = match &read {
+                ReadResult::Intact((Some(header), payload)) if header.seal.is_some() => {
+                    self.unpack(*header, payload.clone()).await.is_none()
+                }
+                ReadResult::Intact(_) | ReadResult::Absent => false,
+                ReadResult::Corrupt => true,
+            };
+            if !is_corrupt {
+                return Ok(read);
+            }
+        }
+        Ok(ReadResult::Corrupt)
+    }
+
+    async fn read_small(
+        &self,
+        cid: &Cid,
+        bytes: u32,
+        sum: u64,
+    ) -> Result<Option<StoredBlock>, DiskError> {
+        let value = self.env.disk().get(Map::Small, block_key(cid)).await?;
+        let checksum = |block: &[u8]| small_checksum(block, self.env.is_encrypted());
+        Ok(value
+            .filter(|value| value.len() as u64 == u64::from(bytes) && checksum(value) == sum)
+            .map(|value| (None, value)))
+    }
+
+    async fn read_record(
+        &self,
+        cid: &Cid,
+        number: u32,
+        offset: u64,
+        entry: BlockEntry,
+        cache: PageCache,
+    ) -> Result<Option<StoredBlock>, DiskError> {
+        let file = self.segment_file(number).await?;
+        let bytes = entry.stored_bytes();
+        let len = self.header_bytes() + usize::try_from(bytes).unwrap_or(0);
+        let is_buffered = match cache {
+            PageCache::IfRepeated => bytes < DIRECT_BYTES_MIN || self.recent().note_read(*cid),
+            PageCache::Bypass => false,
+        };
+        let record = if is_buffered {
+            file.read_at(offset, len).await?
+        } else {
+            file.read_uncached_at(offset, len).await?
+        };
+        let Ok(header) = StoredHeader::decode(&record) else { return Ok(None) };
+        let payload = record.slice(header.header_bytes()..);
+        let is_intact = header.record.cid == *cid
+            && header.header_bytes() == self.header_bytes()
+            && BlockEntry::of_record(number, offset, &header) == entry
+            && header.fits(&payload);
+        Ok(is_intact.then_some((Some(header), payload)))
+    }
+
+    /// Returns a segment's file, open for reading.
+    pub(super) async fn segment_file(
+        &self,
+        number: u32,
+    ) -> Result<<E::Disk as Disk>::File, DiskError> {
+        if let Some(file) = self.open_files().get(&number) {
+            return Ok(file.clone());
+        }
+        let name = segment::name_of(number);
+        let Some(volume) = self.volumes.home(number) else {
+            return Err(DiskError::Missing { name });
+        };
+        let file = self.env.disk().volume(volume).open(&name, false).await?;
+        self.open_files().put(number, file.clone());
+        // An open handle would keep the space of a segment that was deleted meanwhile.
+        if self.volumes.home(number).is_none() {
+            self.open_files().pop(&number);
+        }
+        Ok(file)
+    }
+
+    pub(super) fn recent(&self) -> std::sync::MutexGuard<'_, RecentBlocks> {
+        self.recent.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
+    /// Locks the cache of open segment files. Hold the guard only briefly.
+    pub(super) fn open_files(
+        &self,
+    ) -> std::sync::MutexGuard<'_, lru::LruCache<u32, <E::Disk as Disk>::File>> {
+        // The cache holds only handles, so it stays valid even if the lock is poisoned.
+        self.files.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+}

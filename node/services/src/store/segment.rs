@@ -1,0 +1,178 @@
+//! Segment file names, and the writer's in-memory table of segments.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use protocol_base::index::{Segment, Totals};
+
+use super::volumes::{AbsentSegments, Volumes};
+
+pub(super) fn name_of(number: u32) -> String {
+    format!("{number:010}.segment")
+}
+
+/// Parses a segment file name. Returns `None` for any other file.
+pub(super) fn number_of(name: &str) -> Option<u32> {
+    let number = name.strip_suffix(".segment")?.parse().ok()?;
+    // Accept only the canonical spelling, so that two files cannot have the same number.
+    (name_of(number) == name).then_some(number)
+}
+
+/// An in-memory copy of the segment rows and totals in `Map::Segments`, without segments being
+/// deleted.
+#[derive(Debug)]
+pub(super) struct SegmentTable {
+    volumes: Arc<Volumes>,
+    header_bytes: u64,
+    segments: BTreeMap<u32, Segment>,
+    pub(super) totals: Totals,
+    /// Bytes that compression saves.
+    pub(super) saved_bytes: u64,
+    /// The segments on draining volumes.
+    pub(super) draining: BTreeSet<u32>,
+    /// The absent segments that the sums account for. It can lag behind [`Volumes::absent`].
+    absent: AbsentSegments,
+    pub(super) absent_blocks: u64,
+    /// By volume, and then one for the segments that are on no working volume.
+    sums: Vec<SegmentSum>,
+}
+
+/// Totals over some segments.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SegmentSum {
+    pub(super) segments: u64,
+    pub(super) indexed: u64,
+    pub(super) live: u64,
+}
+
+/// What the writer publishes about its table.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Figures {
+    pub(super) volumes: Vec<SegmentSum>,
+    pub(super) absent_segments: usize,
+    pub(super) missing_bytes: u64,
+    /// The total length of all blocks after compression, without record headers.
+    pub(super) stored_bytes: u64,
+    pub(super) saved_bytes: u64,
+}
+
+impl SegmentTable {
+    pub(super) fn new(volumes: Arc<Volumes>, header_bytes: usize) -> Self {
+        Self {
+            sums: vec![SegmentSum::default(); volumes.list.len() + 1],
+            volumes,
+            header_bytes: header_bytes as u64,
+            segments: BTreeMap::new(),
+            totals: Totals::default(),
+            saved_bytes: 0,
+            draining: BTreeSet::new(),
+            absent: AbsentSegments::default(),
+            absent_blocks: 0,
+        }
+    }
+
+    /// Returns the disk space charged for a block with a payload of this length.
+    pub(super) const fn footprint(&self, payload_bytes: u64) -> u64 {
+        self.header_bytes + payload_bytes
+    }
+
+    pub(super) const fn segments(&self) -> &BTreeMap<u32, Segment> {
+        &self.segments
+    }
+
+    /// Returns a segment's row, or an empty one if it is unknown.
+    pub(super) fn segment(&self, number: u32) -> Segment {
+        self.segments.get(&number).copied().unwrap_or_default()
+    }
+
+    /// Adds or replaces a row. The segment's volume must not change while it has one.
+    pub(super) fn set(&mut self, number: u32, segment: Segment) {
+        self.remove(number);
+        self.segments.insert(number, segment);
+        let slot = self.slot(number);
+        if self.volumes.list.get(slot).is_some_and(|volume| volume.is_draining) {
+            self.draining.insert(number);
+        }
+        let sum = &mut self.sums[slot];
+        sum.segments += 1;
+        sum.indexed += segment.indexed;
+        sum.live += segment.live;
+    }
+
+    pub(super) fn remove(&mut self, number: u32) {
+        let Some(segment) = self.segments.remove(&number) else { return };
+        self.draining.remove(&number);
+        let slot = self.slot(number);
+        let sum = &mut self.sums[slot];
+        sum.segments -= 1;
+        sum.indexed -= segment.indexed;
+        sum.live -= segment.live;
+    }
+
+    fn slot(&self, number: u32) -> usize {
+        let home = self.volumes.home(number).filter(|_| !self.absent.contains(number));
+        home.unwrap_or(self.volumes.list.len())
+    }
+
+    pub(super) const fn absent(&self) -> &AbsentSegments {
+        &self.absent
+    }
+
+    /// Accounts for more absent segments, which hold `blocks` blocks.
+    pub(super) fn set_absent(&mut self, absent: AbsentSegments, blocks: u64) {
+        self.absent = absent;
+        self.absent_blocks += blocks;
+        self.sums.fill(SegmentSum::default());
+        self.draining.clear();
+        for (number, segment) in std::mem::take(&mut self.segments) {
+            self.set(number, segment);
+        }
+    }
+
+    fn present(&self) -> &[SegmentSum] {
+        &self.sums[..self.volumes.list.len()]
+    }
+
+    /// Returns the store's disk usage in bytes.
+    pub(super) fn used_bytes(&self) -> u64 {
+        self.present().iter().map(|sum| sum.indexed).sum::<u64>() + self.totals.small_bytes
+    }
+
+    /// Returns the size of the segments on one volume.
+    pub(super) fn volume_bytes(&self, volume: usize) -> u64 {
+        self.sums[volume].indexed
+    }
+
+    /// Returns the bytes of live records and of garbage on the volumes that can free space.
+    pub(super) fn live_and_garbage(&self) -> (u64, u64) {
+        let sums = self.sums.iter().zip(&self.volumes.list);
+        let sums = sums.filter(|(_, volume)| volume.read_only.is_none()).map(|(sum, _)| sum);
+        let live = sums.clone().map(|sum| sum.live).sum();
+        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live))
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        let live = self.sums.iter().map(|sum| sum.live).sum::<u64>() + self.totals.small_bytes;
+        Figures {
+            volumes: self.present().to_vec(),
+            absent_segments: self.absent.0.len(),
+            missing_bytes: self.sums[self.volumes.list.len()].live,
+            stored_bytes: live.saturating_sub(self.header_bytes * self.totals.blocks),
+            saved_bytes: self.saved_bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{name_of, number_of};
+
+    #[test]
+    fn file_names_round_trip() {
+        assert_eq!(name_of(12), "0000000012.segment");
+        assert_eq!(number_of(&name_of(u32::MAX)), Some(u32::MAX));
+        for name in ["", "12.segment", "0000000012", "+000000012.segment", "9999999999.segment"] {
+            assert_eq!(number_of(name), None, "{name}");
+        }
+    }
+}

@@ -1,0 +1,588 @@
+//! Test fixtures for the store: a minimal `Env`, and an in-memory disk that loses unsynced data in
+//! a crash.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use node_runtime::env::{
+    Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Env, Gossip,
+    GuestProtocol, GuestRequest, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent,
+    Space, Volume,
+};
+use protocol_base::limits::OUTBOX_FRAMES_MAX;
+use protocol_base::sealing::Cipher;
+use protocol_base::wire::{Class, Frame};
+use protocol_base::{Instant, PeerId, Prng, WallTime};
+use protocol_federation::catalog::ProviderKey;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+/// An `Env` with a disk, a frozen clock and no network. Clones share it.
+#[derive(Clone)]
+pub(crate) struct TestEnv<D: Disk> {
+    disk: D,
+    tasks: Arc<Mutex<Vec<JoinHandle<()>>>>,
+    computations: Arc<Mutex<usize>>,
+}
+
+impl<D: Disk> TestEnv<D> {
+    pub(crate) fn new(disk: D) -> Self {
+        Self { disk, tasks: Arc::default(), computations: Arc::default() }
+    }
+
+    /// Returns the calls of [`Env::compute`] since the last call of this method.
+    pub(crate) fn take_computations(&self) -> usize {
+        std::mem::take(&mut *self.computations.lock().unwrap())
+    }
+
+    /// Aborts all tasks, as a process kill would.
+    pub(crate) async fn kill(&self) {
+        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap());
+        for task in tasks {
+            task.abort();
+            task.await.ok();
+        }
+    }
+}
+
+impl<D: Disk> Env for TestEnv<D> {
+    type Net = NoNet;
+    type Disk = D;
+
+    fn now(&self) -> Instant {
+        Instant::ZERO
+    }
+
+    fn wall(&self) -> WallTime {
+        WallTime::default()
+    }
+
+    async fn sleep_until(&self, _at: Instant) {
+        tokio::task::yield_now().await;
+    }
+
+    fn prng(&self) -> Prng {
+        Prng::new(0)
+    }
+
+    fn fill_secret(&self, bytes: &mut [u8]) {
+        bytes.fill(0);
+    }
+
+    fn spawn(&self, _name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        #[expect(clippy::disallowed_methods, reason = "the test environment spawns real tasks")]
+        let task = tokio::spawn(task);
+        self.tasks.lock().unwrap().push(task);
+    }
+
+    async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        *self.computations.lock().unwrap() += 1;
+        work()
+    }
+
+    fn net(&self) -> &NoNet {
+        &NoNet
+    }
+
+    fn disk(&self) -> &D {
+        &self.disk
+    }
+}
+
+/// A network without peers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NoNet;
+
+impl Net for NoNet {
+    fn local_peer(&self) -> PeerId {
+        PeerId::from_public_key([0; 32])
+    }
+
+    async fn send(&self, to: PeerId, _class: Class, _frame: Frame) -> Result<(), NetError> {
+        Err(NetError::Unreachable { peer: to })
+    }
+
+    fn dial(&self, _peer: PeerId, _addresses: Vec<String>) {}
+
+    fn take_inbox(&self, _class: Class) -> Option<mpsc::Receiver<Inbound>> {
+        Some(mpsc::channel(OUTBOX_FRAMES_MAX).1)
+    }
+
+    fn take_events(&self) -> Option<mpsc::Receiver<NetEvent>> {
+        Some(mpsc::channel(OUTBOX_FRAMES_MAX).1)
+    }
+
+    fn set_membership(&self, _membership: Option<Membership>) {}
+
+    async fn ask_guest(
+        &self,
+        _protocol: GuestProtocol,
+        addresses: Vec<String>,
+        _request: Bytes,
+    ) -> Result<(PeerId, Bytes), NetError> {
+        Err(NetError::Unanswered { addresses: addresses.len() })
+    }
+
+    fn take_guests(&self, _protocol: GuestProtocol) -> Option<mpsc::Receiver<GuestRequest>> {
+        None
+    }
+
+    fn gossip(&self, _bytes: Bytes) {}
+
+    fn take_gossip(&self) -> Option<mpsc::Receiver<Gossip>> {
+        None
+    }
+
+    async fn provide(&self, _name: ProviderKey) -> bool {
+        false
+    }
+
+    fn providers(&self, _name: ProviderKey) -> mpsc::Receiver<String> {
+        mpsc::channel(1).1
+    }
+
+    fn strangers(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+type Entries = BTreeMap<(Map, Bytes), Bytes>;
+
+#[derive(Default)]
+struct FileState {
+    durable: Vec<u8>,
+    now: Vec<u8>,
+    /// What was written since the last sync.
+    unsynced: Vec<(u64, Vec<u8>)>,
+}
+
+#[derive(Default)]
+struct DiskState {
+    durable: Entries,
+    now: Entries,
+    /// In write order. A crash preserves that order within each database, but not across them.
+    unsynced: Vec<(Database, Batch)>,
+    files: BTreeMap<String, u64>,
+    contents: BTreeMap<u64, FileState>,
+    device_bytes: u64,
+    sync_fails: bool,
+    settled: usize,
+    /// Empty for a disk with one volume.
+    volumes: Vec<MemoryVolume>,
+}
+
+/// One of several volumes of a [`MemoryDisk`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MemoryVolume {
+    pub(crate) volume: Volume,
+    /// Every operation fails.
+    pub(crate) is_broken: bool,
+    pub(crate) sync_fails: bool,
+    /// Writes find it full, although it reports free space.
+    pub(crate) is_over_quota: bool,
+    /// It is no longer configured.
+    pub(crate) is_removed: bool,
+}
+
+/// An in-memory disk. Clones share it.
+#[derive(Clone)]
+pub(crate) struct MemoryDisk {
+    state: Arc<Mutex<DiskState>>,
+    volume: usize,
+    /// Makes a store encrypt its records. Map values stay plain.
+    pub(crate) cipher: Option<Cipher>,
+}
+
+#[derive(Clone)]
+pub(crate) struct MemoryFile {
+    disk: MemoryDisk,
+    id: u64,
+}
+
+impl MemoryDisk {
+    pub(crate) fn new(device_bytes: u64) -> Self {
+        let state = DiskState { device_bytes, ..DiskState::default() };
+        Self { state: Arc::new(Mutex::new(state)), volume: 0, cipher: None }
+    }
+
+    /// Adds one of several volumes, for the next store that starts.
+    pub(crate) fn add_volume(&self, size_bytes: u64) {
+        let volumes = &mut self.lock().volumes;
+        let volume =
+            Volume { path: format!("/{}", volumes.len()), size_bytes, ..Volume::default() };
+        volumes.push(MemoryVolume { volume, ..MemoryVolume::default() });
+    }
+
+    pub(crate) fn change_volume(&self, index: usize, change: impl FnOnce(&mut MemoryVolume)) {
+        change(&mut self.lock().volumes[index]);
+    }
+
+    /// Returns the total size of the files on a volume.
+    pub(crate) fn volume_bytes(&self, index: usize) -> u64 {
+        let files = Self { volume: index, ..self.clone() }.own_files();
+        files.iter().map(|(_, length)| length).sum()
+    }
+
+    /// Returns this handle's volume, unless it is broken.
+    fn own_volume(&self) -> Result<MemoryVolume, DiskError> {
+        let volume = self.lock().volumes.get(self.volume).cloned().unwrap_or_default();
+        if volume.is_broken {
+            Err(DiskError::Failed { detail: "no such device".into() })
+        } else {
+            Ok(volume)
+        }
+    }
+
+    fn key(&self, name: &str) -> String {
+        if self.volume == 0 { name.to_owned() } else { format!("{}/{name}", self.volume) }
+    }
+
+    fn own_files(&self) -> Vec<(String, u64)> {
+        let (state, prefix) = (self.lock(), self.key(""));
+        let files = state.files.iter().filter_map(|(key, id)| {
+            let name = key.strip_prefix(&prefix).filter(|name| !name.contains('/'))?;
+            Some((name.to_owned(), state.contents[id].now.len() as u64))
+        });
+        files.collect()
+    }
+
+    /// Returns the number of [`Disk::settle`] calls.
+    pub(crate) fn settled(&self) -> usize {
+        self.lock().settled
+    }
+
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
+        self.state.lock().unwrap()
+    }
+
+    /// Simulates a power cut that keeps a random part of the unsynced data.
+    pub(crate) fn crash(&self, prng: &mut Prng) {
+        let state = &mut *self.lock();
+        let unsynced = std::mem::take(&mut state.unsynced);
+        for database in Database::ALL {
+            let of_database = unsynced.iter().filter(|(of, _)| *of == database);
+            let kept = prng.index(of_database.clone().count() + 1).unwrap();
+            for (_, batch) in of_database.take(kept) {
+                apply(&mut state.durable, batch);
+            }
+        }
+        state.now = state.durable.clone();
+        for file in state.contents.values_mut() {
+            for (offset, bytes) in std::mem::take(&mut file.unsynced) {
+                let kept = match prng.below(3) {
+                    0 => 0,
+                    1 => prng.index(bytes.len()).unwrap_or(0),
+                    _ => bytes.len(),
+                };
+                // The end of a write can reach the disk before its start.
+                let skipped = if prng.chance(1, 4) { prng.index(kept + 1).unwrap() } else { 0 };
+                put_at(&mut file.durable, offset + skipped as u64, &bytes[skipped..kept]);
+            }
+            file.now = file.durable.clone();
+        }
+    }
+
+    /// Simulates a power cut that loses all unsynced data.
+    pub(crate) fn crash_losing_all(&self) {
+        let state = &mut *self.lock();
+        state.unsynced.clear();
+        state.now = state.durable.clone();
+        for file in state.contents.values_mut() {
+            file.unsynced.clear();
+            file.now = file.durable.clone();
+        }
+    }
+
+    pub(crate) fn set_device_bytes(&self, bytes: u64) {
+        self.lock().device_bytes = bytes;
+    }
+
+    /// Makes all later file syncs fail.
+    pub(crate) fn fail_syncs(&self) {
+        self.lock().sync_fails = true;
+    }
+
+    /// Erases all maps and keeps the files.
+    pub(crate) fn lose_index(&self) {
+        let state = &mut *self.lock();
+        state.durable.clear();
+        state.now.clear();
+        state.unsynced.clear();
+    }
+
+    /// Modifies a file directly, to simulate corruption.
+    pub(crate) fn corrupt(&self, name: &str, change: impl Fn(&mut Vec<u8>)) {
+        let state = &mut *self.lock();
+        let id = state.files[name];
+        let file = state.contents.get_mut(&id).unwrap();
+        change(&mut file.durable);
+        change(&mut file.now);
+    }
+}
+
+impl DiskState {
+    fn free_bytes(&self) -> u64 {
+        let files: usize = self.files.values().map(|id| self.contents[id].now.len()).sum();
+        let entries: usize = self.now.iter().map(|((_, key), value)| key.len() + value.len()).sum();
+        self.device_bytes.saturating_sub((files + entries) as u64)
+    }
+}
+
+impl Disk for MemoryDisk {
+    type File = MemoryFile;
+    type View = MemoryView;
+
+    async fn settle(&self, _database: Database) -> Result<(), DiskError> {
+        tokio::task::yield_now().await;
+        self.lock().settled += 1;
+        Ok(())
+    }
+
+    async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
+        tokio::task::yield_now().await;
+        Ok(self.lock().now.get(&(map, key)).cloned())
+    }
+
+    async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
+        tokio::task::yield_now().await;
+        let state = self.lock();
+        Ok(keys.into_iter().map(|key| state.now.get(&(map, key)).cloned()).collect())
+    }
+
+    async fn scan(
+        &self,
+        map: Map,
+        from: Bytes,
+        until: Option<Bytes>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        tokio::task::yield_now().await;
+        let state = self.lock();
+        let entries = state.now.range((map, from)..);
+        let inside = entries.take_while(|((of, key), _)| {
+            *of == map && until.as_ref().is_none_or(|until| key < until)
+        });
+        Ok(inside.take(limit).map(|((_, key), value)| (key.clone(), value.clone())).collect())
+    }
+
+    async fn query<T: Send + 'static>(
+        &self,
+        database: Database,
+        query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
+    ) -> Result<T, DiskError> {
+        let frozen = self.freeze(database).await?;
+        query(&frozen)
+    }
+
+    async fn freeze(&self, database: Database) -> Result<MemoryView, DiskError> {
+        tokio::task::yield_now().await;
+        let mut entries = self.lock().now.clone();
+        entries.retain(|(map, _), _| map.database() == database);
+        Ok(MemoryView(Arc::new(entries)))
+    }
+
+    async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
+        let database = batch.database()?;
+        tokio::task::yield_now().await;
+        let state = &mut *self.lock();
+        if batch.changes.iter().any(|change| matches!(change, Change::Put { .. }))
+            && state.free_bytes() < 100
+        {
+            return Err(DiskError::Full);
+        }
+        apply(&mut state.now, &batch);
+        state.unsynced.push((database, batch));
+        if durability == Durability::Synced {
+            for (_, batch) in state.unsynced.extract_if(.., |(of, _)| *of == database) {
+                apply(&mut state.durable, &batch);
+            }
+        }
+        Ok(())
+    }
+
+    fn cipher(&self) -> Option<&Cipher> {
+        self.cipher.as_ref()
+    }
+
+    fn volumes(&self) -> Vec<Volume> {
+        let state = self.lock();
+        let volumes = state.volumes.iter().filter(|it| !it.is_removed).map(|it| it.volume.clone());
+        volumes.chain(state.volumes.is_empty().then(Volume::default)).collect()
+    }
+
+    fn volume(&self, index: usize) -> Self {
+        let volumes = self.lock().volumes.clone();
+        let volume = (0..volumes.len()).filter(|it| !volumes[*it].is_removed).nth(index);
+        Self { volume: volume.unwrap_or(0), ..self.clone() }
+    }
+
+    async fn open(&self, name: &str, create: bool) -> Result<MemoryFile, DiskError> {
+        tokio::task::yield_now().await;
+        self.own_volume()?;
+        let name = &self.key(name);
+        let state = &mut *self.lock();
+        let id = match state.files.get(name) {
+            Some(id) => *id,
+            None if create => {
+                let id = state.contents.len() as u64;
+                state.files.insert(name.to_owned(), id);
+                state.contents.insert(id, FileState::default());
+                id
+            }
+            None => return Err(DiskError::Missing { name: name.to_owned() }),
+        };
+        Ok(MemoryFile { disk: self.clone(), id })
+    }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
+        self.own_volume().map(|_| self.own_files())
+    }
+
+    async fn remove(&self, name: &str) -> Result<(), DiskError> {
+        tokio::task::yield_now().await;
+        self.own_volume()?;
+        let removed = self.lock().files.remove(&self.key(name));
+        removed.map(|_| ()).ok_or_else(|| DiskError::Missing { name: name.to_owned() })
+    }
+
+    async fn space(&self) -> Result<Space, DiskError> {
+        if let total_bytes @ 1.. = self.own_volume()?.volume.size_bytes {
+            let free_bytes = total_bytes.saturating_sub(self.volume_bytes(self.volume));
+            return Ok(Space { free_bytes, total_bytes });
+        }
+        let state = self.lock();
+        Ok(Space { free_bytes: state.free_bytes(), total_bytes: state.device_bytes })
+    }
+}
+
+/// A snapshot of one database.
+#[derive(Clone)]
+pub(crate) struct MemoryView(Arc<Entries>);
+
+impl MapReader for MemoryView {
+    fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        Ok(self.0.get(&(map, Bytes::copy_from_slice(key))).cloned())
+    }
+
+    fn scan(
+        &self,
+        map: Map,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        let entries = self.0.range((map, Bytes::copy_from_slice(from))..);
+        let inside = entries
+            .take_while(|((of, key), _)| *of == map && until.is_none_or(|until| &key[..] < until));
+        Ok(inside.take(limit).map(|((_, key), value)| (key.clone(), value.clone())).collect())
+    }
+}
+
+impl DiskSnapshot for MemoryView {
+    async fn scan(
+        &self,
+        map: Map,
+        from: Bytes,
+        until: Option<Bytes>,
+        limit: usize,
+        bytes: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        let mut page = MapReader::scan(self, map, &from, until.as_deref(), limit)?;
+        let mut size = 0;
+        let fits = page.iter().take_while(|(key, value)| {
+            let has_room = size < bytes;
+            size += key.len() + value.len();
+            has_room
+        });
+        page.truncate(fits.count());
+        Ok(page)
+    }
+}
+
+impl DiskFile for MemoryFile {
+    async fn write_at(&self, offset: u64, parts: Vec<Bytes>) -> Result<(), DiskError> {
+        tokio::task::yield_now().await;
+        let is_over_quota = self.disk.own_volume()?.is_over_quota;
+        let state = &mut *self.disk.lock();
+        let mut at = offset;
+        for part in parts {
+            let full = is_over_quota || state.free_bytes() < part.len() as u64;
+            let file = state.contents.get_mut(&self.id).unwrap();
+            // Running out of space leaves a partial write.
+            let part = if full { part.slice(..part.len() / 2) } else { part };
+            put_at(&mut file.now, at, &part);
+            at += part.len() as u64;
+            file.unsynced.push((at - part.len() as u64, part.to_vec()));
+            if full {
+                return Err(DiskError::Full);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
+        tokio::task::yield_now().await;
+        self.disk.own_volume()?;
+        let state = self.disk.lock();
+        let bytes = &state.contents[&self.id].now;
+        let from = usize::try_from(offset).unwrap().min(bytes.len());
+        let until = from.saturating_add(len).min(bytes.len());
+        Ok(Bytes::copy_from_slice(&bytes[from..until]))
+    }
+
+    async fn sync(&self) -> Result<(), DiskError> {
+        tokio::task::yield_now().await;
+        let sync_fails = self.disk.own_volume()?.sync_fails;
+        let state = &mut *self.disk.lock();
+        if state.sync_fails || sync_fails {
+            return Err(DiskError::Failed { detail: "sync: input/output error".into() });
+        }
+        let file = state.contents.get_mut(&self.id).unwrap();
+        file.durable = file.now.clone();
+        file.unsynced.clear();
+        Ok(())
+    }
+
+    async fn len(&self) -> Result<u64, DiskError> {
+        Ok(self.disk.lock().contents[&self.id].now.len() as u64)
+    }
+
+    async fn truncate(&self, len: u64) -> Result<(), DiskError> {
+        self.disk.own_volume()?;
+        let state = &mut *self.disk.lock();
+        let file = state.contents.get_mut(&self.id).unwrap();
+        file.now.resize(usize::try_from(len).unwrap(), 0);
+        file.durable = file.now.clone();
+        file.unsynced.clear();
+        Ok(())
+    }
+}
+
+fn apply(entries: &mut Entries, batch: &Batch) {
+    for change in &batch.changes {
+        match change {
+            Change::Put { map, key, value } => {
+                entries.insert((*map, key.clone()), value.clone());
+            }
+            Change::Delete { map, key } => {
+                entries.remove(&(*map, key.clone()));
+            }
+            Change::DeleteRange { map, from, until } => {
+                entries.retain(|(of, key), _| of != map || key < from || key >= until);
+            }
+        }
+    }
+}
+
+fn put_at(file: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
+    if bytes.is_empty() {
+        return;
+    }
+    let from = usize::try_from(offset).unwrap();
+    let until = from + bytes.len();
+    if file.len() < until {
+        file.resize(until, 0);
+    }
+    file[from..until].copy_from_slice(bytes);
+}

@@ -1,0 +1,203 @@
+//! Tracks which volume holds each segment, and which volumes have failed.
+//!
+//! The segments of a failed or missing volume are *absent*. The index still points at them, so their
+//! blocks are back as soon as the peer restarts with that volume. Until then, everything that asks
+//! whether a block is held must consult [`AbsentSegments`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use bytes::Bytes;
+use node_runtime::env::{DiskError, Env, Map, MapReader, Volume};
+use protocol_base::index::BlockLocation;
+
+use super::handle::Shared;
+
+/// The volumes of one store.
+#[derive(Debug)]
+pub(super) struct Volumes {
+    pub(super) list: Vec<Volume>,
+    state: RwLock<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Why each volume is out of use.
+    failures: Vec<Option<String>>,
+    /// The volume of each segment file that was found or created.
+    homes: BTreeMap<u32, usize>,
+    absent: AbsentSegments,
+}
+
+/// A snapshot of the absent segments. The set only grows while the store runs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AbsentSegments(pub(super) Arc<BTreeSet<u32>>);
+
+impl AbsentSegments {
+    pub(super) fn contains(&self, number: u32) -> bool {
+        self.0.contains(&number)
+    }
+
+    /// Returns whether `location` is in an absent segment.
+    pub(super) fn covers(&self, location: BlockLocation) -> bool {
+        matches!(location, BlockLocation::Segment { number, .. } if self.contains(number))
+    }
+
+    /// Returns whether the block at `location` can be read.
+    pub(super) fn is_held(&self, location: BlockLocation) -> bool {
+        location.is_held() && !self.covers(location)
+    }
+
+    /// Returns a view of the index in which absent blocks are marked corrupt.
+    pub(super) fn mask<'a>(&'a self, reader: &'a dyn MapReader) -> impl MapReader + 'a {
+        Masked { absent: self, reader }
+    }
+}
+
+struct Masked<'a> {
+    absent: &'a AbsentSegments,
+    reader: &'a dyn MapReader,
+}
+
+impl Masked<'_> {
+    fn apply(&self, map: Map, value: &mut Bytes) {
+        if map == Map::Blocks
+            && !self.absent.0.is_empty()
+            && BlockLocation::decode(value).is_some_and(|location| self.absent.covers(location))
+        {
+            *value = BlockLocation::Corrupt.encode();
+        }
+    }
+}
+
+impl MapReader for Masked<'_> {
+    fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        let mut found = self.reader.get(map, key)?;
+        found.iter_mut().for_each(|value| self.apply(map, value));
+        Ok(found)
+    }
+
+    fn scan(
+        &self,
+        map: Map,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        let mut rows = self.reader.scan(map, from, until, limit)?;
+        rows.iter_mut().for_each(|(_, value)| self.apply(map, value));
+        Ok(rows)
+    }
+}
+
+impl Volumes {
+    pub(super) fn new(list: Vec<Volume>) -> Self {
+        let failures = list.iter().map(|volume| volume.missing.clone()).collect();
+        let state = State { failures, homes: BTreeMap::new(), absent: AbsentSegments::default() };
+        Self { list, state: RwLock::new(state) }
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, State> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, State> {
+        self.state.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn are_several(&self) -> bool {
+        self.list.len() > 1
+    }
+
+    /// Returns why a volume is out of use.
+    pub(super) fn failure(&self, volume: usize) -> Option<String> {
+        self.read().failures[volume].clone()
+    }
+
+    /// Returns the volumes that are in use.
+    pub(super) fn working(&self) -> Vec<usize> {
+        let state = self.read();
+        (0..self.list.len()).filter(|volume| state.failures[*volume].is_none()).collect()
+    }
+
+    /// Returns whether a volume takes new records, space permitting.
+    pub(super) fn is_writable(&self, volume: usize) -> bool {
+        let Volume { is_draining, read_only, .. } = &self.list[volume];
+        !is_draining && read_only.is_none() && self.read().failures[volume].is_none()
+    }
+
+    /// Returns whether a segment is on a read-only volume.
+    pub(super) fn is_read_only(&self, number: u32) -> bool {
+        self.list
+            .iter()
+            .enumerate()
+            .any(|(index, volume)| volume.read_only.is_some() && self.home(number) == Some(index))
+    }
+
+    /// Returns the first volume that is out of use.
+    pub(super) fn first_failed(&self) -> Option<&Volume> {
+        self.read().failures.iter().position(Option::is_some).map(|volume| &self.list[volume])
+    }
+
+    pub(super) fn home(&self, number: u32) -> Option<usize> {
+        self.read().homes.get(&number).copied()
+    }
+
+    pub(super) fn set_home(&self, number: u32, volume: usize) {
+        let state = &mut *self.write();
+        state.homes.insert(number, volume);
+        // A reader may have isolated the volume while the writer created this segment.
+        if state.failures[volume].is_some() {
+            Arc::make_mut(&mut state.absent.0).insert(number);
+        }
+    }
+
+    /// Forgets a segment whose file was deleted.
+    pub(super) fn forget(&self, number: u32) {
+        self.write().homes.remove(&number);
+    }
+
+    pub(super) fn absent(&self) -> AbsentSegments {
+        self.read().absent.clone()
+    }
+
+    pub(super) fn add_absent(&self, numbers: impl IntoIterator<Item = u32>) {
+        Arc::make_mut(&mut self.write().absent.0).extend(numbers);
+    }
+}
+
+impl<E: Env> Shared<E> {
+    /// Takes a volume out of use after `error`. Returns `false` if the store cannot do without it,
+    /// because it is the last one that works.
+    pub(super) fn isolate(&self, volume: usize, error: &DiskError) -> bool {
+        let absent = {
+            let State { failures, homes, absent } = &mut *self.volumes.write();
+            if failures[volume].is_some() {
+                return true;
+            }
+            if failures.iter().filter(|failure| failure.is_none()).count() == 1 {
+                return false;
+            }
+            failures[volume] = Some(match error {
+                DiskError::Failed { detail } => detail.clone(),
+                DiskError::Full
+                | DiskError::Missing { .. }
+                | DiskError::Corrupt { .. }
+                | DiskError::Closed => error.to_string(),
+            });
+            let lost = homes.iter().filter(|(_, home)| **home == volume);
+            Arc::make_mut(&mut absent.0).extend(lost.map(|(number, _)| *number));
+            absent.clone()
+        };
+        self.changes.touch_all();
+        for number in absent.0.iter() {
+            self.open_files().pop(number);
+        }
+        tracing::error!(
+            path = self.volumes.list[volume].path,
+            err = %error,
+            "a disk failed; the peer continues without it and refills its blocks"
+        );
+        true
+    }
+}

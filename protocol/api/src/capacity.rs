@@ -1,0 +1,237 @@
+//! Reports how much data the cluster can store with its replication factor and zones.
+
+use protocol_base::byte_count::format as bytes;
+use protocol_base::erasure::Coding;
+use protocol_base::limits::BLOCK_BYTES_MAX;
+use protocol_base::placement::fit;
+use protocol_base::topology::ReplicaCount;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::PeerStatus;
+use super::class_status::stores;
+use super::health::list;
+
+/// Space that may not hold one more block counts as none.
+const SPACE_BYTES_MIN: u64 = BLOCK_BYTES_MAX as u64;
+
+/// Peers are named as a limit if less than this percentage of the raw space is usable.
+const BALANCED_PERCENT: u128 = 90;
+
+/// Whether new data fits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CapacityState {
+    /// New data gets all its replicas.
+    #[default]
+    Available,
+    /// Uploads succeed, but with fewer replicas or in fewer zones than configured.
+    Reduced,
+    /// Uploads fail.
+    Full,
+}
+
+/// An estimate of the cluster's space. Except for `raw_bytes`, sizes count each block once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Capacity {
+    /// Whether new data fits.
+    pub state: CapacityState,
+    /// The figures in one sentence, for display.
+    pub summary: String,
+    /// Replicas in force: the replication factor, or the number of storage peers if that is lower.
+    pub replicas: u64,
+    /// The sum of all storage peers' space.
+    pub raw_bytes: u64,
+    /// Data that fits with all its replicas, spread across zones.
+    pub usable_bytes: u64,
+    /// The part of `usable_bytes` that is free.
+    pub free_bytes: u64,
+    /// Data that can be uploaded before a write quorum has no space.
+    pub writable_bytes: u64,
+    /// Names of the peers that are full, or so small that others cannot be filled.
+    pub limited_by: Vec<String>,
+    /// The same space in each coded class in use. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coded: Vec<CodedCapacity>,
+}
+
+/// How much data would fit if all of it were large files in one coded class.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CodedCapacity {
+    /// `K+M`.
+    pub class: String,
+    /// Data that fits with all its fragments, spread across zones.
+    pub usable_bytes: u64,
+    /// The part of `usable_bytes` that is free.
+    pub free_bytes: u64,
+}
+
+impl Capacity {
+    /// Assesses a cluster that keeps `copies` replicas. Returns `None` if it has too few storage
+    /// peers for a write.
+    #[must_use]
+    pub fn assess(members: &[PeerStatus], copies: ReplicaCount) -> Option<Self> {
+        let members: Vec<&PeerStatus> = members.iter().filter(|it| stores(&it.peer)).collect();
+        let (replicas, quorum) = (copies.get().min(members.len()), copies.write_quorum());
+        if members.len() < quorum {
+            return None;
+        }
+        let zoned = |space: fn(&PeerStatus) -> u64| -> Vec<(u64, &str)> {
+            members.iter().map(|member| (space(member), member.peer.zone.as_str())).collect()
+        };
+        let (total, free) = (zoned(total_space), zoned(free_space));
+        let (usable, free_bytes) = (fit(&total, replicas), fit(&free, replicas).bytes);
+        // Uploads fall back to any zone. If too few peers are online, space is not the obstacle.
+        let has_writers = members.iter().filter(|member| member.peer.is_online()).count() >= quorum;
+        let writers = members.iter().filter(|member| member.peer.is_online() || !has_writers);
+        let writers: Vec<_> = writers.map(|member| (free_space(member), "")).collect();
+        let writable_bytes = fit(&writers, quorum).bytes;
+        let state = match (writable_bytes, free_bytes) {
+            (..SPACE_BYTES_MIN, _) => CapacityState::Full,
+            (_, ..SPACE_BYTES_MIN) => CapacityState::Reduced,
+            _ => CapacityState::Available,
+        };
+        let raw: u128 = total.iter().map(|(space, _)| u128::from(*space)).sum();
+        let limiting = if state != CapacityState::Available {
+            (0..free.len()).filter(|at| free[*at].0 < SPACE_BYTES_MIN).collect()
+        } else if u128::from(usable.bytes) * replicas as u128 * 100 < raw * BALANCED_PERCENT {
+            usable.bottlenecks
+        } else {
+            Vec::new()
+        };
+        let capacity = Self {
+            state,
+            summary: String::new(),
+            replicas: replicas as u64,
+            raw_bytes: u64::try_from(raw).unwrap_or(u64::MAX),
+            usable_bytes: usable.bytes,
+            free_bytes,
+            writable_bytes,
+            limited_by: limiting.into_iter().map(|at| members[at].peer.name.clone()).collect(),
+            coded: Vec::new(),
+        };
+        Some(Self { summary: capacity.describe(), ..capacity })
+    }
+
+    /// Adds the space in coded classes. The state stays, because uploads are always replicated.
+    #[must_use]
+    pub fn with_codings(mut self, members: &[PeerStatus], codings: &[Coding]) -> Self {
+        for coding in codings {
+            let fitting = |space: fn(&PeerStatus) -> u64| {
+                let holders = members.iter().filter(|member| stores(&member.peer));
+                let spaces: Vec<_> = holders.map(|it| (space(it), it.peer.zone.as_str())).collect();
+                fit(&spaces, coding.holders()).bytes.saturating_mul(coding.needed() as u64)
+            };
+            let (usable_bytes, free_bytes) = (fitting(total_space), fitting(free_space));
+            if self.state == CapacityState::Available {
+                let (free, usable) = (bytes(free_bytes), bytes(usable_bytes));
+                self.summary += &format!(" In class {coding}: {free} of {usable}.");
+            }
+            self.coded.push(CodedCapacity { class: coding.to_string(), usable_bytes, free_bytes });
+        }
+        self
+    }
+
+    fn describe(&self) -> String {
+        let (free, usable) = (bytes(self.free_bytes), bytes(self.usable_bytes));
+        let peers = list(self.limited_by.clone(), "and");
+        let (limit, cause) = match self.limited_by.len() {
+            0 => (String::new(), "too little space is left".to_owned()),
+            _ => (format!(", limited by {peers}"), format!("no space is left on {peers}")),
+        };
+        let replicas = match self.replicas {
+            1 => "1 replica".to_owned(),
+            count => format!("{count} replicas"),
+        };
+        match self.state {
+            CapacityState::Available => {
+                format!("Usable space: {free} of {usable} free with {replicas}{limit}.")
+            }
+            CapacityState::Reduced => format!(
+                "Low on space: {cause}, so new data gets fewer replicas or zones. {usable} fits \
+                 with {replicas}, and uploads fail after another {}.",
+                bytes(self.writable_bytes)
+            ),
+            CapacityState::Full => {
+                format!("Full: {cause}, so uploads fail. {usable} fits with {replicas}.")
+            }
+        }
+    }
+}
+
+/// Prefers the peer's own figure, which covers its `capacity` setting and its file system.
+fn free_space(member: &PeerStatus) -> u64 {
+    let reported = member.stats.as_ref().and_then(|stats| stats.store_free_bytes);
+    reported.unwrap_or(member.peer.capacity.saturating_sub(member.peer.used))
+}
+
+fn total_space(member: &PeerStatus) -> u64 {
+    // The gossiped usage is seconds older than the reported free space.
+    let reported = member.stats.as_ref().and_then(|stats| stats.store_used_bytes);
+    reported.unwrap_or(member.peer.used).saturating_add(free_space(member))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CapacityState::{Available, Full, Reduced};
+    use super::{Capacity, PeerStatus, ReplicaCount};
+    use crate::{Peer, PeerStats};
+
+    const MIB: u64 = 1 << 20;
+
+    /// Peers `a`, `b` and `c` with these capacities and used space, in MiB.
+    fn cluster(sizes: [(u64, u64); 3]) -> Vec<PeerStatus> {
+        let member = |(name, (capacity, used)): (&str, (u64, u64))| {
+            let (name, state) = (name.to_owned(), "alive".to_owned());
+            let (capacity, used) = (capacity * MIB, used * MIB);
+            let peer = Peer { name, state, capacity, used, ..Peer::default() };
+            PeerStatus { peer, ..PeerStatus::default() }
+        };
+        ["a", "b", "c"].into_iter().zip(sizes).map(member).collect()
+    }
+
+    fn assess(members: &[PeerStatus]) -> Capacity {
+        Capacity::assess(members, ReplicaCount::new(3).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn an_uneven_cluster_loses_replicas_before_it_is_full() {
+        let empty = assess(&cluster([(4000, 0), (100, 0), (30, 0)]));
+        assert_eq!((empty.state, empty.usable_bytes), (Available, 30 * MIB));
+        assert!(empty.summary.ends_with("with 3 replicas, limited by c."), "{}", empty.summary);
+        let reduced = assess(&cluster([(4000, 50), (100, 50), (30, 30)]));
+        assert_eq!((reduced.state, reduced.writable_bytes), (Reduced, 50 * MIB));
+        let full = assess(&cluster([(4000, 99), (100, 99), (30, 30)]));
+        assert_eq!((full.state, full.limited_by), (Full, vec!["b".to_owned(), "c".to_owned()]));
+    }
+
+    #[test]
+    fn a_balanced_cluster_names_no_peer() {
+        assert!(assess(&cluster([(100, 0), (101, 0), (102, 0)])).limited_by.is_empty());
+    }
+
+    #[test]
+    fn the_space_that_a_peer_reports_overrides_its_weight() {
+        let mut members = cluster([(100, 10); 3]);
+        members[1].stats =
+            Some(PeerStats { store_free_bytes: Some(5 * MIB), ..PeerStats::default() });
+        let capacity = assess(&members);
+        assert_eq!((capacity.usable_bytes, capacity.free_bytes), (15 * MIB, 5 * MIB));
+        assert_eq!(capacity.limited_by, ["b"]);
+        members[1].stats.as_mut().unwrap().store_used_bytes = Some(20 * MIB);
+        assert_eq!(assess(&members).usable_bytes, 25 * MIB);
+    }
+
+    #[test]
+    fn offline_peers_take_no_writes_but_do_not_make_a_cluster_full() {
+        let mut members = cluster([(100, 30), (100, 30), (30, 30)]);
+        members[0].peer.state = "dead".to_owned();
+        assert_eq!(assess(&members).state, Full);
+        let mut members = cluster([(100, 0); 3]);
+        members[..2].iter_mut().for_each(|member| member.peer.state = "dead".to_owned());
+        assert_eq!(assess(&members).state, Available);
+    }
+}

@@ -1,0 +1,182 @@
+//! Request and response types of the HTTP API.
+//!
+//! Fields are never renamed or removed, because clients of other versions read them.
+//!
+//! This crate is internal; programs depend on `protocol`.
+
+mod access;
+mod accounts;
+mod block_lookup;
+mod capacity;
+mod catalog;
+mod changes;
+mod class;
+mod class_status;
+mod cluster;
+pub mod dav;
+mod digest;
+mod disk;
+pub mod documents;
+mod encryption;
+mod file_attributes;
+mod fsck;
+pub mod gateway;
+mod health;
+mod info;
+mod listeners;
+mod lock;
+mod object;
+mod permissions;
+mod queue;
+mod quota;
+mod range;
+pub mod s3;
+mod s3_key;
+mod search;
+mod settings;
+mod share;
+mod status;
+mod trash;
+mod upload_parts;
+mod user_metadata;
+mod webhook;
+
+use core::time::Duration;
+
+use protocol_base::error::{Fault, Kind};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub use access::{
+    CreateSession, CreateToken, CreateUser, Secret, Session, Token, Tokens, User, Users,
+};
+pub use accounts::{
+    AcceptInvitation, Account, AccountList, BrowserSession, BrowserSessions, CheckInvitation,
+    GROUP_PREFIX, Group, GroupDetails, Groups, Invitation, InvitationLink, Login, NewGroup,
+    NewInvitation, SecretText, SetPassword, SignIn,
+};
+pub use block_lookup::{BlockLookup, HeldBlocks};
+pub use capacity::{Capacity, CapacityState, CodedCapacity};
+pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
+pub use changes::{ChangeList, FeedReset, ObjectChange};
+pub use class::{BucketRequest, ClassList, ClassPreview, Conversion};
+pub use class_status::{ClassFacts, ClassStatus, CodedClass, StatusReport};
+pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
+pub use digest::{DigestAlgorithm, DigestError, parse_digests};
+pub use disk::{DiskState, DiskStatus};
+pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};
+pub use file_attributes::{FileAttributes, InvalidAttribute};
+pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
+pub use health::{Health, HealthState, clock_error, quorum_error};
+pub use info::{
+    BucketInfo, BucketInfoList, ContentInfo, DefaultRetentionInfo, LifecycleRuleInfo, ObjectInfo,
+    ObjectInfoList, ObjectStatus, RetentionInfo, VersionInfoList,
+};
+pub use listeners::{Listener, Listeners};
+pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
+pub use object::{
+    Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,
+    UploadBegun, Versions,
+};
+pub use permissions::{
+    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants,
+    NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser,
+    TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
+};
+pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};
+pub use queue::{DeadLetter, Moved, Queue};
+pub use quota::{QuotaReport, SetQuota};
+pub use range::{Part, RangeHeader};
+pub use s3_key::{S3_REGION, S3KeySecret};
+pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
+pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
+pub use share::{
+    CreateShare, DropLimits, DropUsage, MovedFolder, ShareInfo, ShareList, ZipSummary,
+};
+pub use status::{Link, PeerStats, PeerStatus, Status};
+pub use trash::{
+    RestoreCheck, RestoreForecast, RestorePlan, RestoreStep, StepForecast, TrashEntry, TrashList,
+    TrashRequest,
+};
+pub use upload_parts::{JoinParts, UploadedPart};
+pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
+pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};
+
+/// An error, as a problem document (RFC 9457).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Problem {
+    /// URI that identifies the kind of error.
+    #[serde(rename = "type")]
+    pub type_uri: String,
+    /// Human-readable kind of error.
+    pub title: String,
+    /// HTTP status code.
+    pub status: u16,
+    /// What failed and why.
+    pub detail: String,
+    /// Machine-readable kind of error, such as `not_found`.
+    pub kind: String,
+    /// Suggested delay before a retry, in milliseconds.
+    pub retry_after_ms: Option<u64>,
+}
+
+impl From<&Fault> for Problem {
+    fn from(fault: &Fault) -> Self {
+        let millis = |after: Duration| u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            type_uri: format!("urn:shoal:problem:{}", fault.kind.name()),
+            title: fault.kind.name().replace('_', " "),
+            status: fault.kind.http_status(),
+            detail: fault.detail.clone(),
+            kind: fault.kind.name().to_owned(),
+            retry_after_ms: fault.retry_after.map(millis),
+        }
+    }
+}
+
+impl From<Problem> for Fault {
+    fn from(problem: Problem) -> Self {
+        Self {
+            // A newer peer may send an error kind that this build does not know.
+            kind: Kind::from_name(&problem.kind).unwrap_or(Kind::Internal),
+            detail: problem.detail,
+            retry_after: problem.retry_after_ms.map(Duration::from_millis),
+        }
+    }
+}
+
+/// Stored content. Response to `POST content`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Stored {
+    /// Root CID.
+    pub cid: String,
+    /// Content size in bytes.
+    pub size: u64,
+    /// Total size of its blocks in bytes, including duplicates.
+    pub dag_bytes: u64,
+    /// Number of blocks, including duplicates.
+    pub blocks: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use protocol_base::error::{Fault, Kind};
+
+    use super::Problem;
+
+    #[test]
+    fn a_fault_survives_as_a_problem_document() {
+        for kind in Kind::ALL {
+            let fault = Fault {
+                kind,
+                detail: "what, on what, why".to_owned(),
+                retry_after: Some(Duration::from_millis(1500)),
+            };
+            let json = serde_json::to_string(&Problem::from(&fault)).unwrap();
+            let problem: Problem = serde_json::from_str(&json).unwrap();
+            assert_eq!(Fault::from(problem), fault);
+        }
+    }
+}

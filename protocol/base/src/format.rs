@@ -1,0 +1,130 @@
+//! The versioned binary encoding for values on disk and between peers: one version byte, then
+//! postcard.
+//!
+//! Postcard is not self-describing. Within a version, never add, remove or reorder fields, and add
+//! enum variants only at the end. Each module's golden vectors enforce this.
+//!
+//! Source: the postcard wire format specification, 1.0.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use postcard::ser_flavors::Flavor;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The version byte of every value encoded here.
+pub const FORMAT_VERSION: u8 = 1;
+
+/// A value could not be encoded or decoded. `what` names the type of value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    /// The format version is not supported, usually because it is newer.
+    #[error("{what} has version {found}, expected {FORMAT_VERSION}; this peer may need an upgrade")]
+    Version { what: &'static str, found: u8 },
+    /// The encoding exceeds its size limit.
+    #[error("{what} is {bytes} bytes long; the limit is {bytes_max}")]
+    TooLong { what: &'static str, bytes: usize, bytes_max: usize },
+    /// The bytes are not a valid encoding.
+    #[error("cannot decode {what}: {detail}")]
+    Malformed { what: &'static str, detail: String },
+}
+
+/// Encodes a value. `what` names it in errors.
+///
+/// # Errors
+/// [`FormatError::TooLong`] beyond `bytes_max`. [`FormatError::Malformed`] if postcard cannot
+/// represent the value, which does not happen for plain data.
+pub fn encode(
+    what: &'static str,
+    value: &impl Serialize,
+    bytes_max: usize,
+) -> Result<Bytes, FormatError> {
+    let mut bytes = BytesMut::new();
+    bytes.put_u8(FORMAT_VERSION);
+    let encoded = postcard::serialize_with_flavor(value, BulkWriter(bytes))
+        .map_err(|error| FormatError::Malformed { what, detail: error.to_string() })?;
+    if encoded.len() > bytes_max {
+        return Err(FormatError::TooLong { what, bytes: encoded.len(), bytes_max });
+    }
+    Ok(encoded)
+}
+
+/// A postcard output that appends slices in bulk. The library's own `Vec` output copies them byte
+/// by byte.
+struct BulkWriter(BytesMut);
+
+impl Flavor for BulkWriter {
+    type Output = Bytes;
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.put_u8(byte);
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.put_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Bytes> {
+        Ok(self.0.freeze())
+    }
+}
+
+/// Decodes a value that spans all of `bytes`, using memory proportional to their length.
+///
+/// # Errors
+/// Any [`FormatError`].
+pub fn decode<T: DeserializeOwned>(
+    what: &'static str,
+    bytes: &[u8],
+    bytes_max: usize,
+) -> Result<T, FormatError> {
+    if bytes.len() > bytes_max {
+        return Err(FormatError::TooLong { what, bytes: bytes.len(), bytes_max });
+    }
+    let malformed = |detail: String| FormatError::Malformed { what, detail };
+    let (version, rest) =
+        bytes.split_first().ok_or_else(|| malformed("the input is empty".to_owned()))?;
+    if *version != FORMAT_VERSION {
+        return Err(FormatError::Version { what, found: *version });
+    }
+    let (value, rest) = postcard::take_from_bytes(rest).map_err(|e| malformed(e.to_string()))?;
+    if !rest.is_empty() {
+        return Err(malformed(format!("{} trailing bytes", rest.len())));
+    }
+    Ok(value)
+}
+/// A serde adapter that encodes a `Bytes` field in bulk instead of byte by byte.
+pub mod blob {
+    use core::fmt;
+
+    use bytes::Bytes;
+    use serde::de::{Error, Visitor};
+    use serde::{Deserializer, Serializer};
+
+    pub fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(bytes)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+        from.deserialize_bytes(Blob)
+    }
+
+    struct Blob;
+
+    impl Visitor<'_> for Blob {
+        type Value = Bytes;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("bytes")
+        }
+
+        fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Bytes, E> {
+            Ok(Bytes::copy_from_slice(bytes))
+        }
+    }
+}
+
+/// A byte string that is encoded in bulk, for use inside lists and maps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blob(#[serde(with = "blob")] pub Bytes);

@@ -1,0 +1,385 @@
+//! The join ticket, and the request and response with which a peer joins a cluster.
+//!
+//! A ticket is a string that an operator copies. It holds the cluster id, some peers' addresses and
+//! ids, a single-use secret and an expiry time. The joining peer sends the secret only to a peer
+//! whose id is in the ticket, so it cannot be intercepted. `protocol_metadata::metadata` validates the
+//! secret.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Fault, Kind};
+use crate::format::{FormatError, decode, encode};
+use crate::level::FeatureLevel;
+use crate::limits::{
+    ADDRESS_BYTES_MAX, CLUSTER_PEERS_MAX, JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX,
+    NAME_BYTES_MAX, PEER_ADDRESSES_MAX, TICKET_ADDRESSES_MAX,
+};
+use crate::topology::Zone;
+use crate::wire::is_address;
+use crate::{Cid, ClusterId, Codec, PeerId, WallTime};
+
+/// The prefix of every ticket, which includes its format version.
+const TICKET_PREFIX: &str = "shoal1";
+
+/// Size of the ticket's checksum. It detects copying mistakes, not tampering.
+const CHECK_BYTES: usize = 4;
+
+/// Length limit of a ticket, more than the maximum number of addresses needs.
+const TICKET_CHARS_MAX: usize = 4096;
+
+/// Members listed in a join response, enough to discover the rest.
+pub const WELCOME_PEERS_MAX: usize = 32;
+
+/// A ticket could not be parsed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TicketError {
+    /// The text lacks the ticket prefix.
+    #[error("this is not a ticket: join tickets start with {TICKET_PREFIX}")]
+    Other,
+    /// The ticket is truncated or altered.
+    #[error(
+        "the ticket is damaged or incomplete; copy it again or create a new one with `shoal cluster invite`"
+    )]
+    Damaged,
+}
+
+/// An invitation for one peer to join a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ticket {
+    pub cluster: ClusterId,
+    /// Multiaddresses of some members, each ending in its peer id.
+    pub addresses: Vec<String>,
+    /// The single-use secret.
+    pub secret: [u8; 32],
+    pub expires: WallTime,
+}
+
+/// The encoded form of a ticket. Its fields are frozen.
+#[derive(Serialize, Deserialize)]
+struct TicketBytes {
+    cluster: [u8; 16],
+    expires_millis: u64,
+    secret: [u8; 32],
+    addresses: Vec<String>,
+}
+
+impl Ticket {
+    /// Returns the ticket as an alphanumeric string.
+    ///
+    /// # Panics
+    /// Does not panic, because these fields can always be encoded.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let bytes = TicketBytes {
+            cluster: *self.cluster.as_bytes(),
+            expires_millis: self.expires.as_unix_millis(),
+            secret: self.secret,
+            addresses: self.addresses.clone(),
+        };
+        let mut bytes = postcard::to_allocvec(&bytes).expect("plain data can always be encoded");
+        let check = check(&bytes);
+        bytes.extend_from_slice(&check);
+        format!("{TICKET_PREFIX}{}", bs58::encode(bytes).into_string())
+    }
+
+    /// Parses a ticket, ignoring surrounding whitespace.
+    ///
+    /// # Errors
+    /// [`TicketError`]
+    pub fn from_text(text: &str) -> Result<Self, TicketError> {
+        let text = text.trim();
+        let digits = text.strip_prefix(TICKET_PREFIX).ok_or(TicketError::Other)?;
+        if digits.len() > TICKET_CHARS_MAX {
+            return Err(TicketError::Damaged);
+        }
+        let bytes = bs58::decode(digits).into_vec().map_err(|_| TicketError::Damaged)?;
+        let end = bytes.len().checked_sub(CHECK_BYTES).ok_or(TicketError::Damaged)?;
+        let (bytes, found) = bytes.split_at(end);
+        if check(bytes) != found {
+            return Err(TicketError::Damaged);
+        }
+        let (TicketBytes { cluster, expires_millis, secret, addresses }, trailing) =
+            postcard::take_from_bytes(bytes).map_err(|_| TicketError::Damaged)?;
+        let fits = trailing.is_empty()
+            && (1..=TICKET_ADDRESSES_MAX).contains(&addresses.len())
+            && addresses.iter().all(|at| is_address(at));
+        if !fits {
+            return Err(TicketError::Damaged);
+        }
+        let expires = WallTime::from_unix_millis(expires_millis);
+        Ok(Self { cluster: ClusterId::from_bytes(cluster), addresses, secret, expires })
+    }
+}
+
+/// Returns the SHA-256 of a secret, which the cluster stores in its place.
+#[must_use]
+pub fn secret_hash(secret: &[u8]) -> [u8; 32] {
+    *Cid::of(Codec::Raw, secret).digest()
+}
+
+fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
+    let [a, b, c, d, ..] = secret_hash(bytes);
+    [a, b, c, d]
+}
+
+/// A peer's request to join. Its connection authenticates its id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinRequest {
+    /// The cluster id from the ticket.
+    pub cluster: ClusterId,
+    /// The ticket's secret.
+    pub secret: [u8; 32],
+    /// The Raft id that its data directory was formatted with.
+    pub raft_id: u64,
+    /// Its display name.
+    pub name: String,
+    pub zone: Zone,
+    /// The block storage that it offers.
+    pub capacity_bytes: u64,
+    /// Its listen multiaddresses, without its peer id.
+    pub addresses: Vec<String>,
+}
+
+/// The response to a successful join.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Welcome {
+    pub cluster_name: String,
+    /// Some members and their addresses; at most [`WELCOME_PEERS_MAX`].
+    pub peers: Vec<(PeerId, Vec<String>)>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RequestBytes {
+    cluster: [u8; 16],
+    secret: [u8; 32],
+    raft_id: u64,
+    name: String,
+    zone: String,
+    capacity_bytes: u64,
+    addresses: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct WelcomeBytes {
+    cluster_name: String,
+    peers: Vec<([u8; 32], Vec<String>)>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum ResponseBytes {
+    Welcome(WelcomeBytes),
+    Refused { kind: u32, detail: String },
+}
+
+/// What a joining peer says about itself beyond the fields that version 0.1 knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinOptions {
+    /// The highest feature level that it supports.
+    pub level: FeatureLevel,
+    /// Whether it has discarded its metadata and replaces the member with the same key.
+    pub rejoin: bool,
+}
+
+/// The first byte of a join request with [`JoinOptions`].
+const JOIN_VERSION_2: u8 = 2;
+
+/// The byte that a peer which encrypts its data puts before a request of version 2.
+pub const JOIN_ENCRYPTED: u8 = 3;
+
+impl JoinRequest {
+    /// Returns the request in version 2: the options, then the bytes of [`Self::encode`].
+    #[must_use]
+    pub fn encode_with(&self, options: JoinOptions) -> Bytes {
+        [&[JOIN_VERSION_2][..], &bytes_of(&options)[1..], &self.encode()[..]].concat().into()
+    }
+
+    /// Decodes a request of either version.
+    ///
+    /// # Errors
+    /// As [`Self::decode`].
+    pub fn decode_with_options(bytes: &[u8]) -> Result<(Self, JoinOptions), Fault> {
+        let (options, request) = match bytes.split_first() {
+            Some((&JOIN_VERSION_2, rest)) => postcard::take_from_bytes(rest).map_err(|error| {
+                Fault::new(Kind::Invalid, format!("cannot decode the join request: {error}"))
+            })?,
+            Some(_) | None => (JoinOptions { level: FeatureLevel::RELEASED, rejoin: false }, bytes),
+        };
+        Ok((Self::decode(request)?, options))
+    }
+
+    /// Encodes the request in version 1.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        bytes_of(&RequestBytes {
+            cluster: *self.cluster.as_bytes(),
+            secret: self.secret,
+            raft_id: self.raft_id,
+            name: self.name.clone(),
+            zone: self.zone.name().to_owned(),
+            capacity_bytes: self.capacity_bytes,
+            addresses: self.addresses.clone(),
+        })
+    }
+
+    /// Decodes and validates a version 1 request from a non-member.
+    ///
+    /// # Errors
+    /// [`Kind::Invalid`], with the reason.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+        let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
+        let malformed =
+            |what: &str| Fault::new(Kind::Invalid, format!("the join request has {what}"));
+        let bytes: RequestBytes =
+            decode("the join request", bytes, JOIN_REQUEST_BYTES_MAX).map_err(invalid)?;
+        let zone = Zone::new(&bytes.zone).ok_or_else(|| malformed("an invalid zone"))?;
+        if bytes.name.len() > NAME_BYTES_MAX {
+            return Err(malformed("a name that is too long"));
+        }
+        let addresses_fit = bytes.addresses.len() <= PEER_ADDRESSES_MAX
+            && bytes.addresses.iter().all(|at| at.len() <= ADDRESS_BYTES_MAX && is_address(at));
+        if !addresses_fit {
+            return Err(malformed("invalid addresses"));
+        }
+        Ok(Self {
+            cluster: ClusterId::from_bytes(bytes.cluster),
+            secret: bytes.secret,
+            raft_id: bytes.raft_id,
+            name: bytes.name,
+            zone,
+            capacity_bytes: bytes.capacity_bytes,
+            addresses: bytes.addresses,
+        })
+    }
+}
+
+/// Encodes the response to a [`JoinRequest`].
+#[must_use]
+pub fn encode_answer(answer: &Result<Welcome, Fault>) -> Bytes {
+    bytes_of(&match answer {
+        Ok(welcome) => ResponseBytes::Welcome(WelcomeBytes {
+            cluster_name: welcome.cluster_name.clone(),
+            peers: welcome
+                .peers
+                .iter()
+                .take(WELCOME_PEERS_MAX)
+                .map(|(peer, addresses)| (*peer.public_key(), addresses.clone()))
+                .collect(),
+        }),
+        Err(fault) => {
+            ResponseBytes::Refused { kind: fault.kind.wire_code(), detail: fault.detail.clone() }
+        }
+    })
+}
+
+/// Decodes the response to a [`JoinRequest`].
+///
+/// # Errors
+/// The error that it contains, or [`Kind::Invalid`] if it is malformed.
+pub fn decode_answer(bytes: &[u8]) -> Result<Welcome, Fault> {
+    let malformed = || Fault::new(Kind::Invalid, "cannot decode the join response");
+    match decode("the join response", bytes, JOIN_RESPONSE_BYTES_MAX).map_err(|_| malformed())? {
+        ResponseBytes::Welcome(WelcomeBytes { cluster_name, peers }) => {
+            if cluster_name.len() > NAME_BYTES_MAX || peers.len() > CLUSTER_PEERS_MAX {
+                return Err(malformed());
+            }
+            let peers = peers.into_iter().map(|(key, mut addresses)| {
+                addresses.retain(|at| is_address(at));
+                addresses.truncate(PEER_ADDRESSES_MAX);
+                (PeerId::from_public_key(key), addresses)
+            });
+            Ok(Welcome { cluster_name, peers: peers.collect() })
+        }
+        ResponseBytes::Refused { kind, detail } => {
+            Err(Fault::new(Kind::from_wire_code(kind), detail))
+        }
+    }
+}
+
+fn bytes_of(value: &impl Serialize) -> Bytes {
+    encode("a join message", value, usize::MAX).expect("plain data can always be encoded")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{JoinRequest, Ticket, TicketError, Welcome, decode_answer, encode_answer};
+    use crate::topology::Zone;
+    use crate::{ClusterId, Fault, Kind, PeerId, WallTime};
+
+    fn ticket() -> Ticket {
+        let peer = PeerId::from_public_key([1; 32]);
+        Ticket {
+            cluster: ClusterId::from_bytes([7; 16]),
+            addresses: vec![format!("/ip4/192.0.2.1/tcp/4779/p2p/{peer}")],
+            secret: [9; 32],
+            expires: WallTime::from_unix_millis(1_800_000_000_000),
+        }
+    }
+
+    #[test]
+    fn a_ticket_survives_being_copied_with_space_around_it() {
+        let text = ticket().to_text();
+        assert!(text.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{text}");
+        assert_eq!(Ticket::from_text(&format!("  {text}\n")), Ok(ticket()));
+    }
+
+    #[test]
+    fn a_ticket_with_trailing_bytes_is_rejected_despite_a_valid_checksum() {
+        let mut bytes = bs58::decode(&ticket().to_text()["shoal1".len()..]).into_vec().unwrap();
+        bytes.truncate(bytes.len() - super::CHECK_BYTES);
+        bytes.push(0);
+        bytes.extend(super::check(&bytes));
+        let text = format!("shoal1{}", bs58::encode(bytes).into_string());
+        assert_eq!(Ticket::from_text(&text), Err(TicketError::Damaged));
+    }
+
+    #[test]
+    fn any_altered_character_is_noticed() {
+        let text = ticket().to_text();
+        for at in "shoal1".len()..text.len() {
+            let mut altered = text.clone().into_bytes();
+            altered[at] = if altered[at] == b'x' { b'y' } else { b'x' };
+            let altered = String::from_utf8(altered).unwrap();
+            assert_eq!(Ticket::from_text(&altered), Err(TicketError::Damaged), "at {at}");
+        }
+        for end in "shoal1".len()..text.len() {
+            assert_eq!(Ticket::from_text(&text[..end]), Err(TicketError::Damaged));
+        }
+        assert_eq!(Ticket::from_text("hello"), Err(TicketError::Other));
+    }
+
+    #[test]
+    fn join_messages_round_trip_and_truncation_is_rejected() {
+        let request = JoinRequest {
+            cluster: ClusterId::from_bytes([7; 16]),
+            secret: [9; 32],
+            raft_id: 5,
+            name: "attic".to_owned(),
+            zone: Zone::new("home").unwrap(),
+            capacity_bytes: 1 << 40,
+            addresses: vec!["/ip4/192.0.2.2/tcp/4779".to_owned()],
+        };
+        assert_eq!(JoinRequest::decode(&request.encode()), Ok(request.clone()));
+        let options = super::JoinOptions { level: super::FeatureLevel(2), rejoin: true };
+        let extended = request.encode_with(options);
+        assert_eq!(extended, [&[2, 2, 1][..], &request.encode()[..]].concat());
+        assert_eq!(JoinRequest::decode_with_options(&extended), Ok((request.clone(), options)));
+        let (_, released) = JoinRequest::decode_with_options(&request.encode()).unwrap();
+        assert_eq!((released.level.0, released.rejoin), (1, false));
+        let welcome = Welcome {
+            cluster_name: "home".to_owned(),
+            peers: vec![(
+                PeerId::from_public_key([1; 32]),
+                vec!["/ip4/192.0.2.1/tcp/1".to_owned()],
+            )],
+        };
+        assert_eq!(decode_answer(&encode_answer(&Ok(welcome.clone()))), Ok(welcome));
+        let refusal = Fault::new(Kind::Denied, "this ticket was used");
+        assert_eq!(decode_answer(&encode_answer(&Err(refusal.clone()))), Err(refusal));
+        let bytes = request.encode();
+        for end in 0..bytes.len() {
+            assert!(JoinRequest::decode(&bytes[..end]).is_err());
+            assert!(decode_answer(&bytes[..end]).is_err());
+        }
+    }
+}

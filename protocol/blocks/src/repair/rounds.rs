@@ -1,0 +1,154 @@
+//! Schedules repair rounds and the time that each peer gets in one.
+//!
+//! A round runs periodically, shortly after a change, and again once that change has settled. An
+//! incomplete round is retried with exponential backoff.
+
+use core::time::Duration;
+
+use protocol_base::Instant;
+
+/// Delay before a triggered round, so that other peers can learn of the same change.
+const TRIGGER_DELAY: Duration = Duration::from_secs(1);
+
+/// Delay before the second round after a change. Until then, writes in flight may still arrive at
+/// the previous holders.
+const SETTLE_DELAY: Duration = Duration::from_secs(60);
+
+/// Minimum pause between rounds.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The pause is also at least this multiple of the last scan's duration, so that scanning a large
+/// store never takes more than a fifth of the time.
+const PAUSE_SCANS: u32 = 4;
+
+/// Initial backoff after an incomplete round or a failed repair. It doubles each time.
+const RETRY_MIN: Duration = Duration::from_secs(2);
+/// Maximum backoff.
+const RETRY_MAX: Duration = Duration::from_secs(64);
+
+/// Minimum time that another peer gets for its part of a round. The timeout bounds how long a slow
+/// peer delays the repair of others.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(10);
+/// The timeout is also at least this multiple of the local scan's duration, because the other peer
+/// may have to scan too.
+const PEER_TIMEOUT_SCANS: u32 = 4;
+
+/// The per-peer timeout of a round; see [`Rounds::patience`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RoundTimeout(Duration);
+
+impl RoundTimeout {
+    /// Returns the timeout for a round whose local scan took `scan`.
+    #[must_use]
+    pub fn beside(self, scan: Duration) -> Duration {
+        self.0.max(scan * PEER_TIMEOUT_SCANS)
+    }
+}
+
+/// The result of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RoundEnd {
+    /// Duration of the local store scan.
+    pub scan: Duration,
+    /// Whether the round made progress or found nothing to do. This resets the backoff.
+    pub has_advanced: bool,
+    /// Whether comparisons or drops remain.
+    pub is_unfinished: bool,
+}
+
+/// The schedule of one peer's repair rounds.
+#[derive(Clone, Debug)]
+pub struct Rounds {
+    interval: Duration,
+    next: Instant,
+    /// When the follow-up round for the last change is due, if it has not run yet.
+    settled: Option<Instant>,
+    /// No round starts before this time, whatever triggers it.
+    paused_until: Instant,
+    is_due: bool,
+    retry: Duration,
+}
+
+impl Rounds {
+    /// Returns a schedule with a first round soon and later ones every `interval`.
+    #[must_use]
+    pub fn new(now: Instant, interval: Duration) -> Self {
+        let next = now.after(TRIGGER_DELAY);
+        Self { interval, next, settled: None, paused_until: now, is_due: true, retry: RETRY_MIN }
+    }
+
+    /// Starts a round if one is due, and returns whether it did. Do not call it during a round.
+    pub fn begin(&mut self, now: Instant) -> bool {
+        let next = self.settled.map_or(self.next, |settled| settled.min(self.next));
+        let is_time = now >= next.max(self.paused_until);
+        if is_time {
+            self.settled = self.settled.filter(|settled| now < *settled);
+            self.next = now.after(self.interval);
+            self.is_due = false;
+        }
+        is_time
+    }
+
+    /// Returns the per-peer timeout for the next round. It grows after rounds without progress,
+    /// because a slow peer would otherwise never be compared.
+    #[must_use]
+    pub fn patience(&self) -> RoundTimeout {
+        RoundTimeout(PEER_TIMEOUT_MIN.max(self.retry))
+    }
+
+    /// Schedules a round soon after a change, and another once it has settled. The backoff is
+    /// reset, because unreachable peers may now respond.
+    pub fn call(&mut self, now: Instant) {
+        self.retry = RETRY_MIN;
+        self.settled = Some(now.after(SETTLE_DELAY));
+        self.schedule_by(now.after(TRIGGER_DELAY));
+    }
+
+    /// Schedules an immediate round to verify completed repairs.
+    pub fn confirm(&mut self, now: Instant) {
+        self.schedule_by(now);
+    }
+
+    /// Records the result of the current round.
+    pub fn ended(&mut self, now: Instant, end: RoundEnd) {
+        self.paused_until = now.after(PAUSE_MIN.max(end.scan * PAUSE_SCANS));
+        if end.has_advanced {
+            self.retry = RETRY_MIN;
+        }
+        if end.is_unfinished {
+            self.try_again(now);
+        }
+    }
+
+    /// Records a successful repair, which resets the backoff.
+    pub const fn repaired(&mut self) {
+        self.retry = RETRY_MIN;
+    }
+
+    /// Records a failed repair and schedules a retry round. One round covers all failures until
+    /// then.
+    pub fn repair_failed(&mut self, now: Instant) {
+        if !self.is_due {
+            self.try_again(now);
+        }
+    }
+
+    /// Returns whether a round is pending ahead of the regular interval.
+    #[must_use]
+    pub const fn is_due(&self) -> bool {
+        self.is_due
+    }
+
+    fn try_again(&mut self, now: Instant) {
+        self.schedule_by(now.after(self.retry));
+        self.retry = (self.retry * 2).min(RETRY_MAX);
+    }
+
+    fn schedule_by(&mut self, at: Instant) {
+        self.is_due = true;
+        self.next = self.next.min(at);
+    }
+}
+
+#[cfg(test)]
+#[path = "rounds_test.rs"]
+mod tests;

@@ -1,0 +1,165 @@
+//! Selects the holders from which a read collects the fragments of one block.
+//!
+//! It keeps as many requests open as fragments are missing, replaces those that fail, and hedges a
+//! slow one with another holder. The caller sends the requests, with a timeout, and decodes.
+
+use std::collections::BTreeMap;
+
+use protocol_base::erasure::Coding;
+use protocol_base::limits::{
+    BUSY_PAUSE, BUSY_RETRIES_MAX, CANDIDATES_MAX, CHUNK_BYTES, HEDGE_AFTER_MAX,
+};
+use protocol_base::{Instant, Kind, PeerId, Prng};
+
+use super::candidate::Candidate;
+use super::latency::LatencyTracker;
+
+/// The collection of one block's fragments. [`Gather::close`] it before dropping it.
+#[derive(Debug)]
+pub struct Gather {
+    local: PeerId,
+    /// Fragments that are still wanted.
+    wanted: usize,
+    has_received: bool,
+    /// Whether the candidates filled their list, so that the caller may still extend it.
+    may_extend: bool,
+    /// The load that one request adds to its peer.
+    request_bytes: u64,
+    untried: Vec<Candidate>,
+    open: BTreeMap<PeerId, OpenRequest>,
+    busy_responses: u8,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct OpenRequest {
+    candidate: Candidate,
+    since: Instant,
+    /// Whether another request was sent in its place.
+    is_hedged: bool,
+}
+
+/// What the caller does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GatherStep {
+    /// Request this peer's fragment.
+    Request(PeerId),
+    /// Wait for a response, or until the given time.
+    Wait(Option<Instant>),
+    /// Too few candidates are left.
+    Exhausted,
+}
+
+impl Gather {
+    /// Takes the possible holders, best first.
+    #[must_use]
+    pub fn new(coding: Coding, local: PeerId, candidates: Vec<Candidate>) -> Self {
+        Self {
+            local,
+            wanted: coding.needed(),
+            has_received: false,
+            may_extend: candidates.len() > CANDIDATES_MAX,
+            request_bytes: u64::from(CHUNK_BYTES) / coding.needed() as u64,
+            untried: candidates,
+            open: BTreeMap::new(),
+            busy_responses: 0,
+        }
+    }
+
+    /// Adds holders to try after the others.
+    pub fn extend(&mut self, candidates: Vec<Candidate>) {
+        self.untried.extend(candidates);
+        self.may_extend = false;
+    }
+
+    /// Returns the next step, and records a request as sent.
+    pub fn step(&mut self, now: Instant, pace: &mut LatencyTracker, prng: &mut Prng) -> GatherStep {
+        // A block in another form must not wait for the slowest peer to say so.
+        if self.open.len() + self.untried.len() < self.wanted && !self.may_extend {
+            return GatherStep::Exhausted;
+        }
+        let counted = || self.open.iter().filter(|(_, request)| !request.is_hedged);
+        let is_short = counted().count() < self.wanted;
+        let oldest = counted().map(|(peer, request)| (request.since, *peer)).min();
+        let usable = self.untried.iter().filter(|candidate| candidate.usable);
+        let spare_from = usable.map(|candidate| pace.backoff_until(candidate.peer)).min();
+        let due = if is_short {
+            // Only a block that exists in this coding is worth waiting for an offline peer.
+            spare_from.or((self.has_received && !self.untried.is_empty()).then_some(now))
+        } else {
+            let slow_at = oldest.map(|(since, _)| since.after(pace.hedge_after()));
+            slow_at.zip(spare_from).filter(|_| pace.may_hedge()).map(|(one, other)| one.max(other))
+        };
+        match due {
+            None if self.open.is_empty() => return GatherStep::Exhausted,
+            Some(due) if due <= now => {}
+            later => return GatherStep::Wait(later),
+        }
+        if let Some((since, slow)) = oldest.filter(|_| !is_short) {
+            pace.record_lag(now, slow, now.since(since));
+            self.open.entry(slow).and_modify(|request| request.is_hedged = true);
+        }
+        let candidate = self.untried.remove(self.choose(now, pace, prng));
+        pace.asked(candidate.peer, self.request_bytes, !is_short);
+        self.open.insert(candidate.peer, OpenRequest { candidate, since: now, is_hedged: false });
+        GatherStep::Request(candidate.peer)
+    }
+
+    /// Returns the position of the best untried candidate.
+    fn choose(&self, now: Instant, pace: &LatencyTracker, prng: &mut Prng) -> usize {
+        let is_ready =
+            |candidate: &Candidate| candidate.usable && pace.backoff_until(candidate.peer) <= now;
+        let assigned = self.untried.iter().filter(|one| one.belongs && is_ready(one));
+        let (local, remote): (Vec<PeerId>, Vec<PeerId>) =
+            assigned.map(|one| one.peer).partition(|peer| *peer == self.local);
+        let is_fast = |local: &PeerId| !pace.is_much_slower(now, *local, remote.iter().copied());
+        let best =
+            local.into_iter().find(is_fast).or_else(|| pace.better_of_two(now, &remote, prng));
+        let position = match best {
+            Some(best) => self.untried.iter().position(|one| one.peer == best),
+            None => self.untried.iter().position(is_ready),
+        };
+        position.unwrap_or(0)
+    }
+
+    /// Records that a fragment arrived. If the fragments so far do not decode, one more is wanted.
+    pub fn received(&mut self, now: Instant, peer: PeerId, pace: &mut LatencyTracker) {
+        let Some(request) = self.end(peer, pace) else { return };
+        self.wanted = self.wanted.saturating_sub(1).max(1);
+        self.has_received = true;
+        if peer == self.local {
+            pace.read(now, peer, now.since(request.since));
+        } else {
+            pace.answered(now, peer, now.since(request.since));
+        }
+    }
+
+    /// Records that a request brought no fragment. A busy peer is tried again after a pause.
+    pub fn failed(&mut self, now: Instant, peer: PeerId, kind: Kind, pace: &mut LatencyTracker) {
+        let Some(request) = self.end(peer, pace) else { return };
+        if kind == Kind::Busy && self.busy_responses < BUSY_RETRIES_MAX {
+            pace.mark_busy(peer, now.after(BUSY_PAUSE * 2u32.pow(self.busy_responses.into())));
+            self.busy_responses += 1;
+            self.untried.push(request.candidate);
+        } else if !matches!(kind, Kind::NotFound | Kind::Corrupt) {
+            // A peer that fails quickly must not look fast.
+            pace.record_lag(now, peer, HEDGE_AFTER_MAX);
+        }
+    }
+
+    fn end(&mut self, peer: PeerId, pace: &mut LatencyTracker) -> Option<OpenRequest> {
+        self.open.remove(&peer).inspect(|_| pace.closed(peer, self.request_bytes))
+    }
+
+    /// Ends the open requests.
+    pub fn close(&mut self, now: Instant, pace: &mut LatencyTracker) {
+        for (peer, request) in core::mem::take(&mut self.open) {
+            pace.closed(peer, self.request_bytes);
+            pace.record_lag(now, peer, now.since(request.since));
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "gather_test.rs"]
+mod tests;

@@ -1,0 +1,219 @@
+//! Latency and load estimates for replicas, used to select one and to decide when to hedge.
+//!
+//! All downloads on a peer share the estimates, so even a one-block download benefits from them.
+//! They decay, so a replica that was slow is soon tried again.
+//!
+//! Sources: Mitzenmacher, "The power of two choices in randomized load balancing", 2001; Dean and
+//! Barroso, "The tail at scale", 2013 (hedging within a budget).
+
+use core::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+
+use protocol_base::limits::{
+    CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, HEDGE_AFTER_MAX, HEDGE_AFTER_MIN, HEDGE_PRICE,
+    HEDGES_SAVED_MAX, PACE_HALF_LIFE, PACE_HOLDERS_MAX,
+};
+use protocol_base::{Instant, PeerId, Prng};
+
+/// Recent latencies from which the hedge delay is computed.
+const SAMPLES_MAX: usize = 64;
+/// Samples needed to conclude that all replicas are slow.
+const SAMPLES_MIN: usize = 8;
+/// Assumed latency of a replica that has never responded. It is low, so that every replica is
+/// tried.
+const LATENCY_MICROS_UNKNOWN: u64 = 1_000;
+
+/// A local read may be this many times slower than a remote one and still be preferred, because it
+/// saves network traffic.
+const LOCAL_SLOWDOWN_MAX: u64 = 4;
+
+/// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
+const QUEUED_WINDOWS_MAX: u64 = 4;
+
+/// The estimates for one remote or local replica holder.
+#[derive(Clone, Copy, Debug, Default)]
+struct Holder {
+    /// Moving average of its response time; 0 before the first response.
+    latency_micros: u64,
+    /// When the average was last updated.
+    learned: Instant,
+    /// Bytes requested and not yet received.
+    bytes_in_flight: u64,
+    /// End of its backoff after a `busy` response.
+    backoff_until: Instant,
+}
+
+impl Holder {
+    /// Returns the decayed latency estimate, in microseconds.
+    fn latency_at(&self, now: Instant) -> u64 {
+        if self.latency_micros == 0 {
+            return LATENCY_MICROS_UNKNOWN;
+        }
+        let lives = now.since(self.learned).as_nanos() / PACE_HALF_LIFE.as_nanos().max(1);
+        let faded = self.latency_micros >> u32::try_from(lives).unwrap_or(63).min(63);
+        // Decay must not raise the estimate of a fast replica.
+        faded.max(self.latency_micros.min(LATENCY_MICROS_UNKNOWN))
+    }
+}
+
+/// The replica latency estimates and hedge budget that a peer's downloads share.
+#[derive(Clone, Debug)]
+pub struct LatencyTracker {
+    holders: BTreeMap<PeerId, Holder>,
+    samples: VecDeque<u64>,
+    hedge_after: Duration,
+    /// Whether the median latency exceeds the longest hedge delay. Hedging would then only add
+    /// load.
+    is_slow: bool,
+    /// Each ordinary request earns 1, and a hedge costs [`HEDGE_PRICE`].
+    hedge_credit: u32,
+}
+
+impl Default for LatencyTracker {
+    fn default() -> Self {
+        Self {
+            holders: BTreeMap::new(),
+            samples: VecDeque::new(),
+            hedge_after: HEDGE_AFTER_MAX,
+            is_slow: false,
+            // Start with one hedge, because the first reads can be slow too.
+            hedge_credit: HEDGE_PRICE,
+        }
+    }
+}
+
+impl LatencyTracker {
+    /// Records a request to `peer` for about `bytes`.
+    pub(super) fn asked(&mut self, peer: PeerId, bytes: u64, is_hedge: bool) {
+        if self.holders.len() >= PACE_HOLDERS_MAX && !self.holders.contains_key(&peer) {
+            self.holders.retain(|_, holder| holder.bytes_in_flight > 0);
+        }
+        let holder = self.holders.entry(peer).or_default();
+        holder.bytes_in_flight = holder.bytes_in_flight.saturating_add(bytes);
+        self.hedge_credit = if is_hedge {
+            self.hedge_credit.saturating_sub(HEDGE_PRICE)
+        } else {
+            self.hedge_credit.saturating_add(1).min(HEDGES_SAVED_MAX * HEDGE_PRICE)
+        };
+    }
+
+    /// Records that a request for about `bytes` has ended.
+    pub(super) fn closed(&mut self, peer: PeerId, bytes: u64) {
+        let holder = self.holders.entry(peer).or_default();
+        holder.bytes_in_flight = holder.bytes_in_flight.saturating_sub(bytes);
+    }
+
+    /// Refunds a hedge whose target did not have the block.
+    pub(super) fn refund(&mut self) {
+        let most = HEDGES_SAVED_MAX * HEDGE_PRICE;
+        self.hedge_credit = self.hedge_credit.saturating_add(HEDGE_PRICE).min(most);
+    }
+
+    /// Records the latency of a local read, which does not affect the hedge delay. Returns it in
+    /// microseconds.
+    pub(super) fn read(&mut self, now: Instant, peer: PeerId, latency: Duration) -> u64 {
+        let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX).max(1);
+        self.learn(now, peer, micros);
+        micros
+    }
+
+    /// Records that a remote peer delivered a block after `latency`.
+    pub(super) fn answered(&mut self, now: Instant, peer: PeerId, latency: Duration) {
+        let micros = self.read(now, peer, latency);
+        if self.samples.len() == SAMPLES_MAX {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(micros);
+        let mut sorted: Vec<u64> = self.samples.iter().copied().collect();
+        sorted.sort_unstable();
+        let p95 = sorted.get(sorted.len() * 95 / 100).copied().unwrap_or(u64::MAX);
+        self.hedge_after = Duration::from_micros(p95).clamp(HEDGE_AFTER_MIN, HEDGE_AFTER_MAX);
+        let median = sorted.get(sorted.len() / 2).copied().map(Duration::from_micros);
+        self.is_slow = sorted.len() >= SAMPLES_MIN && median > Some(HEDGE_AFTER_MAX);
+    }
+
+    /// Records that `peer` has not responded within `elapsed`, a lower bound on its latency.
+    pub(super) fn record_lag(&mut self, now: Instant, peer: PeerId, elapsed: Duration) {
+        let micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
+        if self.holders.entry(peer).or_default().latency_at(now) < micros {
+            self.learn(now, peer, micros);
+        }
+    }
+
+    fn learn(&mut self, now: Instant, peer: PeerId, micros: u64) {
+        let holder = self.holders.entry(peer).or_default();
+        holder.latency_micros = match holder.latency_micros {
+            0 => micros,
+            // A weight of 1/4 follows a change within a few blocks and dampens a single outlier.
+            _ => {
+                let known = holder.latency_at(now);
+                (known / 4).saturating_mul(3).saturating_add(micros / 4).max(1)
+            }
+        };
+        holder.learned = now;
+    }
+
+    /// Avoids a busy peer until `until`.
+    pub(super) fn mark_busy(&mut self, peer: PeerId, until: Instant) {
+        let holder = self.holders.entry(peer).or_default();
+        holder.backoff_until = holder.backoff_until.max(until);
+    }
+
+    /// Returns the end of a peer's busy backoff, which is in the past if it is not busy.
+    pub(super) fn backoff_until(&self, peer: PeerId) -> Instant {
+        self.holders.get(&peer).map_or(Instant::ZERO, |holder| holder.backoff_until)
+    }
+
+    /// Returns whether `peer` is much slower than the fastest of `others`.
+    pub(super) fn is_much_slower(
+        &self,
+        now: Instant,
+        peer: PeerId,
+        others: impl Iterator<Item = PeerId>,
+    ) -> bool {
+        let latency = |peer| self.holders.get(&peer).copied().unwrap_or_default().latency_at(now);
+        let own = latency(peer);
+        // Lower latencies may just be scheduling jitter, or the wait behind other downloads'
+        // read-ahead on a disk that keeps up.
+        let queued = self.holders.get(&peer).map_or(0, |holder| holder.bytes_in_flight);
+        let windows = queued.div_ceil(DOWNLOAD_WINDOW_BYTES.into()).clamp(1, QUEUED_WINDOWS_MAX);
+        let is_slow = u128::from(own / windows) > HEDGE_AFTER_MIN.as_micros();
+        is_slow && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
+    }
+
+    /// Returns the better of two random `peers`, or `None` if the list is empty.
+    pub(super) fn better_of_two(
+        &self,
+        now: Instant,
+        peers: &[PeerId],
+        prng: &mut Prng,
+    ) -> Option<PeerId> {
+        let first = prng.index(peers.len())?;
+        let Some(step) = prng.index(peers.len() - 1) else { return peers.get(first).copied() };
+        let second = (first + 1 + step) % peers.len();
+        let (first, second) = (*peers.get(first)?, *peers.get(second)?);
+        Some(if self.expected_cost(now, second) < self.expected_cost(now, first) {
+            second
+        } else {
+            first
+        })
+    }
+
+    /// Returns a relative cost of one more request to `peer`: its latency times its bytes in
+    /// flight.
+    fn expected_cost(&self, now: Instant, peer: PeerId) -> u64 {
+        let holder = self.holders.get(&peer).copied().unwrap_or_default();
+        let queue = holder.bytes_in_flight.saturating_add(u64::from(CHUNK_BYTES));
+        holder.latency_at(now).saturating_mul(queue)
+    }
+
+    /// Returns how long a request may be open before it is hedged.
+    pub(super) const fn hedge_after(&self) -> Duration {
+        self.hedge_after
+    }
+
+    /// Returns whether a hedge is within the budget and likely to help.
+    pub(super) const fn may_hedge(&self) -> bool {
+        !self.is_slow && self.hedge_credit >= HEDGE_PRICE
+    }
+}

@@ -1,0 +1,39 @@
+//! State machines that upload and download one object, with quorums, failover, hedging and
+//! ordering.
+//!
+//! They know nothing about placement: the caller supplies each block's candidate peers and performs
+//! the I/O. It also keeps an upload's block data until `BlockDone`.
+
+mod candidate;
+mod download;
+mod fetch;
+mod forward;
+mod gather;
+mod latency;
+mod planted;
+mod replicas;
+mod timeout;
+mod upload;
+mod window;
+
+pub use candidate::{Candidate, ZoneIndex};
+pub use download::{Download, DownloadConfig, DownloadInput, DownloadOutput, fault_of};
+pub use forward::{ForwardJob, ForwardPolicy};
+pub use gather::{Gather, GatherStep};
+pub use latency::LatencyTracker;
+pub use timeout::ForwardTimeouts;
+pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
+pub use window::{window_bytes, window_bytes_within};
+
+#[cfg(test)]
+mod download_model_test;
+#[cfg(test)]
+mod download_test;
+#[cfg(test)]
+mod latency_test;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod upload_model_test;
+#[cfg(test)]
+mod upload_test;

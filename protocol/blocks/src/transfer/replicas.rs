@@ -1,0 +1,395 @@
+//! Tracks the replicas of one block during an upload, and selects the next targets.
+//!
+//! It only selects targets; [`super::Upload`] sends the requests.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::limits::{PUT_ATTEMPTS_MAX, PUT_RETRY_PAUSE};
+use protocol_base::topology::ReplicaCount;
+use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
+
+use super::candidate::{Candidate, ZoneIndex};
+
+/// The write settings that apply to every block of an upload.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WritePolicy {
+    pub replicas: ReplicaCount,
+    pub request_timeout: Duration,
+    pub bugs: Bugs,
+}
+
+/// Peers that recently failed in this upload, with the time until which they are a last resort.
+pub(super) type AvoidedPeers = BTreeMap<PeerId, Instant>;
+
+/// The reason that a write to a peer failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    Refused(Kind),
+    TimedOut,
+}
+
+/// A busy peer is alive and should recover soon, so its replica is worth waiting for.
+const BUSY: Cause = Cause::Refused(Kind::Busy);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Untried,
+    Pending {
+        since: Instant,
+    },
+    Stored,
+    /// `retry_at` is the earliest retry, or `None` if the peer must not be retried.
+    Failed {
+        cause: Cause,
+        retry_at: Option<Instant>,
+    },
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    candidate: Candidate,
+    state: State,
+    attempts: u8,
+    /// Whether a put is unanswered. A response still counts after the timeout.
+    outstanding: bool,
+}
+
+/// The write state of one block on each of its candidates.
+#[derive(Debug)]
+pub(super) struct BlockReplicas {
+    pub bytes_len: u32,
+    /// When the block became durable and started waiting only for its remaining replicas.
+    pub late_since: Option<Instant>,
+    slots: Vec<Slot>,
+    /// Duplicate acknowledgements, which count only under [`Bug::CountTwice`].
+    duplicate_acks: usize,
+}
+
+impl BlockReplicas {
+    /// Returns the state of a block with no puts sent. `candidates` are distinct peers, best first.
+    pub(super) fn new(bytes_len: u32, candidates: Vec<Candidate>) -> Self {
+        let slot =
+            |candidate| Slot { candidate, state: State::Untried, attempts: 0, outstanding: false };
+        Self {
+            bytes_len,
+            late_since: None,
+            slots: candidates.into_iter().map(slot).collect(),
+            duplicate_acks: 0,
+        }
+    }
+
+    /// Records that `peer` stored the block durably. Returns false if it is not a candidate.
+    pub(super) fn stored(&mut self, peer: PeerId) -> bool {
+        let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) else {
+            return false;
+        };
+        slot.outstanding = false;
+        if slot.state == State::Stored {
+            self.duplicate_acks += 1;
+        }
+        slot.state = State::Stored;
+        true
+    }
+
+    /// Records a failed put. Returns false if none was outstanding at `peer`.
+    pub(super) fn failed(&mut self, now: Instant, peer: PeerId, kind: Kind) -> bool {
+        let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) else {
+            return false;
+        };
+        let was_outstanding = core::mem::take(&mut slot.outstanding);
+        if !was_outstanding {
+            return false;
+        }
+        // A failed duplicate put does not undo an earlier success.
+        if slot.state == State::Stored {
+            return true;
+        }
+        let may_retry = match kind {
+            Kind::Busy | Kind::Unavailable | Kind::Corrupt | Kind::Internal => {
+                slot.attempts < PUT_ATTEMPTS_MAX
+            }
+            Kind::NotFound
+            | Kind::Conflict
+            | Kind::Precondition
+            | Kind::Invalid
+            | Kind::Denied
+            | Kind::Full => false,
+        };
+        let pause = PUT_RETRY_PAUSE * 4u32.pow(u32::from(slot.attempts.saturating_sub(1)));
+        slot.state = State::Failed {
+            cause: Cause::Refused(kind),
+            retry_at: may_retry.then(|| now.after(pause)),
+        };
+        true
+    }
+
+    /// Marks `peer` as offline. Returns whether a put to it was outstanding.
+    pub(super) fn lost(&mut self, now: Instant, peer: PeerId) -> bool {
+        for slot in self.slots.iter_mut().filter(|slot| slot.candidate.peer == peer) {
+            slot.candidate.usable = false;
+        }
+        self.failed(now, peer, Kind::Unavailable)
+    }
+
+    /// Fails the puts that have timed out, and appends their peers to `overdue`.
+    pub(super) fn expire(&mut self, now: Instant, timeout: Duration, overdue: &mut Vec<PeerId>) {
+        for slot in &mut self.slots {
+            let State::Pending { since } = slot.state else { continue };
+            if since.after(timeout) <= now {
+                let may_retry = slot.attempts < PUT_ATTEMPTS_MAX;
+                slot.state =
+                    State::Failed { cause: Cause::TimedOut, retry_at: may_retry.then_some(now) };
+                overdue.push(slot.candidate.peer);
+            }
+        }
+    }
+
+    /// Stops retrying busy peers, for a block that is stalling the upload.
+    pub(super) fn give_up_busy(&mut self) {
+        for slot in &mut self.slots {
+            if let State::Failed { cause: BUSY, retry_at } = &mut slot.state {
+                *retry_at = None;
+            }
+        }
+    }
+
+    /// Selects the peers to write to now, marks them pending and appends them to `targets`.
+    pub(super) fn choose(
+        &mut self,
+        now: Instant,
+        rule: &WritePolicy,
+        avoided: &AvoidedPeers,
+        targets: &mut Vec<PeerId>,
+    ) {
+        let wanted = rule.replicas.get();
+        loop {
+            let pending = self.pending_count();
+            let live = self.counted(rule) + pending;
+            // If the stored replicas span too few zones and none is pending, add one in another
+            // zone.
+            let zones_short = pending == 0 && !self.is_durable(now, rule, avoided);
+            if live >= wanted && !zones_short {
+                return;
+            }
+            let last_resort = live < rule.replicas.write_quorum();
+            if rule.bugs.has(Bug::CountTwice)
+                && let Some(peer) = self.repeat()
+            {
+                targets.push(peer);
+                continue;
+            }
+            let Some(index) = self.next_target(now, avoided, last_resort) else { return };
+            let slot = &mut self.slots[index];
+            slot.state = State::Pending { since: now };
+            slot.attempts += 1;
+            slot.outstanding = true;
+            targets.push(slot.candidate.peer);
+        }
+    }
+
+    /// Returns the next slot to write to: an eligible peer, or else a busy one that is due for a
+    /// retry. As a last resort, it takes a dead or avoided peer, then one that failed. At each step
+    /// it prefers a zone without a replica.
+    fn next_target(
+        &self,
+        now: Instant,
+        avoided: &AvoidedPeers,
+        last_resort: bool,
+    ) -> Option<usize> {
+        let covered: BTreeSet<ZoneIndex> = self
+            .slots
+            .iter()
+            .filter(|slot| matches!(slot.state, State::Stored | State::Pending { .. }))
+            .map(|slot| slot.candidate.zone)
+            .collect();
+        let first = |fits: &dyn Fn(&Slot) -> bool| {
+            let elsewhere = |slot: &Slot| fits(slot) && !covered.contains(&slot.candidate.zone);
+            self.slots.iter().position(elsewhere).or_else(|| self.slots.iter().position(fits))
+        };
+        let eligible = first(&|slot| slot.is_eligible(now, avoided))
+            .or_else(|| first(&|slot| slot.busy_until().is_some_and(|until| until <= now)));
+        if !last_resort {
+            return eligible;
+        }
+        eligible.or_else(|| first(&|slot| slot.state == State::Untried)).or_else(|| {
+            first(&|slot| match slot.state {
+                State::Failed { retry_at: Some(at), .. } => at <= now,
+                State::Failed { retry_at: None, .. }
+                | State::Untried
+                | State::Pending { .. }
+                | State::Stored => false,
+            })
+        })
+    }
+
+    /// Returns whether a write quorum of peers holds the block, in distinct zones as far as zones
+    /// are available. A zone is available while one of its peers has the block, has a put pending
+    /// or could still be tried.
+    pub(super) fn is_durable(
+        &self,
+        now: Instant,
+        rule: &WritePolicy,
+        avoided: &AvoidedPeers,
+    ) -> bool {
+        let quorum = rule.replicas.write_quorum();
+        if rule.bugs.has(Bug::CountTwice) {
+            return self.counted(rule) >= quorum;
+        }
+        if self.stored_count() < quorum {
+            return false;
+        }
+        let mut zones_stored = BTreeSet::new();
+        let mut zones_left = BTreeSet::new();
+        for slot in &self.slots {
+            let zone = slot.candidate.zone;
+            match slot.state {
+                State::Stored => {
+                    zones_stored.insert(zone);
+                    zones_left.insert(zone);
+                }
+                State::Pending { .. } => {
+                    zones_left.insert(zone);
+                }
+                State::Untried if slot.is_eligible(now, avoided) => {
+                    zones_left.insert(zone);
+                }
+                State::Failed { .. } if slot.busy_until().is_some() => {
+                    zones_left.insert(zone);
+                }
+                State::Untried | State::Failed { .. } => {}
+            }
+        }
+        zones_stored.len() >= quorum.min(zones_left.len())
+    }
+
+    /// Returns whether a durable block expects no more replicas. Call it after [`BlockReplicas::choose`].
+    pub(super) fn is_settled(&self, rule: &WritePolicy) -> bool {
+        let waits = self.pending_count() > 0 || self.busy_until().next().is_some();
+        self.counted(rule) >= rule.replicas.get() || !waits
+    }
+
+    /// Returns whether the write quorum can no longer be reached.
+    pub(super) fn is_quorum_impossible(&self, rule: &WritePolicy) -> bool {
+        let possible = self.slots.iter().filter(|slot| match slot.state {
+            State::Untried | State::Pending { .. } | State::Stored => true,
+            State::Failed { retry_at, .. } => retry_at.is_some(),
+        });
+        possible.count() < rule.replicas.write_quorum()
+    }
+
+    /// Returns the next timeout or retry.
+    pub(super) fn next_deadline(&self, rule: &WritePolicy) -> Option<Instant> {
+        let live = self.counted(rule) + self.pending_count();
+        let waits_to_retry = live < rule.replicas.write_quorum();
+        let deadline = |slot: &Slot| match slot.state {
+            State::Pending { since } => Some(since.after(rule.request_timeout)),
+            State::Failed { retry_at, .. } if waits_to_retry => retry_at,
+            State::Failed { .. } | State::Untried | State::Stored => None,
+        };
+        // Busy peers are not retried while enough other puts are pending.
+        let waits_for_busy = live < rule.replicas.get() || self.pending_count() == 0;
+        let busy = self.busy_until().filter(|_| waits_for_busy);
+        self.slots.iter().filter_map(deadline).chain(busy).min()
+    }
+
+    /// Returns the retry time of each busy peer.
+    fn busy_until(&self) -> impl Iterator<Item = Instant> {
+        self.slots.iter().filter_map(Slot::busy_until)
+    }
+
+    /// Returns the number of peers that hold the block.
+    pub(super) fn stored_count(&self) -> usize {
+        self.stored_peers().count()
+    }
+
+    /// Returns the peers that hold the block.
+    pub(super) fn stored_peers(&self) -> impl Iterator<Item = PeerId> + '_ {
+        let stored = self.slots.iter().filter(|slot| slot.state == State::Stored);
+        stored.map(|slot| slot.candidate.peer)
+    }
+
+    /// Returns the replica count used for decisions, which an injected bug can inflate.
+    fn counted(&self, rule: &WritePolicy) -> usize {
+        let repeated = if rule.bugs.has(Bug::CountTwice) { self.duplicate_acks } else { 0 };
+        self.stored_count() + repeated
+    }
+
+    /// Part of [`Bug::CountTwice`]: replaces a failed target with a peer that already has the
+    /// block. Without this second put, a caller that matches responses to requests would hide the
+    /// bug.
+    fn repeat(&mut self) -> Option<PeerId> {
+        let has_failed = |slot: &Slot| matches!(slot.state, State::Failed { .. });
+        if !self.slots.iter().any(has_failed) {
+            return None;
+        }
+        let is_idle = |slot: &&mut Slot| slot.state == State::Stored && !slot.outstanding;
+        let slot = self.slots.iter_mut().find(is_idle)?;
+        slot.outstanding = true;
+        Some(slot.candidate.peer)
+    }
+
+    fn pending_count(&self) -> usize {
+        self.slots.iter().filter(|slot| matches!(slot.state, State::Pending { .. })).count()
+    }
+
+    /// Returns the peers with an unanswered put, even if it has timed out.
+    pub(super) fn outstanding(&self) -> impl Iterator<Item = PeerId> + '_ {
+        self.slots.iter().filter(|slot| slot.outstanding).map(|slot| slot.candidate.peer)
+    }
+
+    /// Returns the user-facing error for a block that missed its write quorum.
+    pub(super) fn fault(&self, cid: Cid, rule: &WritePolicy) -> Fault {
+        let count = |wanted: Cause| {
+            let has =
+                |slot: &&Slot| matches!(slot.state, State::Failed { cause, .. } if cause == wanted);
+            self.slots.iter().filter(has).count()
+        };
+        let quorum = rule.replicas.write_quorum();
+        let full = count(Cause::Refused(Kind::Full));
+        let mut responses = vec![format!("{} stored it", self.stored_count())];
+        for kind in Kind::ALL {
+            let refused = count(Cause::Refused(kind));
+            if refused > 0 {
+                responses.push(format!("{refused} returned {kind}"));
+            }
+        }
+        let timed_out = count(Cause::TimedOut);
+        if timed_out > 0 {
+            responses.push(format!("{timed_out} timed out"));
+        }
+        let responses = responses.join(", ");
+        let known = self.slots.len();
+        if full > 0 {
+            let detail = format!(
+                "not enough space: block {cid} needs {quorum} peers ({known} known: {responses}); \
+                 free space or add a peer"
+            );
+            return Fault::new(Kind::Full, detail);
+        }
+        let detail = format!(
+            "no write quorum: block {cid} needs {quorum} peers ({known} known: {responses}); nothing was acknowledged"
+        );
+        let retry_after =
+            Some(rule.request_timeout.min(protocol_base::limits::BLOCK_REQUEST_TIMEOUT));
+        Fault { kind: Kind::Unavailable, detail, retry_after }
+    }
+}
+
+impl Slot {
+    /// Returns when to retry this peer, if it was busy and has attempts left.
+    fn busy_until(&self) -> Option<Instant> {
+        match self.state {
+            State::Failed { cause: BUSY, retry_at } => retry_at,
+            State::Failed { .. } | State::Untried | State::Pending { .. } | State::Stored => None,
+        }
+    }
+
+    /// Returns whether this peer is untried, alive and not being avoided.
+    fn is_eligible(&self, now: Instant, avoided: &AvoidedPeers) -> bool {
+        self.state == State::Untried
+            && self.candidate.usable
+            && avoided.get(&self.candidate.peer).is_none_or(|until| *until <= now)
+    }
+}

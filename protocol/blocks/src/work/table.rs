@@ -1,0 +1,163 @@
+//! The table of a peer's own jobs, with their states and deadlines.
+//!
+//! It keeps its indexes consistent with the states. [`super::Queue`] makes the decisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_base::{Instant, PeerId};
+
+use super::job::{Job, JobId, JobKind, JobSpec, Row, RowState, Subject};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    /// Waiting to be started or granted.
+    Ready,
+    /// Backing off after a failed attempt.
+    Pausing { until: Instant },
+    /// Running on this peer. The lease lasts until the job finishes or the process exits.
+    Running { token: u64 },
+    /// Leased to another peer.
+    Granted { token: u64, to: PeerId, until: Instant },
+    /// Failed permanently.
+    Dead { reason: String },
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub job: Job,
+    pub state: State,
+}
+
+impl Entry {
+    pub(super) fn row(&self) -> Row {
+        let state = match &self.state {
+            State::Dead { reason } => RowState::Dead { reason: reason.clone() },
+            State::Ready
+            | State::Pausing { .. }
+            | State::Running { .. }
+            | State::Granted { .. } => RowState::Waiting,
+        };
+        Row { job: self.job.clone(), state }
+    }
+}
+
+/// The jobs that originate at this peer.
+#[derive(Debug, Default)]
+pub(super) struct JobTable {
+    entries: BTreeMap<JobId, Entry>,
+    /// When backoffs and leases expire.
+    deadlines: BTreeSet<(Instant, JobId)>,
+    /// Index by kind and subject, for deduplication.
+    subjects: BTreeSet<(JobKind, Subject, JobId)>,
+    dead: usize,
+}
+
+impl JobTable {
+    pub(super) fn insert(&mut self, job: Job, state: State) {
+        self.track_state(job.id, &state);
+        self.subjects.insert((job.spec.kind, job.spec.subject, job.id));
+        let before = self.entries.insert(job.id, Entry { job, state });
+        assert!(before.is_none(), "job numbers must be unique");
+    }
+
+    /// Sets a job's state. Does nothing if the job is unknown.
+    pub(super) fn set(&mut self, id: JobId, state: State) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let before = core::mem::replace(&mut entry.state, state.clone());
+        self.untrack_state(id, &before);
+        self.track_state(id, &state);
+    }
+
+    pub(super) fn remove(&mut self, id: JobId) -> Option<Entry> {
+        let entry = self.entries.remove(&id)?;
+        self.untrack_state(id, &entry.state);
+        self.subjects.remove(&(entry.job.spec.kind, entry.job.spec.subject, id));
+        Some(entry)
+    }
+
+    /// Returns the jobs with this kind and subject. Cost: O(log jobs), plus O(1) per result.
+    pub(super) fn with_subject(
+        &self,
+        kind: JobKind,
+        subject: Subject,
+    ) -> impl Iterator<Item = &Entry> + use<'_> {
+        let id = |byte, number| JobId { origin: PeerId::from_public_key([byte; 32]), number };
+        let first = (kind, subject, id(0, 0));
+        let last = (kind, subject, id(u8::MAX, u64::MAX));
+        let ids = self.subjects.range(first..=last);
+        ids.filter_map(|(_, _, id)| self.entries.get(id))
+    }
+
+    /// Returns the job that `spec` duplicates, if any. Dead letters match only if the kind is
+    /// rediscoverable.
+    pub(super) fn find_duplicate(&self, spec: &JobSpec) -> Option<&Entry> {
+        let may_be_dead = spec.kind.is_found_again();
+        let counts = |entry: &&Entry| may_be_dead || !matches!(entry.state, State::Dead { .. });
+        let mut with_subject = self.with_subject(spec.kind, spec.subject).filter(counts);
+        with_subject.find(|entry| entry.job.spec.payload == spec.payload)
+    }
+
+    /// Returns the dead letters with this kind and subject.
+    pub(super) fn dead_letters(&self, kind: JobKind, subject: Subject) -> Vec<JobId> {
+        let dead = self.with_subject(kind, subject);
+        let dead = dead.filter(|entry| matches!(entry.state, State::Dead { .. }));
+        dead.map(|entry| entry.job.id).collect()
+    }
+
+    fn track_state(&mut self, id: JobId, state: &State) {
+        match state {
+            State::Pausing { until } | State::Granted { until, .. } => {
+                self.deadlines.insert((*until, id));
+            }
+            State::Dead { .. } => self.dead += 1,
+            State::Ready | State::Running { .. } => {}
+        }
+    }
+
+    fn untrack_state(&mut self, id: JobId, state: &State) {
+        match state {
+            State::Pausing { until } | State::Granted { until, .. } => {
+                self.deadlines.remove(&(*until, id));
+            }
+            State::Dead { .. } => self.dead -= 1,
+            State::Ready | State::Running { .. } => {}
+        }
+    }
+
+    pub(super) fn get(&self, id: JobId) -> Option<&Entry> {
+        self.entries.get(&id)
+    }
+
+    pub(super) fn get_mut_job(&mut self, id: JobId) -> Option<&mut Job> {
+        self.entries.get_mut(&id).map(|entry| &mut entry.job)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) const fn dead(&self) -> usize {
+        self.dead
+    }
+
+    /// Returns the jobs whose backoff or lease has expired.
+    pub(super) fn due(&self, now: Instant) -> Vec<JobId> {
+        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
+        due.map(|(_, id)| *id).collect()
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
+    /// Returns the jobs leased to `peer`. Cost: O(jobs).
+    pub(super) fn lent_to(&self, peer: PeerId) -> Vec<JobId> {
+        let is_lent =
+            |entry: &&Entry| matches!(&entry.state, State::Granted { to, .. } if *to == peer);
+        self.iter().filter(is_lent).map(|entry| entry.job.id).collect()
+    }
+}

@@ -1,0 +1,66 @@
+//! Federation: the signed catalogs in which clusters list their public objects.
+//!
+//! A cluster gossips a small [`Head`] that announces its catalog's version. Other peers track heads
+//! in a [`CatalogRegistry`] and pull only the [`Entry`] values that changed. [`protocol_metadata::metadata`] decides what
+//! is public.
+
+mod changes;
+mod entry;
+mod eviction;
+mod head;
+mod heads;
+mod message;
+mod pace;
+mod provide;
+mod reconcile;
+mod record;
+mod registry;
+mod relay;
+mod sources;
+mod state;
+
+pub use changes::{RemainingEntries, Tally};
+pub use entry::{Entry, EntryId, SignedEntry};
+pub use head::{CatalogVersion, Head};
+pub use heads::Heads;
+pub use message::{OverlayRequest, OverlayResponse};
+pub use pace::{next_issued, refresh_period};
+pub use protocol_base::cluster_key::{ClusterKey, ClusterSeed, PublicKey, SIGNATURE_BYTES};
+pub use provide::{ProviderKey, provide_pause};
+pub use reconcile::{Items, Reconciler, SetDifference};
+pub use record::ClusterRecord;
+pub use registry::{CatalogRegistry, HeadOutcome, Pull, PullOutcome, RegistryLimits};
+pub use sources::{SourceOutcome, Sources};
+pub use state::{ClusterStatus, Reachability};
+
+use protocol_base::format::FormatError;
+
+/// Catalog data from another cluster was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CatalogError {
+    /// The data is too long or malformed.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// The signature is invalid.
+    #[error("{what} is not signed by its cluster")]
+    Signature {
+        /// The type of the signed data.
+        what: &'static str,
+    },
+    /// A head has too many contacts, or an invalid one.
+    #[error("the catalog head has invalid contact addresses")]
+    Contacts,
+    /// A head's version is out of range.
+    #[error("the catalog head has an out-of-range version")]
+    Standing,
+    /// The remote peer violated the reconciliation protocol.
+    #[error("cannot reconcile catalogs: {detail}")]
+    Reconcile { detail: String },
+}
+
+#[cfg(test)]
+mod catalog_test;
+#[cfg(test)]
+mod model_test;
+#[cfg(test)]
+mod registry_test;

@@ -1,0 +1,307 @@
+//! The registry of remote clusters: their latest heads, the state of their catalogs here, and which
+//! heads to forward.
+//!
+//! It is bounded. With too many clusters, the least useful is evicted. A catalog over its quota is
+//! replaced by a summary, and an unused catalog is evicted when space runs out. A cluster that
+//! violates the protocol is banned for a while, and one that stays silent expires.
+
+mod pulls;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use protocol_base::limits::{
+    CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_NEW_BURST, CATALOG_NEW_PAUSE,
+    CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
+};
+use protocol_base::{ClusterId, Instant, WallTime};
+
+use super::head::is_expired;
+use super::pace::silent_after;
+use super::relay::{Latest, Relay, TokenBucket};
+use super::state::{ClusterState, ClusterStatus};
+use super::{CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
+
+pub use pulls::{Pull, PullOutcome};
+
+/// Quotas and filters for remote catalogs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegistryLimits {
+    /// This peer's cluster, whose catalog is never pulled.
+    pub own: ClusterId,
+    /// Maximum number of remote clusters.
+    pub clusters: usize,
+    /// Maximum entries per cluster.
+    pub entries_of_one: u64,
+    /// Maximum entries across all clusters.
+    pub entries: u64,
+    /// The only clusters to track, or empty to track all.
+    pub allowed: BTreeSet<ClusterId>,
+    /// Clusters never to track or forward.
+    pub blocked: BTreeSet<ClusterId>,
+}
+
+impl RegistryLimits {
+    /// Returns whether the filters allow tracking `cluster`.
+    pub(super) fn want(&self, cluster: ClusterId) -> bool {
+        cluster != self.own
+            && !self.blocked.contains(&cluster)
+            && (self.allowed.is_empty() || self.allowed.contains(&cluster))
+    }
+}
+
+/// How the registry handled a gossiped head.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HeadOutcome {
+    /// The head is new and should be forwarded, even if this peer does not track its cluster.
+    New(ClusterId),
+    /// The head was recorded, but a rate limit prevents forwarding it. A later head will be
+    /// forwarded.
+    Soon,
+    /// The head was ignored because it is stale, blocked or over a limit.
+    Old,
+    /// The head is invalid. No honest peer would forward it.
+    Refused(CatalogError),
+}
+
+/// The remote clusters that this peer knows. Uses about 2 KiB per cluster.
+#[derive(Clone, Debug)]
+pub struct CatalogRegistry {
+    limits: RegistryLimits,
+    /// The version and issue time of the own cluster's latest forwarded head.
+    own_forwarded: Option<(CatalogVersion, WallTime)>,
+    /// The latest issue time seen in a head of the own cluster.
+    own_issued: Option<WallTime>,
+    /// Rate limit on admitting unknown clusters.
+    new: TokenBucket,
+    states: BTreeMap<ClusterId, ClusterState>,
+    relay: Relay,
+    /// Clusters changed since the last [`Self::take_changed`].
+    changed: BTreeSet<ClusterId>,
+}
+
+impl CatalogRegistry {
+    #[must_use]
+    pub const fn new(limits: RegistryLimits) -> Self {
+        Self {
+            own_forwarded: None,
+            own_issued: None,
+            new: TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
+            states: BTreeMap::new(),
+            relay: Relay::new(limits.clusters),
+            changed: BTreeSet::new(),
+            limits,
+        }
+    }
+
+    /// Restores a cluster from its stored record, and returns whether it is still wanted.
+    /// `is_there` says whether the index has its entries; if not, they are pulled again.
+    pub fn take_in(&mut self, now: Instant, kept: ClusterRecord, is_there: bool) -> bool {
+        let Ok(head) = Head::checked(&kept.head) else { return false };
+        let cluster = head.cluster();
+        if !self.limits.want(cluster) || self.states.len() >= self.limits.clusters {
+            return false;
+        }
+        let mut state = ClusterState::new(now, head, kept.head);
+        (state.standing, state.held, state.current_at) =
+            (kept.standing, kept.held, kept.current_at);
+        (state.since, state.used_at) = (kept.since, kept.used_at);
+        if state.held > 0 && !is_there {
+            state.forget_entries();
+            // Persist the reset before any entries are pulled again.
+            self.changed.insert(cluster);
+        }
+        self.states.insert(cluster, state);
+        true
+    }
+
+    /// Handles a head received by gossip. Cost: one signature check.
+    pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
+        self.accept((now, wall), bytes, true)
+    }
+
+    /// Handles a head received in response to a request. This peer's gossip neighbours have not
+    /// seen it, so it is still forwarded if it later arrives by gossip.
+    pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
+        self.accept((now, wall), bytes, false);
+    }
+
+    fn accept(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        bytes: &Bytes,
+        is_gossip: bool,
+    ) -> HeadOutcome {
+        let head = match Head::checked(bytes) {
+            Ok(head) => head,
+            Err(error) => return HeadOutcome::Refused(error),
+        };
+        let cluster = head.cluster();
+        // A timestamp from the future would make every later head look stale.
+        let is_ahead = head.issued.since(wall) > CATALOG_CLOCK_SKEW_MAX;
+        if is_ahead || head.has_expired(wall) {
+            return HeadOutcome::Old;
+        }
+        if cluster == self.limits.own {
+            self.own_issued = self.own_issued.max(Some(head.issued));
+            // Forward the own cluster's head, because its signer may be connected only to other
+            // members.
+            let is_new = is_gossip && self.own_forwarded < Some(head.order());
+            self.own_forwarded = if is_new { Some(head.order()) } else { self.own_forwarded };
+            return if is_new { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
+        }
+        if !self.limits.want(cluster) {
+            // Forward the heads of untracked clusters, unless they are blocked.
+            let clusters = self.clusters();
+            let is_blocked = self.limits.blocked.contains(&cluster);
+            let is_forwarded = is_gossip && !is_blocked && self.relay.hear(now, &head, clusters);
+            return if is_forwarded { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
+        }
+        let clusters = self.clusters();
+        let standing = head.standing;
+        let Some(state) = self.states.get_mut(&cluster) else {
+            let mut state = ClusterState::new(now, head, bytes.clone());
+            if is_gossip {
+                (state.forwarded_at, state.forwarded_version) = (now, Some(standing));
+            }
+            return self.admit((now, wall), cluster, state);
+        };
+        let latest = Latest {
+            order: state.head.order(),
+            heard: state.heard,
+            forwarded_at: state.forwarded_at,
+        };
+        if latest.is_superseded_by(&head, now) {
+            state.update_head((now, wall), head, bytes.clone());
+            self.changed.insert(cluster);
+        } else if standing < state.head.standing || state.forwarded_version >= Some(standing) {
+            return HeadOutcome::Old;
+        }
+        if !is_gossip {
+            return HeadOutcome::Soon;
+        }
+        let may_forward = match state.is_newcomer(now, wall) {
+            true => self.relay.may_forward(now, state.forwarded_at, clusters),
+            false => now.since(state.forwarded_at) >= CATALOG_FORWARD_INTERVAL,
+        };
+        if !may_forward {
+            return HeadOutcome::Soon;
+        }
+        (state.forwarded_at, state.forwarded_version) =
+            (now, state.forwarded_version.max(Some(standing)));
+        HeadOutcome::New(cluster)
+    }
+
+    /// Admits an unknown cluster, subject to the rate limit and capacity.
+    fn admit(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        cluster: ClusterId,
+        state: ClusterState,
+    ) -> HeadOutcome {
+        // Cluster ids are free to create, so a burst of new ones may be a Sybil attack.
+        if !self.new.take(now) {
+            return HeadOutcome::Old;
+        }
+        if self.states.len() >= self.limits.clusters && !self.evict_one(now, wall) {
+            return HeadOutcome::Old;
+        }
+        self.states.insert(cluster, state);
+        self.changed.insert(cluster);
+        HeadOutcome::New(cluster)
+    }
+
+    /// Evicts the least useful cluster to make room for a new one, and returns whether there was
+    /// one.
+    ///
+    /// It prefers a cluster with nothing stored or long silent, and takes those that local users
+    /// have used last. Failing that, if newcomers exceed their share of the slots, it evicts the
+    /// latest newcomer whose guaranteed time is over.
+    fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
+        let idle = || self.states.iter().filter(|(_, state)| !state.is_pulling);
+        let least = idle()
+            .min_by_key(|(_, state)| (state.is_active(now), state.used_at.is_some(), state.heard));
+        // An attacker with many ids must neither evict active clusters nor lock others out by
+        // filling every slot.
+        let least = least.filter(|(_, state)| !state.is_active(now)).or_else(|| {
+            let newcomers = || idle().filter(|(_, state)| state.is_newcomer(now, wall));
+            let had_time = |state: &ClusterState| now.since(state.met) >= CATALOG_RESIDENCY_MIN;
+            // Evict the latest, so that clusters that preceded a flood stay.
+            let last =
+                newcomers().filter(|(_, state)| had_time(state)).max_by_key(|(_, state)| state.met);
+            let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
+            last.filter(|_| newcomers().count() as u64 > their_part)
+        });
+        let Some(cluster) = least.map(|(cluster, _)| *cluster) else { return false };
+        self.states.remove(&cluster);
+        self.changed.insert(cluster);
+        true
+    }
+
+    /// Removes the clusters that have been silent for [`protocol_base::limits::CATALOG_EXPIRY`].
+    pub fn expire(&mut self, wall: WallTime) {
+        let has_gone = |state: &ClusterState| state.head.has_expired(wall) && !state.is_pulling;
+        let gone = self.states.iter().filter(|(_, state)| has_gone(state));
+        self.changed.extend(gone.map(|(cluster, _)| *cluster));
+        self.states.retain(|_, state| !has_gone(state));
+        self.relay.expire(|issued| is_expired(issued, wall));
+    }
+
+    /// Records that a local user used a cluster's catalog or content.
+    pub fn used(&mut self, wall: WallTime, cluster: ClusterId) {
+        if let Some(state) = self.states.get_mut(&cluster) {
+            state.used_at = state.used_at.max(Some(wall));
+            self.changed.insert(cluster);
+        }
+    }
+
+    /// Returns the number of clusters known to exist, including the own and untracked ones.
+    #[must_use]
+    pub fn clusters(&self) -> usize {
+        self.states.len() + self.relay.untracked() + 1
+    }
+
+    /// Returns the records to persist since the last call. `None` means that the cluster's record
+    /// and entries must be deleted.
+    pub fn take_changed(&mut self) -> Vec<(ClusterId, Option<ClusterRecord>)> {
+        let changed = core::mem::take(&mut self.changed).into_iter();
+        changed
+            .map(|cluster| (cluster, self.states.get(&cluster).map(ClusterState::kept)))
+            .collect()
+    }
+
+    /// Returns up to `at_most` signed heads, most recently received first.
+    #[must_use]
+    pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
+        let mut states: Vec<&ClusterState> = self.states.values().collect();
+        states.sort_by_key(|state| core::cmp::Reverse(state.heard));
+        states.into_iter().take(at_most).map(|state| state.signed.clone()).collect()
+    }
+
+    /// Returns a snapshot of all heads, for reconciliation with other peers.
+    #[must_use]
+    pub fn all_heads(&self) -> Heads {
+        let heads = self.states.values().map(|state| (&state.head, &state.signed));
+        Heads::of(self.limits.clone(), heads)
+    }
+
+    /// Returns the latest issue time seen in a head of the own cluster, by its signer's clock.
+    #[must_use]
+    pub const fn own_issued(&self) -> Option<WallTime> {
+        self.own_issued
+    }
+
+    /// Returns whether only a summary of a cluster's catalog is kept, because the catalog does not
+    /// fit.
+    #[must_use]
+    pub fn is_too_large(&self, cluster: ClusterId) -> bool {
+        self.states.get(&cluster).is_some_and(|state| state.is_too_large)
+    }
+
+    /// Returns the status of every tracked cluster, in id order.
+    #[must_use]
+    pub fn known(&self, now: Instant) -> Vec<ClusterStatus> {
+        let silent = silent_after(self.clusters());
+        self.states.values().map(|state| state.known(now, silent)).collect()
+    }
+}

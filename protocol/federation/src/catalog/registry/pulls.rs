@@ -1,0 +1,251 @@
+//! Chooses the next remote catalog to pull, reserves quota for it and records the result.
+
+use core::time::Duration;
+
+use protocol_base::limits::{
+    CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
+    CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_RETRY, CATALOG_SLOW,
+    CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX, SUMMARY_CROWDED_PAUSE,
+    SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
+};
+use protocol_base::{ClusterId, Instant, WallTime};
+
+use super::CatalogRegistry;
+use crate::catalog::eviction::{StoredCatalog, give_way};
+use crate::catalog::pace::silent_after;
+use crate::catalog::state::ClusterState;
+use crate::catalog::{CatalogVersion, PublicKey};
+
+/// The parameters of one catalog pull.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pull {
+    pub cluster: ClusterId,
+    /// The key that signs the cluster's entries.
+    pub key: PublicKey,
+    /// Addresses of some of the cluster's peers.
+    pub contacts: Vec<String>,
+    /// The minimum acceptable version. A contact that lags behind it would bring back withdrawn
+    /// entries.
+    pub standing: CatalogVersion,
+    /// The entry count that the head declares.
+    pub entries: u64,
+    /// The quota reserved for this pull: the declared count plus room to grow.
+    pub entries_max: u64,
+    /// Whether to fetch only the summary, because the catalog does not fit.
+    pub is_too_large: bool,
+    /// Whether the cluster has never been pulled, or its last pull failed or was slow. It may be
+    /// offline while other pulls wait.
+    pub is_unproven: bool,
+}
+
+/// The result of a catalog pull.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PullOutcome {
+    /// All entries of a version are now stored.
+    Whole { standing: CatalogVersion, entries: u64 },
+    /// No contact responded, or the transfer was interrupted.
+    Unreached,
+    /// A contact sent invalid data.
+    Lied,
+    /// There is no room even for the summary.
+    Crowded,
+    /// The summary of a version is now stored.
+    Summed {
+        standing: CatalogVersion,
+        /// The size of the summary.
+        bytes: u64,
+    },
+}
+
+impl CatalogRegistry {
+    /// Returns the outdated catalogs that may be pulled. Unproven and locally unused clusters are
+    /// left out while their respective concurrency limits are reached.
+    fn waiting(&self) -> impl Iterator<Item = (ClusterId, &ClusterState)> {
+        let pulled = || self.states.values().filter(|state| state.is_pulling);
+        let trusts = pulled().filter(|state| state.is_unproven()).count() < CATALOG_UNPROVEN_MAX;
+        let is_free = pulled().filter(|state| state.used_at.is_none()).count() < CATALOG_UNUSED_MAX;
+        let waits = move |(_, state): &(&ClusterId, &ClusterState)| {
+            let may = (trusts || !state.is_unproven()) && (is_free || state.used_at.is_some());
+            may && !state.is_pulling && state.is_behind()
+        };
+        self.states.iter().filter(waits).map(|(cluster, state)| (*cluster, state))
+    }
+
+    /// Returns the due catalog that has waited longest.
+    fn due(&self, now: Instant) -> Option<ClusterId> {
+        let due = self.waiting().filter(|(_, state)| state.next <= now && !state.is_cut_off(now));
+        // Prefer stored catalogs, then new ones, then those that failed. The penalty is bounded, so
+        // none starves.
+        let turn = |state: &ClusterState| {
+            let waits = u32::from(state.held == 0)
+                + state.failures_counted().min(CATALOG_PULL_PENALTIES_MAX);
+            state.next.after(CATALOG_PULL_PENALTY * waits)
+        };
+        due.min_by_key(|(_, state)| turn(state)).map(|(cluster, _)| cluster)
+    }
+
+    /// Returns the part of the total quota that other clusters leave for `cluster`.
+    fn room(&self, cluster: ClusterId) -> u64 {
+        let is_kept = self.states.get(&cluster).is_some_and(|state| state.held > 0);
+        // Do not evict a stored catalog for reservations that other pulls may never use.
+        let aside = |state: &ClusterState| match (is_kept, state.is_unproven()) {
+            (true, true) => 0,
+            (true, false) => state.reserved.min(state.head.entries),
+            (false, _) => state.reserved,
+        };
+        let others = self.states.iter().filter(|(other, _)| **other != cluster);
+        let taken: u64 = others.map(|(_, state)| state.held.max(aside(state))).sum();
+        self.limits.entries.saturating_sub(taken)
+    }
+
+    /// Evicts less useful catalogs to make room for the one that [`Self::next_pull`] will return.
+    /// If that is not possible, the catalog has outgrown its space and is itself evicted.
+    ///
+    /// Returns the clusters whose entries must be deleted before the next pull.
+    pub fn give_way(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
+        let silent = silent_after(self.clusters());
+        let holding = |(cluster, state): (&ClusterId, &ClusterState), entries| StoredCatalog {
+            cluster: *cluster,
+            entries,
+            used_at: state.used_at,
+            since: state.since,
+            is_silent: now.since(state.heard) > silent,
+        };
+        let due = self.due(now).and_then(|cluster| self.states.get_key_value(&cluster));
+        let Some((cluster, state)) = due else { return Vec::new() };
+        let lacking = state.required_capacity().saturating_sub(self.room(*cluster));
+        let may_fit = state.required_capacity() <= self.limits.entries_of_one;
+        if may_fit && lacking == 0 {
+            return Vec::new();
+        }
+        let mut gone = Vec::new();
+        if may_fit {
+            let others = self.states.iter().filter(|(other, _)| *other != cluster);
+            let held = others.filter(|(_, state)| state.held > 0 && !state.is_pulling);
+            let held = held.map(|(cluster, state)| holding((cluster, state), state.held)).collect();
+            let wanted = holding((cluster, state), state.head.entries);
+            gone = give_way(wall, self.limits.entries, &wanted, lacking, held);
+        }
+        // Fetch the summaries of evicted catalogs only after the pull that displaced them.
+        let mut next = now.after(SUMMARY_PAUSE);
+        if gone.is_empty() && state.held > 0 {
+            gone.push(*cluster);
+            next = now;
+        }
+        for cluster in &gone {
+            if let Some(state) = self.states.get_mut(cluster) {
+                state.next = next;
+                // Queries go to the cluster instead, until its catalog changes and fits again.
+                state.is_too_large = true;
+                state.forget_entries();
+            }
+        }
+        self.changed.extend(gone.iter().copied());
+        gone
+    }
+
+    /// Starts the next due pull, which is in progress until [`Self::pulled`]. Call
+    /// [`Self::give_way`] first.
+    pub fn next_pull(&mut self, now: Instant) -> Option<Pull> {
+        let cluster = self.due(now)?;
+        let room = self.limits.entries_of_one.min(self.room(cluster));
+        let state = self.states.get_mut(&cluster)?;
+        (state.is_pulling, state.asked_at) = (true, now);
+        state.is_too_large = state.required_capacity() > room;
+        // Allow for growth during the pull. A much larger catalog must be declared in a head first.
+        let some_more = state.head.entries / 4 + CATALOG_GROWTH;
+        let entries_max = room.min(state.head.entries.saturating_add(some_more));
+        state.reserved = if state.is_too_large { 0 } else { entries_max };
+        if !state.is_too_large {
+            state.summed = None;
+        }
+        Some(Pull {
+            cluster,
+            key: state.head.key,
+            contacts: state.head.contacts.clone(),
+            // This is newer than the stored version, or the pull would not be due.
+            standing: state.head.standing,
+            entries: state.head.entries,
+            entries_max,
+            is_too_large: state.is_too_large,
+            is_unproven: state.failures > 0 || state.is_unproven(),
+        })
+    }
+
+    /// Returns when the next pull is due, or `None` if none is waiting.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Instant> {
+        let at = |state: &ClusterState| {
+            state.cut_off_until.map_or(state.next, |until| state.next.max(until))
+        };
+        self.waiting().map(|(_, state)| at(state)).min()
+    }
+
+    /// Records the result of a pull.
+    ///
+    /// `held` is the number of the cluster's entries now stored, if known. `taken` is the number
+    /// received, even if the pull failed.
+    pub fn pulled(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        cluster: ClusterId,
+        end: PullOutcome,
+        (held, taken): (Option<u64>, u64),
+    ) {
+        let Some(state) = self.states.get_mut(&cluster) else { return };
+        (state.is_pulling, state.reserved) = (false, 0);
+        state.held = held.unwrap_or(state.held);
+        let took = now.since(state.asked_at);
+        // Charge for each entry received, whatever the result, to limit the load from a constantly
+        // changing catalog.
+        let taken = u32::try_from(taken).unwrap_or(u32::MAX);
+        state.cost_repaid_at = state.cost_repaid_at.max(now).after(CATALOG_CHANGE_PAUSE * taken);
+        let free = CATALOG_CHANGE_PAUSE * CATALOG_CHANGES_FREE;
+        state.throttled_until = now.after(state.cost_repaid_at.since(now).saturating_sub(free));
+        match end {
+            PullOutcome::Whole { standing, entries } => {
+                (state.standing, state.held, state.current_at) =
+                    (Some(standing), entries, Some(wall));
+                (state.failures, state.faults, state.cut_off_until) = (0, 0, None);
+                state.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
+                // If the contact was behind the latest head, do not retry at once.
+                state.next = now.after(CATALOG_RETRY);
+            }
+            PullOutcome::Unreached => {
+                state.back_off(now);
+                state.failures = state.failures.saturating_add(1);
+            }
+            PullOutcome::Crowded => state.next = now.after(SUMMARY_CROWDED_PAUSE),
+            PullOutcome::Summed { standing, bytes } => {
+                state.summed = Some(standing);
+                (state.failures, state.faults, state.cut_off_until) = (0, 0, None);
+                state.is_slow =
+                    took > CATALOG_SLOW + Duration::from_secs(bytes / SUMMARY_PART_BYTES as u64);
+                let pause = Duration::from_secs(bytes / SUMMARY_RATE_BYTES);
+                state.next = now.after(pause.max(SUMMARY_PAUSE));
+            }
+            PullOutcome::Lied => {
+                state.faults += 1;
+                state.failures = state.failures.saturating_add(1);
+                state.back_off(now);
+                if state.faults >= CATALOG_FAULTS_MAX {
+                    state.cut_off_until = Some(now.after(CATALOG_BAN));
+                    state.faults = 0;
+                }
+            }
+        }
+        state.next = state.next.max(state.throttled_until);
+        state.since = state.since.or(Some(wall)).filter(|_| state.held > 0);
+        self.changed.insert(cluster);
+    }
+
+    /// Schedules another fetch of each summary that has been evicted.
+    pub fn summaries_kept(&mut self, now: Instant, is_kept: impl Fn(ClusterId) -> bool) {
+        for (cluster, state) in &mut self.states {
+            if state.summed.is_some() && !state.is_pulling && !is_kept(*cluster) {
+                state.summed = None;
+                state.next = now.after(SUMMARY_CROWDED_PAUSE);
+            }
+        }
+    }
+}

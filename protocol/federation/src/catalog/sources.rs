@@ -1,0 +1,234 @@
+//! Chooses the remote peer to ask for the next block of another cluster's content.
+//!
+//! Each source has a penalty that grows with its failures. Sources with the lowest penalty take
+//! turns.
+
+use core::time::Duration;
+
+use protocol_base::limits::CONTENT_SOURCES_MAX;
+
+/// Penalty for corrupt data. A source that reaches it is never used again.
+const CORRUPT_PENALTY: u32 = 1_000;
+/// Penalty for lacking a block that the source should have.
+const MISSING_PENALTY: u32 = 5;
+/// Penalty for a timeout, a `busy` response or a slow response.
+const TIMEOUT_PENALTY: u32 = 1;
+
+/// A block that takes longer counts as slow. This is 1 MiB at about 0.5 MB/s.
+const SLOW: Duration = Duration::from_secs(2);
+
+/// Pause after a timeout. It is multiplied by the attempt number, up to four.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The longest pause that a busy source may request.
+const BUSY_MAX: Duration = Duration::from_secs(2);
+
+/// The result of a block request to one source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourceOutcome {
+    /// The block arrived after this time.
+    Right(Duration),
+    /// The block was corrupt, or the response was invalid.
+    Wrong,
+    /// The source does not have the block.
+    Missing,
+    /// The source is overloaded and requested this pause.
+    Busy(Duration),
+    /// The source did not respond.
+    Not,
+}
+
+/// Up to [`CONTENT_SOURCES_MAX`] source addresses with their penalties.
+#[derive(Clone, Debug, Default)]
+pub struct Sources(Vec<(String, u32)>);
+
+impl Sources {
+    /// Adds a source unless it is known. If the list is full, it replaces the most penalised
+    /// source, and is dropped if none has a penalty.
+    pub fn add(&mut self, contact: String) {
+        self.insert(contact, false);
+    }
+
+    /// Like [`Self::add`], but the source is tried before the others that have no penalty.
+    pub fn prefer(&mut self, contact: String) {
+        self.insert(contact, true);
+    }
+
+    fn insert(&mut self, contact: String, is_next: bool) {
+        if self.0.iter().any(|(known, _)| *known == contact) {
+            return;
+        }
+        if self.0.len() >= CONTENT_SOURCES_MAX {
+            let worst = self.0.iter().enumerate().max_by_key(|(_, (_, penalty))| *penalty);
+            let Some((at, _)) = worst.filter(|(_, (_, penalty))| *penalty > 0) else { return };
+            self.0.remove(at);
+        }
+        let at = if is_next { 0 } else { self.0.len() };
+        self.0.insert(at, (contact, 0));
+    }
+
+    /// Returns whether no usable source remains.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.iter().all(|(_, penalty)| *penalty >= CORRUPT_PENALTY)
+    }
+
+    /// Returns up to `max` sources, in the order in which they would be tried.
+    #[must_use]
+    pub fn contacts(&self, max: usize) -> Vec<String> {
+        let mut all: Vec<&(String, u32)> = self.0.iter().collect();
+        all.sort_by_key(|(_, penalty)| *penalty);
+        all.into_iter().take(max).map(|(contact, _)| contact.clone()).collect()
+    }
+
+    /// Returns the source with the lowest penalty, and among those the least recently used.
+    pub fn next_contact(&mut self) -> Option<String> {
+        let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, penalty))| *penalty)?;
+        let one = self.0.remove(at);
+        let contact = one.0.clone();
+        let is_usable = one.1 < CORRUPT_PENALTY;
+        self.0.push(one);
+        is_usable.then_some(contact)
+    }
+
+    /// Records the result of attempt number `attempt`, counted from 1. Returns the pause before the
+    /// next attempt.
+    pub fn note(&mut self, contact: &str, answered: SourceOutcome, attempt: u32) -> Duration {
+        let (weight, pause) = match answered {
+            SourceOutcome::Right(took) => {
+                // Success clears earlier penalties. A slow source is used only when the others are
+                // no better.
+                let now = if took > SLOW { TIMEOUT_PENALTY } else { 0 };
+                let one = self
+                    .0
+                    .iter_mut()
+                    .find(|(one, penalty)| one == contact && *penalty < CORRUPT_PENALTY);
+                one.into_iter().for_each(|(_, penalty)| *penalty = now);
+                return Duration::ZERO;
+            }
+            SourceOutcome::Wrong => (CORRUPT_PENALTY, Duration::ZERO),
+            SourceOutcome::Missing => (MISSING_PENALTY, Duration::ZERO),
+            // Penalise `busy` too, or a source that never delivers would keep its turn.
+            SourceOutcome::Busy(pause) => (TIMEOUT_PENALTY, pause.min(BUSY_MAX)),
+            SourceOutcome::Not => (TIMEOUT_PENALTY, PAUSE * attempt.min(4)),
+        };
+        if let Some((_, penalty)) = self.0.iter_mut().find(|(one, _)| one == contact) {
+            *penalty = penalty.saturating_add(weight);
+        }
+        pause
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use protocol_base::limits::CONTENT_SOURCES_MAX;
+
+    use super::{BUSY_MAX, PAUSE, SLOW, SourceOutcome, Sources};
+
+    const RIGHT: SourceOutcome = SourceOutcome::Right(Duration::ZERO);
+
+    fn sources(contacts: &[&str]) -> Sources {
+        let mut sources = Sources::default();
+        contacts.iter().for_each(|contact| sources.add((*contact).to_owned()));
+        sources
+    }
+
+    fn next(sources: &mut Sources) -> String {
+        sources.next_contact().unwrap()
+    }
+
+    #[test]
+    fn sources_take_turns_and_failed_ones_go_last() {
+        let mut all = sources(&["a", "b", "c"]);
+        assert_eq!(
+            [next(&mut all), next(&mut all), next(&mut all), next(&mut all)],
+            ["a", "b", "c", "a"]
+        );
+        assert_eq!(all.note("b", SourceOutcome::Not, 1), PAUSE);
+        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["c", "a", "c"]);
+        // A missing block costs more than a few timeouts.
+        assert_eq!(all.note("a", SourceOutcome::Missing, 1), Duration::ZERO);
+        assert_eq!(all.note("c", SourceOutcome::Not, 9), PAUSE * 4);
+        all.note("c", SourceOutcome::Not, 2);
+        assert_eq!([next(&mut all), next(&mut all)], ["b", "b"]);
+        // A successful response clears the penalty.
+        all.note("a", RIGHT, 1);
+        all.note("b", RIGHT, 1);
+        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["a", "b", "a"]);
+    }
+
+    #[test]
+    fn responsive_sources_come_first() {
+        let mut all = sources(&["a", "b", "c", "d"]);
+        for contact in all.contacts(3) {
+            all.note(&contact, SourceOutcome::Not, 1);
+        }
+        all.note("b", RIGHT, 1);
+        assert_eq!(all.contacts(9), ["b", "d", "a", "c"]);
+        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "d", "b"]);
+    }
+
+    #[test]
+    fn slow_source_is_used_only_when_all_are_slow() {
+        let mut all = sources(&["a", "b", "c"]);
+        let slowly = SourceOutcome::Right(SLOW * 2);
+        all.note("a", slowly, 1);
+        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "c", "b"]);
+        all.note("b", slowly, 1);
+        all.note("c", slowly, 1);
+        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["a", "c", "b"]);
+    }
+
+    #[test]
+    fn corrupt_source_is_never_used_again() {
+        let mut all = sources(&["a", "b"]);
+        all.note("a", SourceOutcome::Wrong, 1);
+        for attempt in 1..100 {
+            assert_eq!(next(&mut all), "b");
+            all.note("b", SourceOutcome::Missing, attempt);
+        }
+        all.note("b", SourceOutcome::Wrong, 1);
+        all.note("b", RIGHT, 1);
+        assert!(all.is_empty() && all.next_contact().is_none());
+        // Adding it again does not clear the ban.
+        all.add("a".to_owned());
+        assert!(all.next_contact().is_none());
+        all.add("c".to_owned());
+        assert_eq!(next(&mut all), "c");
+    }
+
+    #[test]
+    fn busy_pause_is_honoured_up_to_a_limit() {
+        let mut all = sources(&["a"]);
+        let second = Duration::from_secs(1);
+        assert_eq!(all.note("a", SourceOutcome::Busy(second), 1), second);
+        assert_eq!(all.note("a", SourceOutcome::Busy(second * 3_600), 1), BUSY_MAX);
+        assert_eq!(next(&mut all), "a");
+        // A busy source is skipped while others are available.
+        all.add("b".to_owned());
+        for _ in 0..9 {
+            assert_eq!(next(&mut all), "b");
+            all.note("b", RIGHT, 1);
+        }
+    }
+
+    #[test]
+    fn source_list_is_bounded() {
+        let mut all = Sources::default();
+        (0..1_000).for_each(|number| all.add(number.to_string()));
+        assert_eq!(all.0.len(), CONTENT_SOURCES_MAX);
+        assert!(all.0.iter().all(|(contact, _)| contact != "999"));
+        all.note("7", SourceOutcome::Missing, 1);
+        all.add("999".to_owned());
+        assert_eq!(all.0.len(), CONTENT_SOURCES_MAX);
+        assert!(
+            all.0.iter().all(|(contact, _)| contact != "7"),
+            "the penalised source is replaced"
+        );
+        all.note("8", SourceOutcome::Not, 1);
+        all.prefer("1000".to_owned());
+        assert_eq!(next(&mut all), "1000");
+    }
+}

@@ -1,0 +1,237 @@
+//! The registry's state for one remote cluster: its latest head, its stored entries and its pull
+//! schedule.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use protocol_base::limits::{
+    CATALOG_KEPT, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_RETRY_MAX, CATALOG_TRIAL,
+};
+use protocol_base::{ClusterId, Instant, WallTime};
+use protocol_metadata::metadata::DisplayName;
+use serde::{Deserialize, Serialize};
+
+use super::{CatalogVersion, ClusterRecord, Head, PublicKey};
+
+/// The reachability of a remote cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename = "Reach")]
+pub enum Reachability {
+    /// Its last pull succeeded, or none was needed.
+    Reached,
+    /// Its last pull failed, or no head has arrived for a while.
+    Unreached,
+    /// Its catalog does not fit, so its entries are not copied.
+    TooLarge,
+    /// It is temporarily banned for sending invalid data.
+    CutOff,
+}
+
+/// The status of a remote cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterStatus {
+    pub cluster: ClusterId,
+    /// The key that signs its entries.
+    pub key: PublicKey,
+    /// Its display name.
+    pub name: DisplayName,
+    /// Its number of peers.
+    pub peers: u32,
+    /// The entry count that its head declares.
+    pub entries: u64,
+    /// Number of its entries stored here.
+    pub held: u64,
+    /// When the stored entries were last known to be complete and current, if ever.
+    pub current_at: Option<WallTime>,
+    pub reach: Reachability,
+    /// Addresses of some of its peers.
+    pub contacts: Vec<String>,
+}
+
+/// One remote cluster in the registry.
+#[derive(Clone, Debug)]
+pub(super) struct ClusterState {
+    pub(super) head: Head,
+    pub(super) signed: Bytes,
+    pub(super) heard: Instant,
+    /// When this peer last forwarded one of its heads.
+    pub(super) forwarded_at: Instant,
+    /// The highest version forwarded.
+    pub(super) forwarded_version: Option<CatalogVersion>,
+    /// When this process first heard of the cluster.
+    pub(super) met: Instant,
+    pub(super) standing: Option<CatalogVersion>,
+    pub(super) held: u64,
+    pub(super) current_at: Option<WallTime>,
+    pub(super) since: Option<WallTime>,
+    pub(super) used_at: Option<WallTime>,
+    pub(super) is_pulling: bool,
+    /// When the last pull started.
+    pub(super) asked_at: Instant,
+    /// Whether the last successful pull took too long.
+    pub(super) is_slow: bool,
+    /// The entry quota reserved for the pull in progress.
+    pub(super) reserved: u64,
+    /// Consecutive failed pulls.
+    pub(super) failures: u32,
+    /// Earliest time of the next pull.
+    pub(super) next: Instant,
+    /// When the time charged for all received entries will have elapsed.
+    pub(super) cost_repaid_at: Instant,
+    /// No pull starts before this time, even if new heads arrive.
+    pub(super) throttled_until: Instant,
+    pub(super) faults: u32,
+    pub(super) cut_off_until: Option<Instant>,
+    pub(super) is_too_large: bool,
+    /// The version of the stored summary. Only catalogs that do not fit have one.
+    pub(super) summed: Option<CatalogVersion>,
+}
+
+impl ClusterState {
+    /// Returns the state for a newly discovered cluster.
+    pub(super) const fn new(now: Instant, head: Head, signed: Bytes) -> Self {
+        Self {
+            head,
+            signed,
+            heard: now,
+            forwarded_at: Instant::ZERO,
+            forwarded_version: None,
+            met: now,
+            standing: None,
+            held: 0,
+            current_at: None,
+            since: None,
+            used_at: None,
+            is_pulling: false,
+            asked_at: now,
+            is_slow: false,
+            reserved: 0,
+            failures: 0,
+            next: now,
+            cost_repaid_at: now,
+            throttled_until: now,
+            faults: 0,
+            cut_off_until: None,
+            is_too_large: false,
+            summed: None,
+        }
+    }
+
+    /// Records a newer head and reschedules the next pull.
+    pub(super) fn update_head(
+        &mut self,
+        (now, wall): (Instant, WallTime),
+        head: Head,
+        signed: Bytes,
+    ) {
+        if self.standing >= Some(head.standing) {
+            // Use the issue time, so that a delayed head does not make the entries look fresher.
+            self.current_at = self.current_at.max(Some(wall.min(head.issued)));
+        }
+        // A locally used cluster that was offline must not queue with the unproven ones.
+        if self.used_at.is_some() {
+            self.failures = self.failures.min(1);
+        }
+        // A new head suggests that the cluster is reachable again, but must not trigger a retry
+        // every time. A summary is refetched early only if the catalog has halved.
+        let may_ask = !self.is_too_large || head.entries < self.head.entries / 2;
+        if may_ask && self.failures > 0 {
+            self.next = self.next.min(now.after(CATALOG_RETRY_HEARD));
+        } else if may_ask && self.head.standing != head.standing {
+            // Its wait starts when it became outdated.
+            self.next = if self.is_behind() { self.next.min(now) } else { now };
+        }
+        self.next = self.next.max(self.throttled_until);
+        (self.head, self.signed, self.heard) = (head, signed, now);
+    }
+
+    /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
+    pub(super) fn is_behind(&self) -> bool {
+        let known = if self.is_too_large { self.summed } else { self.standing };
+        known < Some(self.head.standing)
+    }
+
+    /// Returns the consecutive failures, forgiving one if local users have used the cluster.
+    pub(super) const fn failures_counted(&self) -> u32 {
+        self.failures.saturating_sub(if self.used_at.is_some() { 1 } else { 0 })
+    }
+
+    /// Returns whether the cluster has never been pulled, or its last pull failed or was slow. Such
+    /// clusters are free to create and could tie up every pull slot.
+    pub(super) const fn is_unproven(&self) -> bool {
+        self.failures_counted() > 0
+            || self.is_slow
+            || self.standing.is_none() && self.summed.is_none()
+    }
+
+    /// Returns whether the cluster is in its trial period and no local user has used it.
+    pub(super) fn is_newcomer(&self, now: Instant, wall: WallTime) -> bool {
+        let since = self.since.map_or_else(|| now.since(self.met), |since| wall.since(since));
+        self.used_at.is_none() && since < CATALOG_TRIAL
+    }
+
+    /// Returns the quota that must be free before the catalog is copied. One that did not fit needs
+    /// a margin, or a catalog near the limit would be copied in full again and again.
+    pub(super) const fn required_capacity(&self) -> u64 {
+        let more = if self.is_too_large { self.head.entries / 8 } else { 0 };
+        self.head.entries.saturating_add(more)
+    }
+
+    /// Returns whether the cluster is banned.
+    pub(super) fn is_cut_off(&self, now: Instant) -> bool {
+        self.cut_off_until.is_some_and(|until| now < until)
+    }
+
+    /// Returns whether the cluster has data stored here and is not long silent, which protects it
+    /// from eviction by an unknown cluster.
+    pub(super) fn is_active(&self, now: Instant) -> bool {
+        (self.held > 0 || self.summed.is_some()) && now.since(self.heard) < CATALOG_KEPT
+    }
+
+    /// Records that the cluster's entries were deleted.
+    pub(super) const fn forget_entries(&mut self) {
+        (self.standing, self.held, self.current_at, self.since) = (None, 0, None, None);
+    }
+
+    /// Delays the next pull with exponential backoff.
+    pub(super) fn back_off(&mut self, now: Instant) {
+        let pause = CATALOG_RETRY * 2_u32.saturating_pow(self.failures.min(16));
+        self.next = now.after(pause.min(CATALOG_RETRY_MAX));
+    }
+
+    /// Returns the record to persist.
+    pub(super) fn kept(&self) -> ClusterRecord {
+        let Self { signed, standing, held, current_at, since, used_at, .. } = self;
+        let (head, standing, held) = (signed.clone(), *standing, *held);
+        ClusterRecord {
+            head,
+            standing,
+            held,
+            current_at: *current_at,
+            since: *since,
+            used_at: *used_at,
+        }
+    }
+
+    /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
+    pub(super) fn known(&self, now: Instant, silent: Duration) -> ClusterStatus {
+        let is_silent = now.since(self.heard) > silent;
+        let reach = match self {
+            _ if self.is_cut_off(now) => Reachability::CutOff,
+            Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
+            Self { failures: 0, .. } if !is_silent => Reachability::Reached,
+            _ => Reachability::Unreached,
+        };
+        ClusterStatus {
+            cluster: self.head.cluster(),
+            key: self.head.key,
+            name: self.head.name.clone(),
+            peers: self.head.peers,
+            entries: self.head.entries,
+            held: self.held,
+            current_at: self.current_at,
+            reach,
+            contacts: self.head.contacts.clone(),
+        }
+    }
+}

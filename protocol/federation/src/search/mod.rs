@@ -1,0 +1,20 @@
+//! Query parsing, relevance scores and the routing of searches to remote clusters.
+//!
+//! A catalog too large to copy is represented by a [`Summary`] of its words. A query is converted
+//! to a [`SummaryQuery`] and evaluated against the cached [`Summaries`], and [`route()`] picks the clusters
+//! to contact. The index and access control are in `node`.
+
+mod backlog;
+mod query;
+pub mod relevance;
+mod route;
+mod summaries;
+mod summary;
+mod summary_query;
+
+pub use backlog::Backlog;
+pub use query::{Clause, Condition, Query, QueryError};
+pub use route::route;
+pub use summaries::{Summaries, select_clusters};
+pub use summary::{Estimate, Statistics, Summary, SummaryBuilder, part_term};
+pub use summary_query::{SplitWord, SummaryQuery};

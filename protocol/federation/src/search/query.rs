@@ -1,0 +1,273 @@
+//! The parser for search queries.
+//!
+//! All terms must match. `word*` matches a prefix, `"two words"` a phrase, and a leading `-`
+//! negates a term. The filters `tag:`, `type:`, `size:`, `owner:`, `bucket:` and `cluster:` each
+//! test one property. Quotes make these characters literal. Tokenisation is left to the index.
+
+use core::fmt;
+
+use protocol_base::byte_count;
+use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
+
+/// A parsed query: a conjunction of clauses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Query {
+    /// In the order typed. An empty list matches everything.
+    pub clauses: Vec<Clause>,
+    /// The original text.
+    pub text: String,
+}
+
+/// One condition of a query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Clause {
+    /// Whether the condition is negated.
+    pub excludes: bool,
+    pub wanted: Condition,
+}
+
+/// The condition that a clause tests. Its text is never empty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Condition {
+    /// A word, possibly misspelt, in the name, tags or content type.
+    Word(String),
+    /// A word in those fields starts with this text.
+    Prefix(String),
+    /// These exact words occur in those fields, in this order.
+    Phrase(String),
+    /// The object has this tag.
+    Tag {
+        name: String,
+        /// `None` matches any value.
+        value: Option<String>,
+    },
+    /// The content type. A main type such as `image` matches all of `image/*`.
+    Type(String),
+    /// The content length in bytes is within this inclusive range.
+    Size { least: u64, most: u64 },
+    /// This user wrote the object.
+    Owner(String),
+    /// The object is in this bucket.
+    Bucket(String),
+    /// The object belongs to the cluster with this name or id.
+    Cluster(String),
+}
+
+/// A syntax error in a query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueryError {
+    /// The offset of the error, in characters.
+    pub at: usize,
+    /// What is wrong and what was expected.
+    pub detail: String,
+}
+
+impl fmt::Display for QueryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "at character {} of the query: {}", self.at + 1, self.detail)
+    }
+}
+
+impl core::error::Error for QueryError {}
+
+/// The error for a term that consists only of punctuation.
+const NO_WORD: &str = "a search term must contain a letter or digit";
+
+/// The available filters, for error messages.
+const FIELDS: &str = "tag, type, size, owner, bucket, cluster";
+
+impl Query {
+    /// Parses a query. Cost: O(bytes).
+    ///
+    /// # Errors
+    /// [`QueryError`] for the first error.
+    pub fn parse(text: &str) -> Result<Self, QueryError> {
+        if text.len() > SEARCH_QUERY_BYTES_MAX {
+            let detail = format!("a query can have at most {SEARCH_QUERY_BYTES_MAX} bytes");
+            return Err(QueryError { at: 0, detail });
+        }
+        let mut reader = Reader { rest: text, at: 0 };
+        let mut clauses = Vec::new();
+        while let Some((at, clause)) = reader.clause()? {
+            if clauses.len() == SEARCH_CLAUSES_MAX {
+                let detail = format!("a query can have at most {SEARCH_CLAUSES_MAX} conditions");
+                return Err(QueryError { at, detail });
+            }
+            clauses.push(clause);
+        }
+        Ok(Self { clauses, text: text.to_owned() })
+    }
+
+    /// Returns the query as remote clusters may send or receive it. Owner and cluster filters are
+    /// removed, because that information is private or local. Returns `None` if only local objects
+    /// can match.
+    #[must_use]
+    pub fn for_others(&self) -> Option<String> {
+        let mut reader = Reader { rest: &self.text, at: 0 };
+        let mut shared = String::new();
+        loop {
+            let before = reader.rest;
+            let Ok(Some((_, Clause { excludes, wanted }))) = reader.clause() else { break };
+            match wanted {
+                Condition::Owner(_) if !excludes => return None,
+                Condition::Owner(_) | Condition::Cluster(_) => {}
+                Condition::Word(_)
+                | Condition::Prefix(_)
+                | Condition::Phrase(_)
+                | Condition::Tag { .. }
+                | Condition::Type(_)
+                | Condition::Size { .. }
+                | Condition::Bucket(_) => {
+                    shared.push_str(before.strip_suffix(reader.rest).unwrap_or_default())
+                }
+            }
+        }
+        Some(shared.trim_start().to_owned())
+    }
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+    /// The offset of `rest`, in characters.
+    at: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn error<T>(at: usize, detail: impl Into<String>) -> Result<T, QueryError> {
+        Err(QueryError { at, detail: detail.into() })
+    }
+
+    /// Consumes and returns `bytes` bytes.
+    fn take(&mut self, bytes: usize) -> &'a str {
+        let (taken, rest) = self.rest.split_at(bytes);
+        self.at += taken.chars().count();
+        self.rest = rest;
+        taken
+    }
+
+    /// Returns the next clause and its offset, or `None` at the end.
+    fn clause(&mut self) -> Result<Option<(usize, Clause)>, QueryError> {
+        let blank = self.rest.len() - self.rest.trim_start().len();
+        self.take(blank);
+        if self.rest.is_empty() {
+            return Ok(None);
+        }
+        let start = self.at;
+        let excludes = self.rest.starts_with('-');
+        if excludes {
+            self.take(1);
+        }
+        let wanted = self.wanted()?;
+        Ok(Some((start, Clause { excludes, wanted })))
+    }
+
+    fn wanted(&mut self) -> Result<Condition, QueryError> {
+        let at = self.at;
+        if self.rest.starts_with('"') {
+            let phrase = self.quoted()?;
+            let is_text = has_word(phrase);
+            return if is_text {
+                Ok(Condition::Phrase(phrase.to_owned()))
+            } else {
+                Self::error(at, NO_WORD)
+            };
+        }
+        let name_bytes = self.rest.find(|c: char| c == ':' || c == '"' || c.is_whitespace());
+        if let Some(bytes) = name_bytes
+            && self.rest[bytes..].starts_with(':')
+        {
+            let field = self.take(bytes);
+            self.take(1);
+            return self.property(at, field);
+        }
+        let word = self.bare();
+        match word.strip_suffix('*') {
+            _ if word.is_empty() => Self::error(at, "expected a word or a quoted phrase"),
+            Some("") => Self::error(at, "expected letters before the *"),
+            _ if !has_word(word) => Self::error(at, NO_WORD),
+            Some(prefix) => Ok(Condition::Prefix(prefix.to_owned())),
+            None => Ok(Condition::Word(word.to_owned())),
+        }
+    }
+
+    /// Consumes the text up to the next whitespace.
+    fn bare(&mut self) -> &'a str {
+        let bytes = self.rest.find(char::is_whitespace).unwrap_or(self.rest.len());
+        self.take(bytes)
+    }
+
+    /// Consumes a quoted string and returns its contents.
+    fn quoted(&mut self) -> Result<&'a str, QueryError> {
+        let at = self.at;
+        let Some(bytes) = self.rest[1..].find('"') else {
+            return Self::error(at, "this quote is not closed");
+        };
+        self.take(1);
+        let text = self.take(bytes);
+        self.take(1);
+        if text.trim().is_empty() { Self::error(at, "the quoted text is empty") } else { Ok(text) }
+    }
+
+    fn property(&mut self, start: usize, field: &str) -> Result<Condition, QueryError> {
+        let at = self.at;
+        let value = if self.rest.starts_with('"') { self.quoted()? } else { self.bare() };
+        if value.is_empty() {
+            return Self::error(at, format!("expected a value after {field}:"));
+        }
+        let text = value.to_owned();
+        Ok(match field {
+            "tag" => match value.split_once('=') {
+                Some(("", _)) => return Self::error(at, "expected a tag as NAME or NAME=VALUE"),
+                Some((name, value)) => {
+                    Condition::Tag { name: name.to_owned(), value: Some(value.to_owned()) }
+                }
+                None => Condition::Tag { name: text, value: None },
+            },
+            "type" => Condition::Type(text.to_ascii_lowercase()),
+            "size" => match size(value) {
+                Some((least, most)) => Condition::Size { least, most },
+                None => {
+                    let detail = "expected a size such as >10MB, <=1GiB, 4096 or 10kB..20MB";
+                    return Self::error(at, detail);
+                }
+            },
+            "owner" => Condition::Owner(text),
+            "bucket" => Condition::Bucket(text),
+            "cluster" => Condition::Cluster(text),
+            _ => {
+                let detail = format!(
+                    "unknown filter {field:?}; use one of {FIELDS}, or quote the text to search for it"
+                );
+                return Self::error(start, detail);
+            }
+        })
+    }
+}
+
+/// Returns whether `text` has a letter or digit. Punctuation is not indexed.
+fn has_word(text: &str) -> bool {
+    text.contains(char::is_alphanumeric)
+}
+
+/// Parses a size range. Returns `None` if it is malformed or empty.
+fn size(text: &str) -> Option<(u64, u64)> {
+    let (least, most) = if let Some((least, most)) = text.split_once("..") {
+        (byte_count::parse(least)?, byte_count::parse(most)?)
+    } else if let Some(least) = text.strip_prefix(">=") {
+        (byte_count::parse(least)?, u64::MAX)
+    } else if let Some(below) = text.strip_prefix('>') {
+        (byte_count::parse(below)?.checked_add(1)?, u64::MAX)
+    } else if let Some(most) = text.strip_prefix("<=") {
+        (0, byte_count::parse(most)?)
+    } else if let Some(above) = text.strip_prefix('<') {
+        (0, byte_count::parse(above)?.checked_sub(1)?)
+    } else {
+        let exact = byte_count::parse(text)?;
+        (exact, exact)
+    };
+    (least <= most).then_some((least, most))
+}
+
+#[cfg(test)]
+#[path = "query_test.rs"]
+mod tests;

@@ -1,0 +1,130 @@
+//! Queries for passwords, invitations, sessions and groups. They check neither permissions nor
+//! expiry, and each fails with [`SourceError`] if the state cannot be read.
+#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_base::limits::{GRANTS_MAX, GROUP_MEMBERS_MAX, GROUPS_MAX, LIST_ROWS_MAX};
+
+use super::group::{Group, GroupGrant, GroupName};
+use super::keys::{self, Section};
+use super::login::{Invitation, LoginSession, Password};
+use crate::metadata::access::Access;
+use crate::metadata::keys::next;
+use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::table;
+
+/// Returns a user's password, if they have one.
+pub fn password(source: &dyn Source, user: &UserName) -> Result<Option<Password>, SourceError> {
+    Ok(table::get(source, &Section::Password.of(user.as_str()))?)
+}
+
+/// Returns a user's unused invitation.
+pub fn invitation_of(
+    source: &dyn Source,
+    user: &UserName,
+) -> Result<Option<Invitation>, SourceError> {
+    Ok(table::get(source, &Section::Invitation.of(user.as_str()))?)
+}
+
+/// Looks up an unused invitation by the SHA-256 of its secret.
+pub fn invitation(source: &dyn Source, hash: &[u8; 32]) -> Result<Option<Invitation>, SourceError> {
+    let user: Option<UserName> = table::get(source, &Section::InvitationSecret.of_secret(hash))?;
+    user.map_or(Ok(None), |user| invitation_of(source, &user))
+}
+
+/// Returns a session by its id.
+pub fn session(source: &dyn Source, id: u64) -> Result<Option<LoginSession>, SourceError> {
+    Ok(table::get(source, &keys::session(id))?)
+}
+
+/// Looks up a session by the SHA-256 of its secret. Cost: two reads.
+pub fn session_with_secret(
+    source: &dyn Source,
+    hash: &[u8; 32],
+) -> Result<Option<LoginSession>, SourceError> {
+    let id: Option<u64> = table::get(source, &Section::SessionSecret.of_secret(hash))?;
+    id.map_or(Ok(None), |id| session(source, id))
+}
+
+/// Returns a page of sessions, oldest first, for one user or for all.
+pub fn sessions(
+    source: &dyn Source,
+    of: Option<&UserName>,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Vec<LoginSession>, SourceError> {
+    let prefix = || of.map_or_else(|| Section::Session.prefix(), keys::sessions_of);
+    let from = after.map(|id| next(prefix().number(id).end()));
+    let mut sessions = Vec::new();
+    for (key, _) in table::rows(source, &prefix().end(), from.as_deref(), limit.min(LIST_ROWS_MAX))?
+    {
+        sessions
+            .push(session(source, table::number_in(&key)?)?.ok_or_else(|| table::missing(&key))?);
+    }
+    Ok(sessions)
+}
+
+/// Returns the log index that last ended all of a user's sessions, or 0. A peer-local session is
+/// valid only while this stays the same.
+pub fn signed_out(source: &dyn Source, user: &UserName) -> Result<u64, SourceError> {
+    Ok(table::get(source, &Section::SignedOut.of(user.as_str()))?.unwrap_or(0))
+}
+
+/// Returns whether `id` is a session or the current password of this user.
+pub(in crate::metadata) fn is_login_of(
+    source: &dyn Source,
+    user: &UserName,
+    id: u64,
+) -> Result<bool, SourceError> {
+    Ok(session(source, id)?.is_some_and(|session| session.user == *user)
+        || password(source, user)?.is_some_and(|password| password.id == id))
+}
+
+/// Returns a group.
+pub fn group(source: &dyn Source, name: &GroupName) -> Result<Option<Group>, SourceError> {
+    Ok(table::get(source, &Section::Group.of(name.as_str()))?)
+}
+
+/// Returns all groups, sorted by name.
+pub fn groups(source: &dyn Source) -> Result<Vec<Group>, SourceError> {
+    Ok(table::values(source, &Section::Group.prefix().end(), None, GROUPS_MAX)?)
+}
+
+/// Returns all members of a group, sorted.
+pub fn members(source: &dyn Source, group: &GroupName) -> Result<Vec<UserName>, SourceError> {
+    Ok(table::values(source, &keys::members_of(group).end(), None, GROUP_MEMBERS_MAX)?)
+}
+
+/// Returns the groups of a user. Cost: one read.
+pub fn groups_of(source: &dyn Source, user: &UserName) -> Result<BTreeSet<GroupName>, SourceError> {
+    Ok(table::get(source, &Section::UserGroups.of(user.as_str()))?.unwrap_or_default())
+}
+
+/// Returns the group grants on a bucket. Cost: one read.
+pub fn grants_on(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<BTreeMap<GroupName, Access>, SourceError> {
+    Ok(table::get(source, &Section::BucketGroups.of(bucket.as_str()))?.unwrap_or_default())
+}
+
+/// Returns all grants of a group, sorted by bucket.
+pub fn grants_of(source: &dyn Source, group: &GroupName) -> Result<Vec<GroupGrant>, SourceError> {
+    Ok(table::values(source, &keys::grants_of(group).end(), None, GRANTS_MAX)?)
+}
+
+/// Returns the highest access that a user's groups have to a bucket. Cost: at most two reads.
+pub(in crate::metadata) fn group_access(
+    source: &dyn Source,
+    bucket: &BucketName,
+    user: &UserName,
+) -> Result<Option<Access>, SourceError> {
+    let groups = groups_of(source, user)?;
+    if groups.is_empty() {
+        return Ok(None);
+    }
+    let grants = grants_on(source, bucket)?;
+    Ok(groups.iter().filter_map(|group| grants.get(group)).max().copied())
+}

@@ -1,0 +1,75 @@
+//! Why a command on a password, an invitation, a session or a group was rejected.
+
+use protocol_base::Kind;
+use serde::{Deserialize, Serialize};
+
+use super::group::GroupName;
+use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::refusal::Refusal;
+
+/// The reason for a rejection. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum AccountRefusal {
+    #[error("the session has ended; sign in again")]
+    SessionEnded,
+    #[error("session {0} does not exist; it may already have ended")]
+    NoSession(u64),
+    #[error("the current password is missing or wrong; an administrator can set a new one")]
+    WrongPassword,
+    #[error(
+        "the token in use expires, and a password would outlive it; use a token without expiry, or ask an administrator for an invitation"
+    )]
+    PasswordOutlivesToken,
+    #[error(
+        "this invitation was already used, has expired or was revoked; ask an administrator for a new one"
+    )]
+    InvalidInvitation,
+    #[error("user {0} has no open invitation")]
+    NoInvitation(UserName),
+    #[error("{0:?} is not a group name (1 to 64 letters, digits, '.', '_' and '-')")]
+    InvalidGroupName(String),
+    #[error("group {0} already exists; choose another name")]
+    GroupExists(GroupName),
+    #[error("group {0} does not exist; an administrator can list groups with `shoal group ls`")]
+    NoGroup(GroupName),
+    #[error("user {user} is not a member of group {group}")]
+    NotMember { group: GroupName, user: UserName },
+    #[error(
+        "group {group} has no grant on bucket {bucket}; list grants with `shoal grant {bucket}`"
+    )]
+    NoGrant { bucket: BucketName, group: GroupName },
+    #[error("too many {what}; remove some first (the limit is {limit})")]
+    TooMany { what: String, limit: u64 },
+}
+
+impl AccountRefusal {
+    pub(in crate::metadata) const fn kind(&self) -> Kind {
+        match self {
+            Self::SessionEnded
+            | Self::WrongPassword
+            | Self::PasswordOutlivesToken
+            | Self::InvalidInvitation => Kind::Denied,
+            Self::NoSession(_)
+            | Self::NoInvitation(_)
+            | Self::NoGroup(_)
+            | Self::NotMember { .. }
+            | Self::NoGrant { .. } => Kind::NotFound,
+            Self::InvalidGroupName(_) => Kind::Invalid,
+            Self::GroupExists(_) => Kind::Conflict,
+            Self::TooMany { .. } => Kind::Full,
+        }
+    }
+}
+
+impl From<AccountRefusal> for Refusal {
+    fn from(refusal: AccountRefusal) -> Self {
+        Self::Account(refusal)
+    }
+}
+
+impl From<AccountRefusal> for protocol_base::Fault {
+    fn from(refusal: AccountRefusal) -> Self {
+        Refusal::from(refusal).into()
+    }
+}

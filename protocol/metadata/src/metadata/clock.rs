@@ -1,0 +1,240 @@
+//! Cluster time: the clock against which irreversible deadlines are measured.
+//!
+//! Wall clocks jump, so they only supply timestamps. From feature level 3 the leader adds a reading
+//! of its monotonic clock to each command, and cluster time advances by the difference between two
+//! readings from the same term. It therefore never runs backwards or faster than real time, and it
+//! stands still while there is no leader.
+//!
+//! Cluster time starts at the wall time of the first reading, so that deadlines from earlier levels
+//! keep their meaning. Until then, deadlines use the wall clock.
+
+use bytes::Bytes;
+use protocol_base::WallTime;
+use protocol_base::format::{FORMAT_VERSION, FormatError, decode, encode};
+use protocol_base::limits::{COMMAND_BYTES_MAX, POLICY_HEADER_BYTES_MAX};
+use serde::{Deserialize, Serialize};
+
+use super::apply::ApplyError;
+use super::command::{Command, ObjectName};
+use super::keys::{Key, table as letter};
+use super::name::{BucketName, ObjectKey};
+use super::policy::RequestContext;
+use super::source::{Source, SourceError};
+use super::table;
+use super::value::ObjectVersion;
+
+/// The first byte of a log entry that has a reading.
+const STAMPED_VERSION: u8 = 2;
+
+/// Room for a reading beside the longest command: three varints.
+const STAMPED_BYTES_MAX: usize = COMMAND_BYTES_MAX + 30;
+
+/// Room for a context in which every header has its full length.
+const CONTEXT_BYTES_MAX: usize = 8 * POLICY_HEADER_BYTES_MAX;
+
+/// The first byte of a log entry that has a client's context. The rest of the entry follows it.
+const CLIENT_VERSION: u8 = 3;
+
+/// Cluster time between checkpoints, and so the most by which a version's age is underestimated.
+pub(super) const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
+
+/// The start of 2024. An earlier wall time comes from a machine whose clock was never set.
+pub(super) const PLAUSIBLE_FROM: WallTime = WallTime::from_unix_millis(1_704_067_200_000);
+
+/// A reading of the leader's monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockReading {
+    /// A random number that identifies the leader's process, and so its clock.
+    pub leader: u64,
+    /// Its Raft term.
+    pub term: u64,
+    /// Milliseconds since an origin of its choice.
+    pub millis: u64,
+}
+
+impl ClockReading {
+    /// Returns the milliseconds since `earlier`, or `None` if that reading is from another clock.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> Option<u64> {
+        let is_same_clock = (self.leader, self.term) == (earlier.leader, earlier.term);
+        is_same_clock.then(|| self.millis.saturating_sub(earlier.millis))
+    }
+}
+
+/// A command as the leader appends it to the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StampedCommand {
+    /// The command.
+    pub command: Command,
+    /// Absent below feature level 3.
+    pub reading: Option<ClockReading>,
+    /// The request that caused the command, for bucket policies. Absent below feature level 3.
+    pub client: Option<RequestContext>,
+}
+
+impl StampedCommand {
+    /// Returns the log entry. Without a reading or a client it equals [`Command::encode`].
+    ///
+    /// # Errors
+    /// [`FormatError::TooLong`] if the command exceeds its limit.
+    pub fn encode(&self) -> Result<Bytes, FormatError> {
+        let entry = self.encode_without_client()?;
+        let Some(client) = &self.client else { return Ok(entry) };
+        let client = encode("a request context", client, CONTEXT_BYTES_MAX)?;
+        Ok([&[CLIENT_VERSION], &client[1..], &entry].concat().into())
+    }
+
+    fn encode_without_client(&self) -> Result<Bytes, FormatError> {
+        let Some(reading) = self.reading else { return self.command.encode() };
+        let bytes = encode("a command", &(reading, &self.command), STAMPED_BYTES_MAX)?;
+        Ok(with_version(STAMPED_VERSION, &bytes).into())
+    }
+
+    /// Parses a log entry of any version.
+    ///
+    /// # Errors
+    /// Any [`FormatError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        let [CLIENT_VERSION, rest @ ..] = bytes else { return Self::decode_without_client(bytes) };
+        let bounded = &rest[..rest.len().min(CONTEXT_BYTES_MAX - 1)];
+        let (client, after) = postcard::take_from_bytes(bounded).map_err(|error| {
+            FormatError::Malformed { what: "a request context", detail: error.to_string() }
+        })?;
+        let entry = Self::decode_without_client(&rest[bounded.len() - after.len()..])?;
+        Ok(Self { client: Some(client), ..entry })
+    }
+
+    fn decode_without_client(bytes: &[u8]) -> Result<Self, FormatError> {
+        if bytes.first() != Some(&STAMPED_VERSION) {
+            let command = decode("a command", bytes, COMMAND_BYTES_MAX)?;
+            return Ok(Self { command, reading: None, client: None });
+        }
+        let bytes = with_version(FORMAT_VERSION, bytes);
+        let (reading, command) = decode("a command", &bytes, STAMPED_BYTES_MAX)?;
+        Ok(Self { command, reading: Some(reading), client: None })
+    }
+}
+
+fn with_version(version: u8, bytes: &[u8]) -> Vec<u8> {
+    [&[version], bytes.get(1..).unwrap_or_default()].concat()
+}
+
+/// The replicated state of cluster time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClusterClock {
+    /// Cluster time at the last command.
+    pub now: WallTime,
+    /// The last reading, unless a command without one followed it.
+    pub reading: Option<ClockReading>,
+    /// The log index of the last command that did more than advance the clock.
+    pub last_change: u64,
+    /// The log index of the first reading.
+    pub(super) started: u64,
+    /// The log index and cluster time of the last checkpoint.
+    pub(super) checkpoint: (u64, WallTime),
+}
+
+/// Both clocks at one log index. Version numbers and upload ids are log indexes, so these rows give
+/// their age without a row for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    pub(super) wall: WallTime,
+    pub(super) cluster: WallTime,
+}
+
+impl Checkpoint {
+    /// Converts a date to the cluster time that is equally far ahead.
+    pub(super) const fn deadline(self, date: WallTime) -> WallTime {
+        self.cluster.after_millis(date.as_unix_millis().saturating_sub(self.wall.as_unix_millis()))
+    }
+}
+
+/// The cluster times of a version that checkpoints cannot supply. Most versions have no such row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct VersionTimes {
+    /// When its lifecycle age starts, if that is not the time of its number.
+    pub(super) written: Option<WallTime>,
+    /// When its retention period has elapsed.
+    pub(super) retained_until: Option<WallTime>,
+}
+
+pub(super) fn clock_key() -> Vec<u8> {
+    Key::of(letter::CLOCK).bytes(b"c").end()
+}
+
+fn checkpoints() -> Key {
+    Key::of(letter::CLOCK).bytes(b"t")
+}
+
+pub(super) fn checkpoint_key(index: u64) -> Vec<u8> {
+    checkpoints().number(index).end()
+}
+
+pub(super) fn times_key(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec<u8> {
+    let table = Key::of(letter::CLOCK).bytes(b"v");
+    table.terminated(bucket.as_str()).terminated(key.as_str()).number(version).end()
+}
+
+/// Returns cluster time, or `None` before the first reading.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn cluster_clock(source: &dyn Source) -> Result<Option<ClusterClock>, SourceError> {
+    Ok(table::get(source, &clock_key())?)
+}
+
+impl ClusterClock {
+    fn checkpoint_from(
+        &self,
+        source: &dyn Source,
+        index: u64,
+    ) -> Result<Option<Checkpoint>, ApplyError> {
+        if index > self.checkpoint.0 {
+            return Ok(None);
+        }
+        Ok(table::values(source, &checkpoints().end(), Some(&checkpoint_key(index)), 1)?.pop())
+    }
+
+    /// Returns a cluster time no earlier than the command at `index`, whose timestamp is `stamp`.
+    pub(super) fn time_of(
+        &self,
+        source: &dyn Source,
+        index: u64,
+        stamp: WallTime,
+    ) -> Result<WallTime, ApplyError> {
+        if index < self.started {
+            return Ok(stamp);
+        }
+        Ok(self.checkpoint_from(source, index)?.map_or(self.now, |checkpoint| checkpoint.cluster))
+    }
+
+    /// Returns the cluster time from which a version's lifecycle age counts.
+    pub(super) fn written(
+        &self,
+        source: &dyn Source,
+        name: &ObjectName,
+        version: &ObjectVersion,
+    ) -> Result<WallTime, ApplyError> {
+        let key = times_key(&name.bucket, &name.key, version.version);
+        match table::get::<VersionTimes>(source, &key)?.and_then(|times| times.written) {
+            Some(written) => Ok(written),
+            None => self.time_of(source, version.version, version.modified),
+        }
+    }
+
+    /// Returns whether a date has arrived that the command at `index` set. That command must have
+    /// written a checkpoint.
+    pub(super) fn has_reached(
+        &self,
+        source: &dyn Source,
+        index: u64,
+        date: WallTime,
+    ) -> Result<bool, ApplyError> {
+        if index < self.started {
+            return Ok(self.now >= date);
+        }
+        let set = self.checkpoint_from(source, index)?;
+        Ok(set.is_some_and(|set| self.now >= set.deadline(date)))
+    }
+}

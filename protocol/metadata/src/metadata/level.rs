@@ -1,0 +1,41 @@
+//! The feature level that each command requires.
+
+use super::command::Op;
+use super::control::ControlOp;
+use super::notification::NotificationOp;
+use super::setting::{BucketSetting, SettingOp};
+use super::share::ShareOp;
+pub use protocol_base::level::{FeatureLevel, UnsupportedLevel};
+
+impl Op {
+    /// Returns the lowest level at which this command may be proposed.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all other commands predate feature levels")]
+    pub const fn required_level(&self) -> FeatureLevel {
+        match self {
+            // These raise the level. Their proposer checks that every member can decode them.
+            Self::Control(ControlOp::RaiseLevel { .. } | ControlOp::Recover { .. }) => {
+                FeatureLevel::RELEASED
+            }
+            Self::Control(ControlOp::PauseGc { .. } | ControlOp::SetTimeouts { .. }) => {
+                FeatureLevel::ACCESS_CONTROL
+            }
+            Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
+            Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::Setting(SettingOp::Bucket {
+                setting: BucketSetting::Policy(Some((policy, _))),
+                ..
+            }) => policy.required_level(),
+            Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
+            Self::Trash(_) => FeatureLevel::DATA_SAFETY,
+            Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,
+            Self::Notification(
+                NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
+            ) => FeatureLevel::FILES,
+            Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
+            Self::Share(ShareOp::Follow { .. }) => FeatureLevel::FILES,
+            Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
+            _ => FeatureLevel::RELEASED,
+        }
+    }
+}

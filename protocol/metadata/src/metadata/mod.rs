@@ -1,0 +1,109 @@
+//! The replicated state machine: objects, versions, users, members, tickets, topology, locks and
+//! leases.
+//!
+//! The state is an ordered byte map ([`Source`]). [`apply`] executes one Raft command on a
+//! [`Draft`] over it. Every peer applies the same commands in the same order and so reaches the
+//! same state. Time and randomness arrive in the log entry. A command makes a bounded number of
+//! reads and writes whatever the size of the state, and queries are paginated.
+//!
+//! The "Metadata" section of `docs/internals/protocol.md` describes the tables and commands, and why they are
+//! safe.
+
+mod access;
+pub mod accounts;
+mod apply;
+mod audit;
+mod class;
+mod clock;
+mod command;
+mod control;
+mod desired;
+mod effect;
+pub mod feed;
+pub mod files;
+mod gc_backlog;
+mod keys;
+mod lease;
+mod level;
+#[doc(hidden)]
+pub mod meter;
+mod name;
+pub mod notification;
+mod outcome;
+pub mod policy;
+mod principal;
+mod public_bucket;
+pub mod query;
+mod quota;
+mod reference;
+mod refusal;
+mod request;
+pub mod s3;
+mod s3_key;
+mod setting;
+pub mod share;
+mod source;
+mod table;
+pub mod trash;
+mod value;
+pub mod voters;
+
+#[cfg(test)]
+mod cluster_test;
+#[cfg(test)]
+mod control_test;
+#[cfg(test)]
+mod desired_test;
+#[cfg(test)]
+mod format_test;
+#[cfg(test)]
+mod list_test;
+#[cfg(test)]
+mod lock_test;
+#[cfg(test)]
+mod model_test;
+#[cfg(test)]
+mod object_test;
+#[cfg(test)]
+mod public_test;
+#[cfg(test)]
+mod random_test;
+#[cfg(test)]
+mod request_test;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod voters_test;
+
+pub use access::{Access, AccessOp, Grant};
+pub use accounts::PasswordHash;
+pub use apply::{ApplyError, apply, apply_stamped, check, may_write, recall};
+pub use audit::AuditEntry;
+pub use class::{BucketClass, ClassOp, PendingVersion, UploadForm};
+pub use clock::{ClockReading, ClusterClock, StampedCommand};
+pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
+pub use control::{ControlOp, Recovery, recovery_index};
+pub use desired::desired_topology;
+pub use effect::Effect;
+pub use gc_backlog::GcBacklog;
+pub use lease::LeaseId;
+pub use level::{FeatureLevel, UnsupportedLevel};
+pub use name::{
+    BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, Tags, UserName,
+};
+pub use outcome::{Outcome, Written, decode_answer, encode_answer};
+pub use principal::Principal;
+pub use query::{ListQuery, Listing, NamedObject, UploadState};
+pub use quota::{QuotaOp, Usage, UserQuota};
+pub use reference::{DIRECTORY_TYPE, Misfit, Reference};
+pub use refusal::{Bounded, Need, Quota, Refusal};
+pub use request::{RequestId, RequestParams};
+pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};
+pub use setting::{BucketSetting, SettingOp, SettingRefusal};
+pub use source::{Draft, Source, SourceError};
+pub use table::{session_of, upload_in};
+pub use value::{
+    Bucket, Catalog, Content, Due, DueEntry, Lease, Lock, LockHolder, LockWaiter, Member,
+    MemberState, ObjectVersion, Pin, Published, Role, Session, Settings, Ticket, TicketState,
+    Token, Totals, Upload, User,
+};

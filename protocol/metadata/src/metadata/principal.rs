@@ -1,0 +1,376 @@
+//! The permission check. The state machine and every API front end use it.
+//!
+//! A restricted user sees only the buckets that they own, were granted, or that a policy opens to
+//! them. Any other bucket is reported as missing. All other users can read everything that no policy
+//! denies them. [`Principal::rights`] decides about actions in a bucket. The methods that take or
+//! return an [`Access`] know only roles and grants.
+
+use std::sync::Arc;
+
+use protocol_base::Cid;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::limits::cost::{PAGE_COST_MAX, VERSION_COST};
+
+use super::access::{Access, Account};
+use super::accounts::query::group_access;
+use super::command::ObjectName;
+use super::name::{BucketName, LockName, UserName};
+use super::policy::{Action, Operation, RequestContext, Rights, any_denies_reading};
+use super::query::{self, NamedObject, Verdict};
+use super::refusal::{Need, Refusal};
+use super::source::{Source, SourceError};
+use super::value::{Bucket, Lock, ObjectVersion, Pin, Role, User};
+
+/// A user and the rules that apply to them. Load one for each request.
+///
+/// Every method fails with [`SourceError`] if the state cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Principal {
+    user: User,
+    account: Account,
+    context: Arc<RequestContext>,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "the type documents the only error")]
+impl Principal {
+    /// Loads the rules for a user. Cost: one read.
+    pub fn of(source: &dyn Source, user: User) -> Result<Self, SourceError> {
+        Ok(Self { account: query::account(source, &user.name)?, user, context: Arc::default() })
+    }
+
+    /// Sets the request that the conditions of policies are tested against.
+    #[must_use]
+    pub fn with_context(self, context: Arc<RequestContext>) -> Self {
+        Self { context, ..self }
+    }
+
+    /// Returns that request.
+    #[must_use]
+    pub const fn context(&self) -> &Arc<RequestContext> {
+        &self.context
+    }
+
+    /// Returns the log index that created the user, unless that was at feature level 1.
+    pub(super) const fn created_at(&self) -> Option<u64> {
+        self.account.since
+    }
+
+    /// Returns the user's rights in a bucket, even a hidden one, or `None` if it does not exist.
+    /// Cost: at most six reads.
+    pub fn rights(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+    ) -> Result<Option<Rights>, SourceError> {
+        query::bucket(source, name)?.map(|bucket| Rights::of_user(source, self, bucket)).transpose()
+    }
+
+    /// Like [`Self::rights`], but `None` for a hidden bucket too.
+    pub fn visible(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+    ) -> Result<Option<Rights>, SourceError> {
+        Ok(self.rights(source, name)?.filter(Rights::is_visible))
+    }
+
+    /// Returns whether the user may read and list every object. Cost: one seek, and a few reads for
+    /// each bucket whose policy denies reads.
+    pub fn may_find_all(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        Ok(!self.is_restricted() && !any_denies_reading(source, self)?)
+    }
+
+    /// Returns whether knowing a CID lets the user read its content. A CID does not say which
+    /// objects have it, so one Deny anywhere ends that. An administrator could remove the Deny.
+    pub fn may_read_any_cid(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        Ok(self.user.role == Role::Admin || self.may_find_all(source)?)
+    }
+
+    /// Loads a user by name. Cost: two reads.
+    pub fn named(source: &dyn Source, name: &UserName) -> Result<Option<Self>, SourceError> {
+        query::user(source, name)?.map(|user| Self::of(source, user)).transpose()
+    }
+
+    /// Returns the user.
+    #[must_use]
+    pub const fn user(&self) -> &User {
+        &self.user
+    }
+
+    /// Returns whether the user sees only owned and granted buckets.
+    #[must_use]
+    pub const fn is_restricted(&self) -> bool {
+        self.account.restricted
+    }
+
+    /// Returns the access that the user has as administrator, owner or grantee, directly or through
+    /// a group. Cost: at most three reads.
+    pub(super) fn granted(
+        &self,
+        source: &dyn Source,
+        bucket: &Bucket,
+    ) -> Result<Option<Access>, SourceError> {
+        if self.user.role == Role::Admin || bucket.owner == self.user.name {
+            return Ok(Some(Access::Manage));
+        }
+        let direct = query::grant(source, &bucket.name, &self.user.name)?;
+        if direct == Some(Access::Write) {
+            return Ok(direct);
+        }
+        Ok(direct.max(group_access(source, &bucket.name, &self.user.name)?))
+    }
+
+    /// Returns the user's access to a bucket, or `None` if it is hidden from them.
+    pub fn access(
+        &self,
+        source: &dyn Source,
+        bucket: &Bucket,
+    ) -> Result<Option<Access>, SourceError> {
+        Ok(self.granted(source, bucket)?.or((!self.is_restricted()).then_some(Access::Read)))
+    }
+
+    /// Returns a bucket, unless it is missing or hidden. Cost: at most four reads.
+    pub fn bucket(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+    ) -> Result<Option<(Bucket, Access)>, SourceError> {
+        let Some(bucket) = query::bucket(source, name)? else { return Ok(None) };
+        Ok(self.access(source, &bucket)?.map(|access| (bucket, access)))
+    }
+
+    /// Returns whether the user may read objects under a bucket name. Cost: at most four reads, and
+    /// none for an unrestricted user.
+    pub fn may_read(&self, source: &dyn Source, name: &BucketName) -> Result<bool, SourceError> {
+        Ok(!self.is_restricted() || self.bucket(source, name)?.is_some())
+    }
+
+    /// Checks a command's use of a bucket. [`Access::Read`] is for the source of a copy, which takes
+    /// ownership or a grant even from an unrestricted user.
+    pub fn authorize(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+        needed: Access,
+    ) -> Result<Result<Bucket, Refusal>, SourceError> {
+        let missing = || Refusal::NoBucket { bucket: name.clone() };
+        let Some(bucket) = query::bucket(source, name)? else { return Ok(Err(missing())) };
+        let need = match self.granted(source, &bucket)? {
+            Some(access) if access >= needed => return Ok(Ok(bucket)),
+            None if self.is_restricted() => return Ok(Err(missing())),
+            Some(_) if needed == Access::Write => Need::WriteAccess { bucket: bucket.name },
+            Some(_) | None => Need::BucketOwner { bucket: bucket.name },
+        };
+        Ok(Err(self.denied(need)))
+    }
+
+    pub(super) fn denied(&self, need: Need) -> Refusal {
+        Refusal::Denied { actor: self.user.name.to_string(), need }
+    }
+
+    /// Returns whether the user may read the DAG below `root`. Unless the user
+    /// [may read any CID](Self::may_read_any_cid), they need a pin on it, or it must be published.
+    pub fn may_read_root(&self, source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
+        Ok(self.may_read_any_cid(source)?
+            || query::has_pin(source, root, &self.user.name)?
+            || query::is_public(source, root)?)
+    }
+
+    /// Returns whether `root` is the content of an object that the user may read: of the given
+    /// version, or of the current one, because tagging renumbers a version.
+    pub fn may_read_root_of(
+        &self,
+        source: &dyn Source,
+        root: &Cid,
+        ObjectName { bucket, key }: &ObjectName,
+        version: Option<u64>,
+    ) -> Result<bool, SourceError> {
+        let Some(rights) = self.rights(source, bucket)? else { return Ok(false) };
+        let is_readable = |action, found: Option<ObjectVersion>| {
+            found.is_some_and(|found| {
+                let read = Operation::on_object(action, key.as_str());
+                found.content.is_some_and(|content| content.root == *root)
+                    && rights.allows(&read.with_existing_tags(Some(&found.tags)))
+            })
+        };
+        if let Some(version) = version
+            && is_readable(Action::GetObjectVersion, query::version(source, bucket, key, version)?)
+        {
+            return Ok(true);
+        }
+        Ok(is_readable(Action::GetObject, query::object(source, bucket, key)?))
+    }
+
+    /// Checks the use of a lock. A restricted user needs a name of the form `BUCKET/NAME`, and
+    /// `needed` on that bucket.
+    pub fn authorize_lock(
+        &self,
+        source: &dyn Source,
+        name: &LockName,
+        needed: Access,
+    ) -> Result<Result<(), Refusal>, SourceError> {
+        if !self.is_restricted() {
+            return Ok(Ok(()));
+        }
+        let prefix = name.as_str().split_once('/');
+        if let Some(bucket) = prefix.and_then(|(bucket, _)| BucketName::new(bucket).ok())
+            && self.authorize(source, &bucket, needed)?.is_ok()
+        {
+            return Ok(Ok(()));
+        }
+        Ok(Err(self.denied(Need::BucketLock)))
+    }
+
+    /// Returns up to `limit` visible buckets, sorted by name. For a restricted user this may scan
+    /// all buckets, which have no index by owner.
+    pub fn buckets(
+        &self,
+        source: &dyn Source,
+        after: Option<&BucketName>,
+        limit: usize,
+    ) -> Result<Vec<(Bucket, Access)>, SourceError> {
+        self.select_buckets(source, after, limit, |bucket| {
+            Ok(self.access(source, &bucket)?.map(|access| (bucket, access)))
+        })
+    }
+
+    /// Like [`Self::buckets`], including those whose policy names the user.
+    pub fn listed_buckets(
+        &self,
+        source: &dyn Source,
+        after: Option<&BucketName>,
+        limit: usize,
+    ) -> Result<Vec<Rights>, SourceError> {
+        self.select_buckets(source, after, limit, |bucket| {
+            Ok(Some(Rights::of_user(source, self, bucket)?).filter(Rights::is_listed))
+        })
+    }
+
+    fn select_buckets<T>(
+        &self,
+        source: &dyn Source,
+        after: Option<&BucketName>,
+        limit: usize,
+        select: impl Fn(Bucket) -> Result<Option<T>, SourceError>,
+    ) -> Result<Vec<T>, SourceError> {
+        let (mut visible, mut after) = (Vec::new(), after.cloned());
+        let page_rows = if self.is_restricted() { LIST_ROWS_MAX } else { limit };
+        while visible.len() < limit {
+            let page = query::buckets(source, after.as_ref(), page_rows)?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.name.clone());
+            for bucket in page {
+                visible.extend(select(bucket)?);
+            }
+        }
+        visible.truncate(limit);
+        Ok(visible)
+    }
+
+    /// Returns the only buckets that the user may read, or `None` if they may read all.
+    pub fn bucket_filter(
+        &self,
+        source: &dyn Source,
+    ) -> Result<Option<Vec<BucketName>>, SourceError> {
+        if !self.is_restricted() {
+            return Ok(None);
+        }
+        let visible = self.buckets(source, None, usize::MAX)?;
+        Ok(Some(visible.into_iter().map(|(bucket, _)| bucket.name).collect()))
+    }
+
+    /// Returns a page of the visible objects that `owner` wrote.
+    pub fn objects_of(
+        &self,
+        source: &dyn Source,
+        owner: &UserName,
+        after: Option<&ObjectName>,
+        limit: usize,
+    ) -> Result<Vec<NamedObject>, SourceError> {
+        let (mut found, mut resume) = self.scan_objects_of(source, owner, after, limit)?;
+        while let Some(after) = resume {
+            let limit = limit.min(LIST_ROWS_MAX) - found.len();
+            let (more, next) = self.scan_objects_of(source, owner, Some(&after), limit)?;
+            found.extend(more);
+            resume = next;
+        }
+        Ok(found)
+    }
+
+    /// Like [`Self::objects_of`], with bounded work. If the page is unfinished, it also returns the
+    /// name to continue after. That object may be hidden, so the user must not learn its name.
+    pub fn scan_objects_of(
+        &self,
+        source: &dyn Source,
+        owner: &UserName,
+        after: Option<&ObjectName>,
+        limit: usize,
+    ) -> Result<(Vec<NamedObject>, Option<ObjectName>), SourceError> {
+        let mut last: Option<Rights> = None;
+        let mut row_cost = 0;
+        let mut cost = 0;
+        let mut resume = None;
+        let found =
+            query::owned_in(source, owner, after, limit, &mut |NamedObject { name, object }| {
+                if resume.is_some() {
+                    return Ok(Verdict::Stop);
+                }
+                if last.as_ref().is_none_or(|rights| rights.bucket().name != name.bucket) {
+                    let rights = self.rights(source, &name.bucket)?;
+                    row_cost = VERSION_COST + rights.as_ref().map_or(0, Rights::row_cost);
+                    last = rights.filter(Rights::is_listed);
+                }
+                cost += row_cost;
+                resume = (cost >= PAGE_COST_MAX).then(|| name.clone());
+                Ok(match &last {
+                    Some(rights) if rights.may_find(name.key.as_str(), Some(&object.tags)) => {
+                        Verdict::Show
+                    }
+                    Some(_) => Verdict::Hide,
+                    None => Verdict::HideBucket,
+                })
+            })?;
+        let is_full = found.len() >= limit.min(LIST_ROWS_MAX);
+        Ok((found, resume.filter(|_| !is_full)))
+    }
+
+    /// Returns a page of the visible pins, and whether each is public. A restricted user sees only
+    /// their own.
+    pub fn pins(
+        &self,
+        source: &dyn Source,
+        after: Option<(&Cid, &UserName)>,
+        limit: usize,
+    ) -> Result<Vec<(Pin, bool)>, SourceError> {
+        let pins = if self.is_restricted() {
+            query::pins_by(source, &self.user.name, after.map(|(root, _)| root), limit)?
+        } else {
+            query::pins(source, after, limit)?
+        };
+        let found = pins.iter().map(|pin| query::pin(source, &pin.root, &pin.user));
+        found.filter_map(Result::transpose).collect()
+    }
+
+    /// Returns a page of the visible locks, sorted by name.
+    pub fn locks(
+        &self,
+        source: &dyn Source,
+        after: Option<&LockName>,
+        limit: usize,
+    ) -> Result<Vec<Lock>, SourceError> {
+        let Some(buckets) = self.bucket_filter(source)? else {
+            return query::locks(source, after, limit);
+        };
+        // The slash changes the order: `ab-c/` precedes `ab/`.
+        let mut prefixes: Vec<String> = buckets.iter().map(|name| format!("{name}/")).collect();
+        prefixes.sort();
+        let mut locks = Vec::new();
+        for prefix in prefixes {
+            if locks.len() == limit {
+                break;
+            }
+            locks.extend(query::locks_under(source, &prefix, after, limit - locks.len())?);
+        }
+        Ok(locks)
+    }
+}

@@ -1,0 +1,57 @@
+//! Queries for the feature level, the timeout preset, encryption and the state of disaster recovery.
+
+use protocol_base::timeouts::TimeoutPreset;
+
+use crate::metadata::control::Recovery;
+use crate::metadata::keys;
+use crate::metadata::level::FeatureLevel;
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::table;
+
+/// Returns the cluster's feature level.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn level(source: &dyn Source) -> Result<FeatureLevel, SourceError> {
+    Ok(table::get(source, keys::LEVEL)?.unwrap_or(FeatureLevel::RELEASED))
+}
+
+/// Returns whether garbage collection is paused.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn gc_paused(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::GC_PAUSED)?.is_some())
+}
+
+/// Returns the most recent disaster recovery.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn recovery(source: &dyn Source) -> Result<Option<Recovery>, SourceError> {
+    Ok(table::get(source, keys::RECOVERY)?)
+}
+
+/// Returns the cluster's timeout preset.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn timeouts(source: &dyn Source) -> Result<TimeoutPreset, SourceError> {
+    Ok(table::get(source, keys::TIMEOUTS)?.unwrap_or_default())
+}
+
+/// Returns whether every member must encrypt its data.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn requires_encryption(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::ENCRYPTION_REQUIRED)?.is_some())
+}
+
+/// Returns whether a member has reported that it encrypts its data.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn encrypts(source: &dyn Source, raft_id: u64) -> Result<bool, SourceError> {
+    Ok(source.get(&keys::encrypts(raft_id))?.is_some())
+}

@@ -1,0 +1,155 @@
+//! Commands for the bucket and cluster settings of feature level 3, and their refusals.
+
+use core::time::Duration;
+
+use protocol_base::Kind;
+use serde::{Deserialize, Serialize};
+
+use super::command::ObjectName;
+use super::name::BucketName;
+use super::policy::{Acl, Action, Ownership, Policy, PublicAccessBlock};
+use super::refusal::Refusal;
+use super::s3::{VersionId, Website};
+use super::trash::TrashRefusal;
+use super::value::Member;
+
+/// A command. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum SettingOp {
+    /// Changes a bucket's setting.
+    Bucket { name: BucketName, setting: BucketSetting },
+    /// Gives a version the `authenticated-read` ACL.
+    AuthenticatedRead { name: ObjectName, version: Option<VersionId> },
+    /// Sets whether every member must encrypt its data. For administrators.
+    RequireEncryption(bool),
+    /// Records that a member encrypts. A Raft id belongs to one data directory, so that cannot
+    /// change. For peers.
+    Encrypts { raft_id: u64 },
+    /// Like [`super::Op::Join`], for a peer that encrypts.
+    JoinEncrypted { secret_hash: [u8; 32], member: Box<Member> },
+}
+
+/// A new value for a bucket's setting. `None` removes it. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BucketSetting {
+    /// A policy and the document that it was parsed from.
+    Policy(Option<(Policy, String)>),
+    PublicAccessBlock(Option<PublicAccessBlock>),
+    Ownership(Option<Ownership>),
+    Acl(Acl),
+    Website(Option<Box<Website>>),
+    /// Default encryption with `AES256`. The value is S3's `BucketKeyEnabled`, which has no effect.
+    Encryption(Option<bool>),
+    /// How many milliseconds a native bucket keeps deleted objects, instead of the grace period.
+    KeepDeleted(Option<u64>),
+}
+
+impl BucketSetting {
+    /// Returns the action that the change needs.
+    #[must_use]
+    pub const fn action(&self) -> Action {
+        match self {
+            Self::Policy(Some(_)) => Action::PutBucketPolicy,
+            Self::Policy(None) => Action::DeleteBucketPolicy,
+            Self::PublicAccessBlock(_) => Action::PutBucketPublicAccessBlock,
+            Self::Ownership(_) => Action::PutBucketOwnershipControls,
+            Self::Acl(_) => Action::PutBucketAcl,
+            Self::Website(Some(_)) => Action::PutBucketWebsite,
+            Self::Website(None) => Action::DeleteBucketWebsite,
+            Self::Encryption(_) => Action::PutEncryptionConfiguration,
+            Self::KeepDeleted(_) => Action::PutLifecycleConfiguration,
+        }
+    }
+
+    /// Returns a description for the audit log.
+    pub(super) fn describe(&self) -> String {
+        let (is_set, what) = match self {
+            Self::Policy(Some((policy, _))) if policy.is_public() => (true, "a public policy"),
+            Self::Policy(policy) => (policy.is_some(), "the policy"),
+            Self::PublicAccessBlock(block) => (block.is_some(), "the public access block"),
+            Self::Ownership(ownership) => (ownership.is_some(), "the ownership controls"),
+            Self::Acl(acl) => return format!("set the ACL to {}", acl.name()),
+            Self::Website(website) => (website.is_some(), "the website"),
+            Self::Encryption(encryption) => (encryption.is_some(), "the default encryption"),
+            Self::KeepDeleted(Some(millis)) => {
+                let period = protocol_base::duration::format(Duration::from_millis(*millis));
+                return format!("keep deleted objects for {period}");
+            }
+            Self::KeepDeleted(None) => (false, "the period for deleted objects"),
+        };
+        format!("{} {what}", if is_set { "set" } else { "remove" })
+    }
+}
+
+/// Why a setting rejected a command, or was rejected. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum SettingRefusal {
+    #[error(
+        "permission denied for {actor}: the policy of bucket {bucket} {} s3:{} for this request",
+        if *is_denied { "denies" } else { "does not allow" },
+        action.name()
+    )]
+    ByPolicy { actor: String, action: Action, bucket: BucketName, is_denied: bool },
+    #[error(
+        "the bucket's public access block forbids a public ACL, publishing, or a policy with any public statement"
+    )]
+    PublicAccessBlocked,
+    #[error("the bucket does not accept ACLs, because its ownership is BucketOwnerEnforced")]
+    AclsDisabled,
+    #[error("BucketOwnerEnforced needs a bucket whose ACL is private")]
+    AclInUse,
+    #[error("invalid policy: user {0} does not exist")]
+    UnknownPrincipal(String),
+    #[error("the bucket is published; run `shoal unpublish` before you block public access")]
+    Published,
+    #[error(
+        "server-side encryption needs every peer to encrypt its data; an administrator can confirm \
+         that with `shoal cluster config --require-encryption true`"
+    )]
+    EncryptionNotRequired,
+    #[error(
+        "not every member encrypts its data ({0}); replace those peers with new ones that have \
+         --encryption-key-file"
+    )]
+    Unencrypted(String),
+    #[error("bucket {0} has default encryption; remove that setting from every bucket first")]
+    EncryptionInUse(BucketName),
+    #[error(
+        "this cluster requires encryption; empty the new peer's data directory and start it with --encryption-key-file"
+    )]
+    JoinUnencrypted,
+    #[error(
+        "the object is encrypted with a customer key (SSE-C), so only S3 requests with that key can use its content"
+    )]
+    CustomerKey,
+    #[error(transparent)]
+    Trash(TrashRefusal),
+}
+
+impl SettingRefusal {
+    pub(super) const fn kind(&self) -> Kind {
+        match self {
+            Self::ByPolicy { .. } | Self::PublicAccessBlocked | Self::JoinUnencrypted => {
+                Kind::Denied
+            }
+            Self::UnknownPrincipal(_) => Kind::Invalid,
+            Self::Trash(refusal) => refusal.kind(),
+            Self::AclsDisabled
+            | Self::AclInUse
+            | Self::Published
+            | Self::EncryptionNotRequired
+            | Self::Unencrypted(_)
+            | Self::EncryptionInUse(_)
+            | Self::CustomerKey => Kind::Conflict,
+        }
+    }
+}
+
+impl From<SettingRefusal> for Refusal {
+    fn from(refusal: SettingRefusal) -> Self {
+        Self::Setting(refusal)
+    }
+}

@@ -1,0 +1,93 @@
+//! Deleted objects, and the record of changes from which an object returns to an earlier time.
+//!
+//! Every function here fails only if the state cannot be read. None checks permissions.
+#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
+
+mod deleted;
+mod history;
+mod obstacle;
+mod rehearsal;
+pub(super) mod rows;
+mod scan;
+
+use protocol_base::{Kind, WallTime};
+use serde::{Deserialize, Serialize};
+
+use super::command::{ObjectName, Precondition};
+use super::name::BucketName;
+use super::refusal::Refusal;
+use super::setting::SettingRefusal;
+
+pub use deleted::{Deleted, list, own_period, period};
+pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
+pub use rehearsal::{Rehearsal, Rehearsed};
+pub use scan::{Page, Scope};
+
+pub(super) use deleted::{deadline, markers_and_content};
+pub(super) use history::{Difference, Earlier, difference};
+pub(super) use obstacle::obstacle_to_version;
+
+/// A command of feature level 3. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TrashOp {
+    /// Makes `version` current again, if only delete markers are newer.
+    Undelete { name: ObjectName, version: u64 },
+    /// Removes the versions of a deleted object, if `marker` is still the newest. Repeat it while
+    /// [`super::Outcome::Purged`] reports more.
+    Discard { name: ObjectName, marker: u64 },
+    /// Gives an object the state that it had at a time, by adding a version or a delete marker.
+    Revert { name: ObjectName, to: WallTime, precondition: Precondition },
+    /// Removes the oldest records of changes. For the leader.
+    ExpireHistory,
+}
+
+/// Why a command for the trash was rejected. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum TrashRefusal {
+    #[error(
+        "bucket {0} is unversioned, so it removes deleted and replaced objects at once; enable S3 \
+         versioning to keep them"
+    )]
+    Unversioned(BucketName),
+    #[error(
+        "bucket {0} has S3 versioning, so deleted objects stay until a lifecycle rule removes them; \
+         set the period with `shoal bucket lifecycle`"
+    )]
+    Versioned(BucketName),
+    #[error(
+        "a restore to an earlier time could not be undone, because bucket {0} does not keep the \
+         versions that it would replace; enable versioning or raise --keep-versions first"
+    )]
+    Irreversible(BucketName),
+    #[error("the history of bucket {bucket} does not reach back to that time")]
+    BeforeHistory { bucket: BucketName, start: WallTime },
+    #[error("the version of that time is no longer retained")]
+    NotRetained,
+    #[error("the version of that time was moved to a name that you may not read")]
+    MovedOutOfReach,
+    #[error("the object has changed since the trash was listed")]
+    Changed,
+    /// The key of a file, or of a folder with its final slash. From feature level 4.
+    #[error("a file and a folder would have the same name; rename or delete {0:?} first")]
+    Obstructed(String),
+}
+
+impl TrashRefusal {
+    pub(super) const fn kind(&self) -> Kind {
+        match self {
+            Self::Unversioned(_) | Self::Versioned(_) | Self::Irreversible(_) => Kind::Conflict,
+            Self::BeforeHistory { .. } | Self::NotRetained => Kind::NotFound,
+            Self::MovedOutOfReach => Kind::Denied,
+            Self::Obstructed(_) => Kind::Conflict,
+            Self::Changed => Kind::Precondition,
+        }
+    }
+}
+
+impl From<TrashRefusal> for Refusal {
+    fn from(refusal: TrashRefusal) -> Self {
+        Self::Setting(SettingRefusal::Trash(refusal))
+    }
+}

@@ -1,0 +1,118 @@
+//! Applies the commands of a restore to a discarded copy of the state, to learn what they would do.
+//!
+//! A long restore is rehearsed in parts. Each part starts from the real state, with the bucket's and
+//! its owner's usage raised by what the earlier parts added.
+
+use protocol_base::dag::ContentRoots;
+
+use super::TrashOp;
+use super::obstacle::{obstacle_to_time, obstacle_to_version};
+use crate::metadata::apply::{ApplyError, apply_stamped};
+use crate::metadata::clock::StampedCommand;
+use crate::metadata::command::Op;
+use crate::metadata::outcome::Outcome;
+use crate::metadata::refusal::Refusal;
+use crate::metadata::source::{Draft, Source, SourceError};
+use crate::metadata::value::Bucket;
+use crate::metadata::{keys, query, quota, table};
+
+/// The first log index of a rehearsal, which must exceed that of every applied command.
+const FIRST_INDEX: u64 = 1 << 62;
+
+/// A client supplies the growth, so it is capped where no counter can overflow.
+const GROWTH_MAX: u64 = 1 << 60;
+
+/// What one command would do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rehearsed {
+    /// Its refusal, or the content that it makes current, if any.
+    pub result: Result<Option<ContentRoots>, Refusal>,
+    /// The file, or the folder with its final slash, that the restored object would clash with.
+    pub obstacle: Option<String>,
+}
+
+/// The growth of a bucket over the parts that have been rehearsed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rehearsal {
+    pub added_bytes: u64,
+    pub added_objects: u64,
+}
+
+impl Rehearsal {
+    /// Continues after parts that added this much.
+    #[must_use]
+    pub fn after(added_bytes: u64, added_objects: u64) -> Self {
+        Self {
+            added_bytes: added_bytes.min(GROWTH_MAX),
+            added_objects: added_objects.min(GROWTH_MAX),
+        }
+    }
+
+    /// Rehearses the next part. `earlier` repeats the commands of earlier parts that this one depends
+    /// on, whose growth is already counted.
+    pub fn run(
+        &mut self,
+        source: &dyn Source,
+        bucket: &Bucket,
+        earlier: &[StampedCommand],
+        commands: &[StampedCommand],
+    ) -> Result<Vec<Rehearsed>, SourceError> {
+        let mut draft = Draft::new(source);
+        let mut indexes = FIRST_INDEX..;
+        for (command, index) in earlier.iter().zip(&mut indexes) {
+            drop(apply_stamped(&mut draft, index, command)?);
+        }
+        self.raise_usage(&mut draft, bucket)?;
+        let mut results = Vec::new();
+        for (command, index) in commands.iter().zip(indexes) {
+            let obstacle = obstacle_to(&draft, bucket, &command.command.op)?;
+            let result = apply_stamped(&mut draft, index, command)?.map(|outcome| {
+                let Outcome::Written(written) = outcome else { return None };
+                Some(ContentRoots::new(written.root, None))
+            });
+            // Someone who may not restore the object learns nothing about its neighbours.
+            let obstacle = obstacle.filter(|_| matches!(result, Ok(Some(_))));
+            results.push(Rehearsed { result, obstacle });
+        }
+        if let Some(after) = query::bucket(&draft, &bucket.name)? {
+            self.added_bytes = after.bytes.saturating_sub(bucket.bytes);
+            self.added_objects = after.objects.saturating_sub(bucket.objects);
+        }
+        Ok(results)
+    }
+
+    fn raise_usage(
+        &self,
+        draft: &mut Draft<'_, dyn Source + '_>,
+        bucket: &Bucket,
+    ) -> Result<(), ApplyError> {
+        let Some(mut record) = query::bucket(draft, &bucket.name)? else { return Ok(()) };
+        record.bytes = bucket.bytes.saturating_add(self.added_bytes);
+        record.objects = record.objects.max(bucket.objects + self.added_objects);
+        record.versions += self.added_objects;
+        let row = keys::bucket(&bucket.name);
+        draft.put(row.clone(), table::bytes(&row, &record)?);
+
+        let mut usage = query::user_usage(draft.base(), &bucket.owner)?;
+        usage.objects = usage.objects.saturating_add(self.added_bytes);
+        let row = quota::usage_key(&bucket.owner);
+        draft.put(row.clone(), table::bytes(&row, &usage)?);
+        Ok(())
+    }
+}
+
+fn obstacle_to(
+    source: &dyn Source,
+    bucket: &Bucket,
+    op: &Op,
+) -> Result<Option<String>, ApplyError> {
+    if let Op::Trash(TrashOp::Revert { name, to, .. }) = op {
+        obstacle_to_time(source, bucket, &name.key, *to)
+    } else if let Op::Trash(TrashOp::Undelete { name, version }) = op {
+        obstacle_to_version(source, bucket, &name.key, *version)
+    } else {
+        Ok(None)
+    }
+}

@@ -1,0 +1,28 @@
+//! The stored and transmitted forms of Raft's state, and the policies that Shoal adds to Raft.
+//!
+//! The policies cover rollback detection, quorum contact and message sizing. Consensus itself is
+//! implemented by `openraft` in `node::meta`, and the state machine by [`crate::metadata`].
+//!
+//! Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014.
+
+mod batch;
+mod contact;
+mod incarnation;
+mod message;
+mod value;
+
+pub use batch::{BatchSize, is_snapshot_overdue};
+pub use contact::{NoQuorum, QuorumContact, quorum_silence, should_pause_sending};
+pub use incarnation::{
+    EARLIER_MARKS_MAX, Mark, MarkerCheck, Marks, check_markers, has_marker_quorum,
+};
+pub use message::{
+    ANY_RAFT_ID, Appended, RaftEnvelope, RaftRequest, RaftResponse, VoteRequest, Voted, open, seal,
+};
+pub use value::{
+    Ballot, Configuration, Content, Identity, LogId, Progress, Record, StoredConfiguration, decode,
+    encode,
+};
+
+#[cfg(test)]
+mod value_test;

@@ -1,0 +1,79 @@
+//! The public items of `protocol-api`. A hidden alias is the earlier name of a renamed item.
+
+/// Request and response types of the HTTP API.
+pub mod api {
+    #[doc(hidden)]
+    pub use protocol_api::RangeHeader as Asked;
+    pub use protocol_api::{
+        AcceptInvitation, Account, AccountList, AuditLog, AuditRecord, BlockLookup, BrowserSession,
+        BrowserSessions, Bucket, BucketDetails, BucketInfo, BucketInfoList, BucketList,
+        BucketRequest, Buckets, Capacity, CapacityState, ChangeList, CheckInvitation, ClassFacts,
+        ClassList, ClassPreview, ClassStatus, Cluster, ClusterEncryption, ClusterSettings,
+        Clusters, CodedCapacity, CodedClass, ContentInfo, Conversion, CreateInvite, CreateSession,
+        CreateShare, CreateToken, CreateUser, DeadLetter, DefaultRetentionInfo, Deleted,
+        DigestAlgorithm, DigestError, DiskState, DiskStatus, DropLimits, DropUsage, FeedReset,
+        FileAttributes, Found, FsckPage, FsckProblem, FsckState, GROUP_PREFIX, Grant, GrantAccess,
+        GrantDetails, Grants, Group, GroupDetails, Groups, Health, HealthState, HeldBlocks, Hit,
+        Imported, InvalidAttribute, Invitation, InvitationLink, Invite, Invited, Invites,
+        JoinParts, KnownCluster, LifecycleRuleInfo, Link, Listener, Listeners, Listing, Lock,
+        LockAnswer, LockOp, LockRequest, LockState, Locks, Login, Mark, Marked, MemberEncryption,
+        MemberVersion, Moved, NewGroup, NewInvitation, NewToken, NewUser, NewWebhook,
+        OBJECT_HEADER, Object, ObjectChange, ObjectDetails, ObjectInfo, ObjectInfoList, ObjectList,
+        ObjectOp, ObjectRequest, ObjectStatus, OwnCatalog, Part, Peer, PeerStats, PeerStatus,
+        Problem, Queue, QuotaReport, RangeHeader, RepairReport, RepairStatus, RestorePlan,
+        RestoreStep, RetentionInfo, S3_REGION, S3KeySecret, STALE_HEADER, SavedWebhook,
+        ScrubProgress, SearchState, Searched, Secret, SecretDetails, SecretText, Session,
+        SessionDetails, SetBucket, SetClusterSettings, SetContent, SetEncryption, SetGc, SetGrant,
+        SetPassword, SetPeer, SetQuota, SetUser, SetWebhook, ShareInfo, ShareList, SignIn, Source,
+        Status, StatusReport, Stored, Token, TokenDetails, TokenList, Tokens, TrashEntry,
+        TrashList, TrashRequest, UploadBegun, UploadedPart, User, UserDetails, UserList, Users,
+        VERSION_HEADER, VersionInfoList, Versions, WebhookInfo, WebhookList, WebhookStatus,
+        ZipSummary, clock_error, parse_digests, quorum_error,
+    };
+
+    /// Parsers for WebDAV (RFC 4918), and the forms in which its properties and locks are stored.
+    pub mod dav {
+        pub use protocol_api::dav::{
+            BODY_BYTES_MAX, DavPath, Holder, IfHeader, LockRequest, Properties, PropertyName,
+            PropertyQuery, PropertyUpdate, ResourceState, escape, is_lock_name, lock_name,
+            lock_seconds,
+        };
+    }
+
+    /// A bucket's settings as documents, in the JSON shapes of the AWS CLI.
+    pub mod documents {
+        pub use protocol_api::documents::{
+            AbortUploads, AllConditions, CorsDocument, CorsRuleDocument, DefaultRetentionDocument,
+            ExpireCurrent, ExpireNoncurrent, KeyFilter, KeyFilterRule, LifecycleDocument,
+            LifecycleFilter, LifecycleRuleDocument, NotificationDocument, NotificationFilter,
+            NotificationRuleDocument, ObjectLockDocument, ObjectLockRule, PolicySummary,
+            PublicAccessBlockDocument, RedirectAll, RedirectCondition, RedirectTarget,
+            RoutingRuleDocument, TagCondition, VersioningDocument, WebsiteDocument, WebsiteError,
+            WebsiteIndex, parse,
+        };
+    }
+
+    /// Content negotiation for the IPFS gateway: the `Accept` header and the query parameters of
+    /// <https://specs.ipfs.tech/http-gateways/trustless-gateway/>.
+    pub mod gateway {
+        pub use protocol_api::gateway::{
+            CAR_TYPE, DagScope, EntityBytes, Format, NegotiationError, RAW_TYPE,
+        };
+    }
+
+    /// Parses and authenticates S3 requests.
+    pub mod s3 {
+        pub use protocol_api::s3::{
+            BodyDecoder, ChunkSigner, Domains, Form, FormReader, Head, Policy, Rejection,
+            Signature, Trailers, encode_path, encode_query, expand_references, parse_date,
+            parse_query,
+        };
+
+        /// Encryption with a key that the client supplies (SSE-C).
+        pub mod customer_key {
+            pub use protocol_api::s3::customer_key::{
+                CustomerKey, Nonce, ObjectKey, SealedManifest,
+            };
+        }
+    }
+}
