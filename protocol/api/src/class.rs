@@ -59,7 +59,7 @@ pub struct ClassPreview {
     pub overhead: f64,
     /// How many peers can be lost at once without losing data; null if the class is refused.
     pub peers_tolerated: Option<u64>,
-    /// The same for whole zones.
+    /// How many whole zones can be lost at once without losing data; null if the class is refused.
     pub zones_tolerated: Option<u64>,
     /// Why a bucket cannot be given this class; null if it can.
     pub refusal: Option<String>,

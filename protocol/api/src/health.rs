@@ -9,7 +9,7 @@ use super::class_status::ClassStatus;
 use super::disk::DiskState;
 use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus};
 
-/// Peer names listed in one sentence.
+/// Maximum number of peer names listed in one sentence.
 const NAMES_MAX: usize = 5;
 
 /// 1 January 1975, from when the certificates that libp2p generates are valid.

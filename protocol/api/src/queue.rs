@@ -41,7 +41,7 @@ pub struct Queue {
 }
 
 /// Maximum number of permanently failed jobs in a response.
-const LETTERS_MAX: usize = 1_000;
+const DEAD_LETTERS_MAX: usize = 1_000;
 
 impl Queue {
     /// Returns the queue of `peer` as it stood at `now`.
@@ -69,7 +69,7 @@ impl Queue {
             rate_bytes_per_s: summary.bytes_per_s,
             given: moved(&summary.given),
             got: moved(&summary.got),
-            dead_letters: letters.iter().take(LETTERS_MAX).map(DeadLetter::of).collect(),
+            dead_letters: letters.iter().take(DEAD_LETTERS_MAX).map(DeadLetter::of).collect(),
         }
     }
 }

@@ -47,7 +47,7 @@ pub struct SetWebhook {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SavedWebhook {
     pub name: String,
-    /// What a bucket's rules call it.
+    /// The ARN by which notification rules refer to this webhook.
     pub arn: String,
     /// The signing secret, if it is new. No other response has it.
     pub secret: Option<SecretText>,
@@ -64,7 +64,7 @@ pub struct WebhookList {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WebhookInfo {
     pub name: String,
-    /// What a bucket's rules call it.
+    /// The ARN by which notification rules refer to this webhook.
     pub arn: String,
     /// Null unless the caller is an administrator.
     pub status: Option<WebhookStatus>,
@@ -77,13 +77,13 @@ pub struct WebhookStatus {
     pub ca_cert: Option<String>,
     pub batch_size: u32,
     pub max_backlog: u64,
-    /// The bucket rules that name it.
+    /// The number of notification rules that refer to this webhook.
     pub rules: u64,
     /// Events that the receiver has accepted.
     pub delivered: u64,
-    /// Events that wait.
+    /// Events queued for delivery.
     pub backlog: u64,
-    /// The age of the oldest one in milliseconds, or 0.
+    /// The age of the oldest queued event in milliseconds, or 0.
     pub oldest_ms: u64,
     /// Events that did not fit the backlog, since the count was last reset.
     pub dropped: u64,

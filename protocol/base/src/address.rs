@@ -7,7 +7,7 @@ use crate::PeerId;
 use crate::limits::TICKET_ADDRESSES_MAX;
 use crate::wire::is_address;
 
-/// Hosts of one peer in a ticket, which leaves room for at least one other peer.
+/// Most hosts of one peer that a ticket lists. The limit leaves room for at least one other peer.
 const TICKET_HOSTS_MAX: usize = TICKET_ADDRESSES_MAX / 2;
 
 /// Returns whether `ip` is outside the ranges that are reserved for private networks.

@@ -2,7 +2,7 @@
 //!
 //! Units follow IEC 80000-13 and are case-sensitive: `kB` is 1,000 bytes and `KiB` is 1,024.
 
-/// Binary units first, each group in descending order.
+/// Unit names and their sizes in bytes. Binary units come first, each group in descending order.
 const UNITS: [(&str, u64); 11] = [
     ("PiB", 1 << 50),
     ("TiB", 1 << 40),
@@ -18,7 +18,7 @@ const UNITS: [(&str, u64); 11] = [
 ];
 
 /// Number of binary units at the start of [`UNITS`].
-const BINARY: usize = 5;
+const BINARY_UNIT_COUNT: usize = 5;
 
 /// Parses a plain integer, or a number with up to three decimals and a unit. Returns `None` for
 /// anything else and on overflow.
@@ -48,7 +48,7 @@ pub fn parse(text: &str) -> Option<u64> {
 /// Formats a size with one decimal and a binary unit.
 #[must_use]
 pub fn format(bytes: u64) -> String {
-    match UNITS[..BINARY].iter().find(|(_, unit)| bytes >= *unit) {
+    match UNITS[..BINARY_UNIT_COUNT].iter().find(|(_, unit)| bytes >= *unit) {
         Some((name, unit)) => {
             let tenths = u128::from(bytes % unit) * 10 / u128::from(*unit);
             format!("{}.{tenths} {name}", bytes / unit)

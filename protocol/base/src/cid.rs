@@ -47,10 +47,10 @@ impl Codec {
 /// The input is not a CID that Shoal supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CidError {
-    /// It is not a valid CID.
+    /// The input is not a valid CID.
     #[error("{text:?} is not a CID")]
     Malformed { text: String },
-    /// It is a valid CID with an unsupported codec or hash.
+    /// The input is a valid CID with an unsupported codec or hash.
     #[error(
         "CID with version {version}, codec 0x{codec:x} and hash 0x{hash:x} is not supported (only raw or dag-pb with SHA-256)"
     )]

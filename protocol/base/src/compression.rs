@@ -4,17 +4,17 @@ use bytes::Bytes;
 
 use crate::limits::BLOCK_BYTES_MAX;
 
-/// The fastest level that still uses entropy coding.
-const LEVEL: i32 = 1;
+/// The fastest zstd level that still uses entropy coding.
+const ZSTD_LEVEL: i32 = 1;
 
-/// Compression must save one byte in this many, or reads would pay for too little.
+/// Compression must save one byte in this many. A smaller saving does not justify decompressing on every read.
 const SAVING_DIVISOR: usize = 8;
 
-/// The same threshold for a sample, which has fewer matches than the whole block.
+/// Like [`SAVING_DIVISOR`], but for a sample, which has fewer matches than the whole block.
 const SAMPLE_SAVING_DIVISOR: usize = 16;
 
 /// A sample consists of this many evenly spaced slices.
-const SLICES: usize = 8;
+const SAMPLE_SLICES: usize = 8;
 
 /// Each slice is this fraction of the block, within [`SLICE_BYTES`].
 const SLICE_DIVISOR: usize = 1024;
@@ -24,7 +24,7 @@ const SLICE_BYTES: (usize, usize) = (512, 1024);
 #[must_use]
 pub fn looks_compressible(block: &[u8]) -> bool {
     let slice_bytes = (block.len() / SLICE_DIVISOR).clamp(SLICE_BYTES.0, SLICE_BYTES.1);
-    let parts = block.chunks(block.len().div_ceil(SLICES).max(1));
+    let parts = block.chunks(block.len().div_ceil(SAMPLE_SLICES).max(1));
     // Take the end of each part, because many compressed formats start with a plain header.
     let slices = parts.map(|part| &part[part.len().saturating_sub(slice_bytes)..]);
     shrink(&slices.collect::<Vec<_>>().concat(), SAMPLE_SAVING_DIVISOR).is_some()
@@ -50,7 +50,7 @@ pub fn decompress(frame: &[u8], block_bytes: u32) -> Option<Bytes> {
 }
 
 fn shrink(bytes: &[u8], saving_divisor: usize) -> Option<Vec<u8>> {
-    let frame = zstd::bulk::compress(bytes, LEVEL).ok()?;
+    let frame = zstd::bulk::compress(bytes, ZSTD_LEVEL).ok()?;
     (frame.len() + bytes.len().div_ceil(saving_divisor) <= bytes.len()).then_some(frame)
 }
 

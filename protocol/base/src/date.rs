@@ -53,7 +53,7 @@ fn iso_8601(text: &str) -> Option<i64> {
         return None;
     }
     let date = small(&date)?;
-    unix_seconds((date / 10_000, date / 100 % 100, date % 100), time, zone)
+    unix_seconds(date / 10_000, date / 100 % 100, date % 100, time, zone)
 }
 
 fn http_date(text: &str) -> Option<i64> {
@@ -75,10 +75,10 @@ fn http_date(text: &str) -> Option<i64> {
         (4, year) => year,
         _ => return None,
     };
-    unix_seconds((year, month, small(day)?), time, zone)
+    unix_seconds(year, month, small(day)?, time, zone)
 }
 
-fn unix_seconds((year, month, day): (i64, i64, i64), time: &str, zone: &str) -> Option<i64> {
+fn unix_seconds(year: i64, month: i64, day: i64, time: &str, zone: &str) -> Option<i64> {
     let time = small(&Some(time.replace(':', "")).filter(|digits| digits.len() == 6)?)?;
     let (hour, minute, second) = (time / 10_000, time / 100 % 100, time % 100);
     if !(1..=12).contains(&month) || hour > 23 || minute > 59 || second > 60 {

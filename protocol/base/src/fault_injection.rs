@@ -49,7 +49,7 @@ pub enum Bug {
     SkipReferenceRestore,
     /// Reference restoration omits the part list of a multipart object.
     SkipManifest,
-    /// The leader takes every change of its wall clock for elapsed time.
+    /// The leader treats every change of its wall clock as elapsed time.
     TrustWallClock,
     /// A conversion releases the replicas once enough fragments for a read are stored.
     ReleaseEarly,
@@ -59,9 +59,9 @@ pub enum Bug {
     TrustPageCache,
     /// A restore deletes newer objects although an earlier version is gone.
     DeleteDespiteLoss,
-    /// A return to an earlier time trims versions, which its other steps may need.
+    /// A restore to an earlier time trims versions that its other steps may need.
     TrimOnRevert,
-    /// A sync takes an object with an equal CID for a readable one.
+    /// A sync assumes that an object with an equal CID is readable.
     TrustEqualCid,
     /// A sync overwrites and deletes although its source went back in time.
     TrustOlderSource,

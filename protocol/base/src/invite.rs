@@ -130,14 +130,14 @@ pub struct JoinRequest {
     pub cluster: ClusterId,
     /// The ticket's secret.
     pub secret: [u8; 32],
-    /// The Raft id that its data directory was formatted with.
+    /// The Raft id that the joining peer's data directory was formatted with.
     pub raft_id: u64,
-    /// Its display name.
+    /// The joining peer's display name.
     pub name: String,
     pub zone: Zone,
-    /// The block storage that it offers.
+    /// The block storage that the joining peer offers.
     pub capacity_bytes: u64,
-    /// Its listen multiaddresses, without its peer id.
+    /// The joining peer's listen multiaddresses, without its peer id.
     pub addresses: Vec<String>,
 }
 
@@ -175,9 +175,9 @@ enum ResponseBytes {
 /// What a joining peer says about itself beyond the fields that version 0.1 knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinOptions {
-    /// The highest feature level that it supports.
+    /// The highest feature level that the joining peer supports.
     pub level: FeatureLevel,
-    /// Whether it has discarded its metadata and replaces the member with the same key.
+    /// Whether the joining peer has discarded its metadata and replaces the member with the same key.
     pub rejoin: bool,
 }
 

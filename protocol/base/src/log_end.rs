@@ -19,7 +19,7 @@ const HEADER_BYTES: usize = 7;
 /// The smallest unit that a file system writes. Unwritten data starts at a multiple of it.
 const SECTOR_BYTES: usize = 512;
 /// The record types: full, first, middle and last.
-const KINDS: Range<u8> = 1..5;
+const RECORD_TYPES: Range<u8> = 1..5;
 
 /// The state of the end of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub enum LogEnd {
 }
 
 /// The result of parsing a log at one offset.
-enum Parsed {
+enum ParsedRecord {
     /// A valid record that ends at this offset.
     Record(usize),
     /// Padding up to this offset, because the rest of the block is too short for a record.
@@ -53,12 +53,13 @@ pub fn log_end(log: &[u8]) -> LogEnd {
     let mut at = 0;
     while at < log.len() {
         match parse_at(log, at) {
-            Parsed::Record(end) | Parsed::Padding(end) => at = end,
+            ParsedRecord::Record(end) | ParsedRecord::Padding(end) => at = end,
             // Data that the file system never wrote reads as zeros.
             _ if is_unwritten(log, at) => return LogEnd::Torn,
-            parsed @ (Parsed::Truncated | Parsed::Unreadable) => {
+            parsed @ (ParsedRecord::Truncated | ParsedRecord::Unreadable) => {
                 let later = records_after(log, at);
-                let is_whole = matches!(parsed, Parsed::Unreadable) || ends_with_record(log, at);
+                let is_whole =
+                    matches!(parsed, ParsedRecord::Unreadable) || ends_with_record(log, at);
                 return if later > 0 || is_whole {
                     LogEnd::Damaged { offset: at, records: later + 1 }
                 } else {
@@ -92,7 +93,7 @@ impl WalPosition {
         bytes
     }
 
-    /// Returns `None` if the bytes are corrupt or have another version.
+    /// Decodes a WAL position. Returns `None` if the bytes are corrupt or have another version.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let field = |at: usize| Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?));
@@ -106,7 +107,7 @@ impl WalPosition {
 pub fn valid_length(log: &[u8]) -> usize {
     let mut at = 0;
     while at < log.len()
-        && let Parsed::Record(end) | Parsed::Padding(end) = parse_at(log, at)
+        && let ParsedRecord::Record(end) | ParsedRecord::Padding(end) = parse_at(log, at)
     {
         at = end;
     }
@@ -138,7 +139,7 @@ pub fn log_end_after_sync(log: &[u8], synced: usize) -> LogEnd {
         {
             LogEnd::Torn
         }
-        (_, Parsed::Unreadable) if at < synced => {
+        (_, ParsedRecord::Unreadable) if at < synced => {
             LogEnd::Damaged { offset: at, records: records_after(log, at) + 1 }
         }
         _ => log_end(log),
@@ -165,21 +166,21 @@ fn block_end(log: &[u8], at: usize) -> usize {
     (at - at % BLOCK_BYTES + BLOCK_BYTES).min(log.len())
 }
 
-fn parse_at(log: &[u8], at: usize) -> Parsed {
+fn parse_at(log: &[u8], at: usize) -> ParsedRecord {
     let left = BLOCK_BYTES - at % BLOCK_BYTES;
     if left < HEADER_BYTES {
-        return Parsed::Padding((at + left).min(log.len()));
+        return ParsedRecord::Padding((at + left).min(log.len()));
     }
-    let Some(head) = log.get(at..at + HEADER_BYTES) else { return Parsed::Truncated };
+    let Some(head) = log.get(at..at + HEADER_BYTES) else { return ParsedRecord::Truncated };
     let length = usize::from(u16::from_le_bytes([head[4], head[5]]));
-    if !KINDS.contains(&head[6]) || HEADER_BYTES + length > left {
-        return Parsed::Unreadable;
+    if !RECORD_TYPES.contains(&head[6]) || HEADER_BYTES + length > left {
+        return ParsedRecord::Unreadable;
     }
     let end = at + HEADER_BYTES + length;
     match is_record(log, at..end) {
-        Some(true) => Parsed::Record(end),
-        Some(false) => Parsed::Unreadable,
-        None => Parsed::Truncated,
+        Some(true) => ParsedRecord::Record(end),
+        Some(false) => ParsedRecord::Unreadable,
+        None => ParsedRecord::Truncated,
     }
 }
 
@@ -202,10 +203,10 @@ fn records_after(log: &[u8], unreadable: usize) -> u64 {
     let (mut at, mut records) = (unreadable + 1, 0);
     while at < log.len() {
         match parse_at(log, at) {
-            Parsed::Record(end) => (at, records) = (end, records + 1),
-            Parsed::Padding(end) => at = end,
+            ParsedRecord::Record(end) => (at, records) = (end, records + 1),
+            ParsedRecord::Padding(end) => at = end,
             // The next record's offset is unknown, so try every byte.
-            Parsed::Truncated | Parsed::Unreadable => at += 1,
+            ParsedRecord::Truncated | ParsedRecord::Unreadable => at += 1,
         }
     }
     records

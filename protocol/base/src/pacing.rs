@@ -4,9 +4,9 @@ use core::mem;
 use core::time::Duration;
 
 /// A scan works for this long before its first rest, so a small store is not delayed.
-const UNPACED: Duration = Duration::from_secs(1);
+const WORK_BEFORE_FIRST_REST: Duration = Duration::from_secs(1);
 /// Work between two rests. Much shorter rests would be distorted by the timer's resolution.
-const SLICE: Duration = Duration::from_millis(10);
+const WORK_BETWEEN_RESTS: Duration = Duration::from_millis(10);
 /// A rest is this many times as long as the work before it.
 const REST_FACTOR: u32 = 3;
 /// The longest rest, so that a stalled disk does not also delay the scan once it has recovered.
@@ -25,8 +25,8 @@ impl ScanPacer {
     /// Records a step that lasted for `took`. Returns how long to rest now, if at all.
     pub fn rest_after(&mut self, took: Duration) -> Option<Duration> {
         self.worked += took;
-        self.slice += took.min(self.worked.saturating_sub(UNPACED));
-        if self.slice < SLICE {
+        self.slice += took.min(self.worked.saturating_sub(WORK_BEFORE_FIRST_REST));
+        if self.slice < WORK_BETWEEN_RESTS {
             return None;
         }
         let rest = (mem::take(&mut self.slice) * REST_FACTOR).min(REST_MAX);

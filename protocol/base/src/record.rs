@@ -167,11 +167,11 @@ impl RecordHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoredHeader {
-    /// Its length and checksum describe the payload as it is stored.
+    /// The fields that all records have. The length and checksum describe the payload as it is stored.
     pub record: RecordHeader,
     /// The block's length, if the payload is compressed. It exceeds the payload's length.
     pub original_bytes: Option<u32>,
-    /// Present if the payload is encrypted.
+    /// The message number and authentication tag. Present if the payload is encrypted.
     pub seal: Option<Seal>,
 }
 

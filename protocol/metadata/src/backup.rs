@@ -20,7 +20,7 @@ const PAYLOAD_BYTES_MAX: usize = 8 << 20;
 
 const LENGTH_BYTES: usize = 4;
 const CHECKSUM_BYTES: usize = 8;
-const WHAT: &str = "a backup frame";
+const FRAME_LABEL: &str = "a backup frame";
 
 /// What a backup contains.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ impl BackupEncoder {
     }
 
     fn frame(&mut self, frame: &Frame) -> Result<Bytes, FormatError> {
-        let payload = format::encode(WHAT, frame, PAYLOAD_BYTES_MAX)?;
+        let payload = format::encode(FRAME_LABEL, frame, PAYLOAD_BYTES_MAX)?;
         self.checksum = chain(self.checksum, &payload);
         let mut bytes = BytesMut::with_capacity(LENGTH_BYTES + payload.len() + CHECKSUM_BYTES);
         bytes.put_uint(payload.len() as u64, LENGTH_BYTES);
@@ -186,7 +186,7 @@ impl BackupDecoder {
         if u64::from_be_bytes(*stored) != expected {
             return Err(corrupt);
         }
-        let frame = format::decode(WHAT, payload, PAYLOAD_BYTES_MAX).map_err(|_| corrupt)?;
+        let frame = format::decode(FRAME_LABEL, payload, PAYLOAD_BYTES_MAX).map_err(|_| corrupt)?;
         self.checksum = expected;
         self.advance(LENGTH_BYTES + length + CHECKSUM_BYTES);
         Ok(Some(frame))

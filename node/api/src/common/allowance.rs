@@ -1,7 +1,7 @@
 //! Divides a limited resource, such as transfer slots, so that no client can take all of it.
 //!
-//! A holder may have only a multiple of what is still free. Its share is therefore large on an idle
-//! peer, and shrinks as others arrive.
+//! A *holder* is the user, address or link that a claim counts against. It may have only a multiple of what
+//! is still free. Its share is therefore large on an idle peer, and shrinks as others arrive.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -26,7 +26,7 @@ pub(crate) enum Holder {
 }
 
 impl Holder {
-    /// Returns how many units it may hold for each free one.
+    /// Returns how many units this holder may claim for each free unit.
     const fn weight(&self) -> usize {
         match self {
             Self::User(_) | Self::Visit(..) => 1,
@@ -34,7 +34,7 @@ impl Holder {
         }
     }
 
-    /// Returns how much of `total` it gets when nobody else uses any.
+    /// Returns how much of `total` this holder gets when nobody else uses any.
     pub(super) const fn share_of(&self, total: u64) -> u64 {
         let weight = self.weight() as u64;
         total * weight / (weight + 1)
@@ -42,19 +42,19 @@ impl Holder {
 }
 
 pub(crate) struct Allowance {
-    usage: Mutex<Usage>,
+    usage: Mutex<AllowanceUsage>,
     released: Notify,
 }
 
-struct Usage {
+struct AllowanceUsage {
     free: usize,
-    /// Has no zero values, so the capacity bounds its size.
+    /// The units that each holder has claimed. No value is zero, so the capacity bounds the map's size.
     held: BTreeMap<Holder, usize>,
 }
 
 impl Allowance {
     pub(crate) fn new(capacity: usize) -> Arc<Self> {
-        let usage = Mutex::new(Usage { free: capacity, held: BTreeMap::new() });
+        let usage = Mutex::new(AllowanceUsage { free: capacity, held: BTreeMap::new() });
         Arc::new(Self { usage, released: Notify::new() })
     }
 
@@ -75,7 +75,7 @@ impl Allowance {
         }
     }
 
-    fn usage(&self) -> MutexGuard<'_, Usage> {
+    fn usage(&self) -> MutexGuard<'_, AllowanceUsage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -88,7 +88,7 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Returns whether it got more units. Only a holder's other claims count against its share, so
+    /// Returns whether the claim got more units. Only a holder's other claims count against its share, so
     /// that the largest single request still fits.
     pub(crate) fn try_grow(&mut self, units: usize) -> bool {
         let mut usage = self.allowance.usage();

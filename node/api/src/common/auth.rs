@@ -143,13 +143,13 @@ pub(crate) enum Credential {
 
 /// How to find a credential in the metadata.
 #[derive(Clone)]
-enum Lookup {
+enum CredentialLookup {
     Token(SecretHash),
     Session(SecretHash),
     Local(LocalSession),
 }
 
-impl Lookup {
+impl CredentialLookup {
     /// Returns the caller, and when their credential expires.
     fn find(&self, state: &dyn Source) -> Result<Option<(Caller, Option<WallTime>)>, SourceError> {
         let (user, id, expires) = match self {
@@ -225,12 +225,12 @@ impl Credential {
         attempts: &[Freshness],
     ) -> Result<Option<Caller>, Fault> {
         let lookup = match self {
-            Self::Token(hash) => Some(Lookup::Token(hash)),
+            Self::Token(hash) => Some(CredentialLookup::Token(hash)),
             Self::Session(hash) => {
-                (!services.sessions().is_closed(&hash)).then_some(Lookup::Session(hash))
+                (!services.sessions().is_closed(&hash)).then_some(CredentialLookup::Session(hash))
             }
             Self::LocalSession(hash) => {
-                services.sessions().get(&hash, api.now()).map(Lookup::Local)
+                services.sessions().get(&hash, api.now()).map(CredentialLookup::Local)
             }
         };
         let Some(lookup) = lookup else { return Ok(None) };
@@ -309,7 +309,7 @@ async fn authenticate(
         }
         (Err(fault), _) => Failure(fault).into_response(),
     };
-    // The explanation names peers, so only known users get it.
+    // The explanation of an outage names peers, so only known users get it.
     let fault = response.extensions().get::<Fault>().cloned();
     if let Some(fault) = fault.filter(|fault| fault.kind == Kind::Unavailable)
         && let Some(reason) = outage_reason(&api.node, !is_read).await

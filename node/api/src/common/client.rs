@@ -22,7 +22,7 @@ impl Connection {
         let mut context = RequestContext::default();
         (context.source, context.is_secure) = (Some(self.peer.to_canonical()), self.is_tls);
         if self.is_proxy(self.peer) {
-            // A client can put anything at the start of these lists. Proxies append to them.
+            // A client can put anything at the start of the `X-Forwarded-*` lists. Proxies append to them.
             let hops: Vec<&str> = list(headers, "x-forwarded-for").collect();
             for hop in hops.into_iter().rev() {
                 context.source = address(hop);

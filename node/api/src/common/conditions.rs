@@ -34,7 +34,7 @@ pub(crate) fn evaluate_etag(headers: &HeaderMap, etag: &str) -> ReadVerdict {
 
 /// Returns whether `If-Range` allows a partial response. `is_current` gets a quoted, strong ETag.
 ///
-/// A date never does: two versions can share a second, and the client would join parts of both.
+/// A date never allows one: two versions can share a second, and the client would join parts of both.
 pub(crate) fn allows_range(headers: &HeaderMap, is_current: impl Fn(&str) -> bool) -> bool {
     list(headers, "if-range").all(|tag| tag.starts_with('"') && is_current(tag))
 }

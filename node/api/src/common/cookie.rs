@@ -13,9 +13,9 @@ use crate::token;
 /// The names of the session cookies. They differ between clusters and peers, because browsers share
 /// cookies between the ports of a host.
 pub(crate) struct CookieNames {
-    /// For a replicated session.
+    /// The cookie name for a replicated session.
     pub(crate) cluster: String,
-    /// For a session that only this peer knows.
+    /// The cookie name for a session that only this peer knows.
     pub(crate) peer: String,
 }
 

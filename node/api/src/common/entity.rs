@@ -18,10 +18,12 @@ use super::problem::{self, Failure};
 use super::{Api, body};
 use node_peer::objects::Root;
 
-/// Runs no scripts, submits no forms, loads nothing, and gives the document an opaque origin.
+/// The Content Security Policy for stored content. It runs no scripts, submits no forms, loads nothing, and
+/// gives the document an opaque origin.
 const SANDBOX: &str = "sandbox; default-src 'none'; img-src data:; style-src 'unsafe-inline'";
 
-/// A browser's built-in player fetches the file again and needs its origin for that. Scripts stay off.
+/// The Content Security Policy for audio and video. A browser's built-in player fetches the file again and
+/// needs its origin for that. Scripts stay off.
 const MEDIA_SANDBOX: &str =
     "sandbox allow-same-origin; default-src 'none'; media-src 'self'; style-src 'unsafe-inline'";
 
@@ -70,7 +72,8 @@ pub(crate) struct Entity {
     pub(crate) validators: Validators,
     pub(crate) cache_control: &'static str,
     pub(crate) headers: Vec<(HeaderName, String)>,
-    /// Whether browsers may run it. Only the website listener, which has no other content, sets this.
+    /// Whether browsers may run the content. Only the website listener, which has no other content, sets
+    /// this.
     pub(crate) is_runnable: bool,
 }
 

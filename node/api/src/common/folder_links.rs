@@ -1,7 +1,7 @@
-//! Takes the links and drop boxes of a folder along after its files have been moved.
+//! Moves the share links and drop boxes (upload links) of a folder after its files have been moved.
 //!
-//! The state machine sees only the moves of single files, and moving the last file out of a folder
-//! must not take the folder's links along. The client that moved the whole folder therefore says so.
+//! The state machine sees only the moves of single files, and moving the last file out of a folder must not
+//! take the folder's links along. The client that moved the whole folder therefore says so.
 
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind};

@@ -36,7 +36,7 @@ const DOWNLOADS_MAX: usize = 64;
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How far ahead of its rate a limiter may run.
-const BURST: Duration = Duration::from_secs(1);
+const BURST_WINDOW: Duration = Duration::from_secs(1);
 
 const SLICE_BYTES_MAX: usize = 256 << 10;
 
@@ -56,7 +56,7 @@ impl RateLimiter {
         let cost = Duration::from_nanos(units.saturating_mul(1_000_000_000) / self.per_second);
         let mut full_at = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
         let later = now.max(*full_at).after(cost);
-        let wait = later.since(now).saturating_sub(BURST);
+        let wait = later.since(now).saturating_sub(BURST_WINDOW);
         (wait <= wait_max).then(|| {
             *full_at = later;
             wait
@@ -99,15 +99,16 @@ impl GuestLimits {
 
     /// Returns a transfer slot, or `busy`.
     pub(crate) async fn admit(&self, env: &RealEnv, guest: &Guest) -> Result<Claim, Fault> {
-        let busy = || Fault::busy("too many requests for public links; try again later", BURST);
+        let busy =
+            || Fault::busy("too many requests for public links; try again later", BURST_WINDOW);
         if !self.count_request(guest, env.now()) {
             return Err(busy());
         }
         env.within(QUEUE_TIMEOUT, self.slots.claim(&guest.0)).await.ok_or_else(busy)
     }
 
-    /// Returns whether a request is within the rates. The narrowest comes first, so that the requests
-    /// that it rejects cost other guests nothing.
+    /// Returns whether a request is within the rate limits. The narrowest limit comes first, so that the
+    /// requests that it rejects cost other guests nothing.
     fn count_request(&self, guest: &Guest, now: Instant) -> bool {
         let allows = |limiter: &RateLimiter| limiter.reserve(1, Duration::ZERO, now).is_some();
         let mut shares = self.request_shares.lock().unwrap_or_else(PoisonError::into_inner);
@@ -149,7 +150,7 @@ async fn forward(
     body: Body,
     out: mpsc::Sender<Bytes>,
 ) -> Option<()> {
-    // Small enough that every download gets a turn each second.
+    // Pieces are small enough that every download gets a turn each second.
     let share = usize::try_from(limiter.per_second).unwrap_or(usize::MAX) / DOWNLOADS_MAX;
     let slice_bytes = share.clamp(1, SLICE_BYTES_MAX);
     let mut data = body.into_data_stream();
@@ -169,7 +170,7 @@ async fn forward(
     Some(())
 }
 
-/// Server errors can name peers and paths, which guests must not see.
+/// Removes the details of a server error. They can name peers and paths, which guests must not see.
 pub(crate) fn redact(Failure(mut fault): Failure) -> Failure {
     if fault.kind.http_status() >= 500 {
         debug!(err = %fault, "cannot serve a public link");

@@ -17,15 +17,15 @@ use super::problem::Failure;
 const REQUEST_HEADER: HeaderName = HeaderName::from_static("x-shoal-request");
 
 /// The names of each route's query parameters, by path and method.
-type Taken = BTreeMap<(String, Method), BTreeSet<String>>;
+type ParamsByRoute = BTreeMap<(String, Method), BTreeSet<String>>;
 
 /// The query parameters that each route accepts, according to its OpenAPI description.
 #[derive(Clone, Debug)]
-pub(crate) struct Described(Arc<Taken>);
+pub(crate) struct Described(Arc<ParamsByRoute>);
 
 impl Described {
     pub(crate) fn of(description: &OpenApi) -> Self {
-        let mut taken = Taken::new();
+        let mut taken = ParamsByRoute::new();
         for (path, item) in &description.paths.paths {
             for (method, operation) in [
                 (Method::GET, &item.get),

@@ -22,7 +22,7 @@ use node_runtime::env::Env;
 
 /// The costs of a new hash. An attempt on a subject without a password is checked against this
 /// value, so that it takes equally long.
-const BLANK: PasswordHash =
+const DUMMY_HASH: PasswordHash =
     PasswordHash { memory_kib: 19 << 10, passes: 2, salt: [0; 16], digest: [0; 32] };
 
 /// The highest memory cost that a stored hash may have. It leaves room for later builds.
@@ -34,7 +34,7 @@ const HASHES_MAX: usize = 2;
 /// Requests that may wait for their turn.
 const WAITING_MAX: usize = 64;
 
-/// Right passwords that are remembered, for clients that send theirs with every request.
+/// The most verified passwords that are cached, for clients that send theirs with every request.
 const VERIFIED_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("not zero");
 const VERIFIED_LIFETIME: Duration = Duration::from_secs(600);
 
@@ -47,19 +47,19 @@ pub(crate) struct Attempt<'a> {
 }
 
 pub(crate) struct Passwords {
-    state: Mutex<State>,
+    state: Mutex<VerifierState>,
     slots: Arc<Semaphore>,
     waiting: Semaphore,
 }
 
-struct State {
+struct VerifierState {
     throttle: Throttle,
     /// The salted SHA-256 of the right password and its expiry, by stored digest. A new password has
     /// a new digest, so it never finds the old entry.
     verified: LruCache<[u8; 32], (SecretHash, Instant)>,
 }
 
-impl State {
+impl VerifierState {
     fn remembered(&mut self, stored: &PasswordHash, now: Instant) -> Option<SecretHash> {
         let (fingerprint, expires) = *self.verified.get(&stored.digest)?;
         (now < expires).then_some(fingerprint)
@@ -70,7 +70,7 @@ impl Default for Passwords {
     fn default() -> Self {
         let (throttle, verified) = (Throttle::default(), LruCache::sparse(VERIFIED_MAX));
         Self {
-            state: Mutex::new(State { throttle, verified }),
+            state: Mutex::new(VerifierState { throttle, verified }),
             slots: Arc::new(Semaphore::new(HASHES_MAX)),
             waiting: Semaphore::new(WAITING_MAX),
         }
@@ -84,7 +84,7 @@ impl Passwords {
             let detail = format!("a password must have 1 to {PASSWORD_BYTES_MAX} bytes");
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let mut hash = BLANK;
+        let mut hash = DUMMY_HASH;
         env.fill_secret(&mut hash.salt);
         let slot = self.slot().await?;
         hash.digest = derive_in(env, slot, password.nfkc().collect(), hash).await?;
@@ -101,7 +101,7 @@ impl Passwords {
         if password.len() > PASSWORD_BYTES_MAX {
             return Ok(false);
         }
-        let (guesser, expected) = (Guesser::new(subject, address), *stored.unwrap_or(&BLANK));
+        let (guesser, expected) = (Guesser::new(subject, address), *stored.unwrap_or(&DUMMY_HASH));
         let password: String = password.nfkc().collect();
         let fingerprint = secret_hash(&[&expected.salt[..], password.as_bytes()].concat());
         let early_charge = {
@@ -146,7 +146,7 @@ impl Passwords {
         Arc::clone(&self.slots).acquire_owned().await.map_err(|_| busy())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, VerifierState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -36,7 +36,7 @@ impl IntoResponse for Failure {
         let retry_after = self.0.retry_after;
         let mut response =
             respond(status, &problem, retry_after.map(|after| after.as_secs().max(1)));
-        // For the middleware that logs and explains failures.
+        // Attach the fault for the middleware that logs and explains failures.
         response.extensions_mut().insert(self.0);
         response
     }

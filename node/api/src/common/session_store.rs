@@ -21,9 +21,9 @@ pub(crate) type SecretHash = [u8; 32];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LocalSession {
     pub(crate) user: UserName,
-    /// The id of the token or password that opened it.
+    /// The id of the token or password that opened the session.
     pub(crate) credential: u64,
-    /// The result of `accounts::query::signed_out` at that time.
+    /// The result of `accounts::query::signed_out` when the session was opened.
     pub(crate) signed_out: u64,
     pub(crate) expires: Instant,
 }

@@ -21,7 +21,7 @@ const BUCKETS_MAX: NonZeroUsize = NonZeroUsize::new(16_384).expect("not zero");
 /// Remembered pairs of a subject and an address that knew its password.
 const TRUSTED_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
 
-/// Who guesses what.
+/// The client network that a password guess comes from, and the subject that it targets.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Guesser {
     subject: SecretHash,
@@ -36,13 +36,13 @@ impl Guesser {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Bucket {
+enum ThrottleKey {
     Pair(Guesser),
     Network(Option<IpAddr>),
     Subject(SecretHash),
 }
 
-impl Bucket {
+impl ThrottleKey {
     /// Returns the number of guesses in a burst, and the time in which one is regained.
     const fn limit(self) -> (u32, Duration) {
         match self {
@@ -52,12 +52,12 @@ impl Bucket {
     }
 }
 
-/// The buckets that paid for a guess.
-pub(super) struct Charge(Vec<Bucket>);
+/// The token buckets that were charged for a guess.
+pub(super) struct Charge(Vec<ThrottleKey>);
 
 pub(super) struct Throttle {
     /// When each token bucket is full again.
-    full_at: LruCache<Bucket, Instant>,
+    full_at: LruCache<ThrottleKey, Instant>,
     trusted: LruCache<Guesser, ()>,
 }
 
@@ -68,10 +68,13 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    fn buckets(&self, guesser: Guesser) -> Vec<Bucket> {
-        let mut buckets = vec![Bucket::Pair(guesser)];
+    fn buckets(&self, guesser: Guesser) -> Vec<ThrottleKey> {
+        let mut buckets = vec![ThrottleKey::Pair(guesser)];
         if !self.trusted.contains(&guesser) {
-            buckets.extend([Bucket::Network(guesser.network), Bucket::Subject(guesser.subject)]);
+            buckets.extend([
+                ThrottleKey::Network(guesser.network),
+                ThrottleKey::Subject(guesser.subject),
+            ]);
         }
         buckets
     }
@@ -79,7 +82,7 @@ impl Throttle {
     /// Returns `busy` if no guess is left. A rejected guess costs nothing, so it cannot prolong
     /// the wait.
     pub(super) fn check(&self, guesser: Guesser, now: Instant) -> Result<(), Fault> {
-        let wait_for = |bucket: Bucket| {
+        let wait_for = |bucket: ThrottleKey| {
             let (burst, interval) = bucket.limit();
             let full_at = self.full_at.peek(&bucket).map_or(now, |at| now.max(*at));
             full_at.since(now).saturating_sub(interval * (burst - 1))

@@ -98,7 +98,7 @@ impl DavRequest {
 }
 
 /// A request and one snapshot of the metadata.
-pub(super) struct View<'a> {
+pub(super) struct DavView<'a> {
     pub(super) state: &'a dyn Source,
     pub(super) request: &'a DavRequest,
 }
@@ -115,7 +115,7 @@ impl Call {
     pub(super) async fn prepared(mut self) -> Result<Self> {
         let method = self.request.method.clone();
         if !self.request.path.key().is_ascii() {
-            // Only PUT has not caught up yet.
+            // Every method but PUT has already caught up with the leader.
             let freshness = if method == Method::PUT { Freshness::Latest } else { GUARDED };
             let path = self.read(freshness, |view| view.stored_path(&view.request.path)).await?;
             Arc::make_mut(&mut self.request).path = path;
@@ -133,10 +133,10 @@ impl Call {
     pub(super) async fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
-        query: impl Fn(&View<'_>) -> Result<T> + Send + 'static,
+        query: impl Fn(&DavView<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let request = Arc::clone(&self.request);
-        let read = move |state: &dyn Source| match query(&View { state, request: &request }) {
+        let read = move |state: &dyn Source| match query(&DavView { state, request: &request }) {
             Err(DavError::Unreadable(error)) => Err(error),
             result => Ok(result),
         };

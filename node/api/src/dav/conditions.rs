@@ -6,13 +6,13 @@ use protocol_api::dav::{DavPath, ResourceState};
 use protocol_base::Kind;
 use protocol_metadata::metadata::{Match, Precondition, Tag};
 
-use super::call::View;
+use super::call::DavView;
 use super::error::{DavError, Result};
-use super::tree::Entry;
+use super::tree::DavEntry;
 
-impl View<'_> {
+impl DavView<'_> {
     /// Checks all conditions of a request other than GET. `entry` is what its path names.
-    pub(super) fn check_conditions(&self, entry: Option<&Entry>) -> Result<Precondition> {
+    pub(super) fn check_conditions(&self, entry: Option<&DavEntry>) -> Result<Precondition> {
         let (headers, path) = (&self.request.headers, &self.request.path);
         let holds = match entry {
             Some(entry) => {
@@ -40,7 +40,7 @@ impl View<'_> {
         Ok(Precondition { if_match: any(IF_MATCH), if_none_match: any(IF_NONE_MATCH) })
     }
 
-    pub(super) fn check_if_header(&self, entry: Option<&Entry>) -> Result<()> {
+    pub(super) fn check_if_header(&self, entry: Option<&DavEntry>) -> Result<()> {
         let request = self.request;
         let state_of = |url: Option<&str>| -> Result<ResourceState> {
             let Some(url) = url else {
@@ -67,7 +67,7 @@ impl View<'_> {
         Err(DavError::new(Kind::Precondition, detail))
     }
 
-    fn state_of(&self, path: &DavPath, entry: Option<&Entry>) -> Result<ResourceState> {
+    fn state_of(&self, path: &DavPath, entry: Option<&DavEntry>) -> Result<ResourceState> {
         let mut state = ResourceState::default();
         state.etag = entry.and_then(|entry| entry.validators().etag());
         state.tokens.extend(self.lock(path)?.map(|lock| lock.holder.token()));
@@ -76,7 +76,7 @@ impl View<'_> {
 }
 
 /// Requires that a file still has its content, or that there is still no file.
-pub(super) fn unchanged(entry: Option<&Entry>) -> Precondition {
-    let root = entry.and_then(Entry::content).map(|content| content.root);
+pub(super) fn unchanged(entry: Option<&DavEntry>) -> Precondition {
+    let root = entry.and_then(DavEntry::content).map(|content| content.root);
     root.map_or_else(Precondition::absent, |root| Precondition::is(Tag::Root(root)))
 }

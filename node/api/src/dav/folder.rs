@@ -9,7 +9,7 @@ use protocol_metadata::metadata::{
 };
 use tracing::debug;
 
-use super::call::{Call, View};
+use super::call::{Call, DavView};
 use super::error::{DavError, Result};
 use super::put;
 use super::tree::Tree;
@@ -49,7 +49,7 @@ async fn create_bucket(call: &Call, name: BucketName) -> Result<()> {
 
 /// Clients create a file's folder before each upload and expect 405 if it exists, even where they
 /// may not write.
-fn check_free(view: &View<'_>) -> Result<()> {
+fn check_free(view: &DavView<'_>) -> Result<()> {
     let path = &view.request.path.as_folder();
     let is_taken = match view.tree(path) {
         Ok(tree) => tree.has_folder(path)?,
@@ -80,7 +80,7 @@ pub(super) fn implicit_parent(tree: &Tree<'_>, member: &DavPath) -> Result<Optio
 pub(super) async fn keep(call: &Call, folder: Option<DavPath>) {
     let Some(folder) = folder else { return };
     let path = folder.clone();
-    let read = move |view: &View<'_>| view.tree(&path)?.has_folder(&path);
+    let read = move |view: &DavView<'_>| view.tree(&path)?.has_folder(&path);
     let result = match call.read(Freshness::Latest, read).await {
         Ok(false) => {
             put::empty(call, &folder, Properties::default(), Precondition::absent()).await.map(drop)

@@ -6,7 +6,7 @@ use protocol_api::dav::DavPath;
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::{Content, ContentType, Refusal, SettingRefusal};
 
-use super::call::{Call, View};
+use super::call::{Call, DavView};
 use super::error::Result;
 use crate::common::auth::GUARDED;
 use crate::common::entity::Entity;
@@ -29,7 +29,7 @@ pub(super) async fn serve(call: &Call) -> Result<Response> {
 }
 
 /// Returns `None` for a folder.
-fn find(view: &View<'_>) -> Result<Option<Entity>> {
+fn find(view: &DavView<'_>) -> Result<Option<Entity>> {
     let path = &view.request.path;
     if path.bucket().is_none() {
         return Ok(None);

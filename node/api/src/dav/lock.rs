@@ -12,7 +12,7 @@ use protocol_base::Kind;
 use protocol_metadata::metadata::{Actor, LockName, Op, Outcome, Precondition, files, query};
 use tracing::debug;
 
-use super::call::{Call, Depth, View};
+use super::call::{Call, DavView, Depth};
 use super::error::{DavError, Result};
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
@@ -32,7 +32,7 @@ pub(super) struct FileLock {
 }
 
 impl FileLock {
-    /// Returns its `activelock` element. Only the leader knows how much of a lease is left, so the
+    /// Returns the lock's `activelock` element. Only the leader knows how much of a lease is left, so the
     /// timeout is given only for one that has just started.
     pub(super) fn describe(&self, path: &DavPath, seconds: Option<u64>) -> String {
         let timeout = seconds.map(|seconds| format!("<D:timeout>Second-{seconds}</D:timeout>"));
@@ -59,7 +59,7 @@ impl FileLock {
     }
 }
 
-impl View<'_> {
+impl DavView<'_> {
     /// Returns a file's lock, unless the user who took it or its bucket has been removed since.
     pub(super) fn lock(&self, path: &DavPath) -> Result<Option<FileLock>> {
         let Some((lock, bucket)) = self.stored_lock(path)?.zip(path.bucket()) else {
@@ -158,7 +158,7 @@ struct Lockable {
     orphaned: Option<FileLock>,
 }
 
-fn check_lockable(view: &View<'_>) -> Result<Lockable> {
+fn check_lockable(view: &DavView<'_>) -> Result<Lockable> {
     let path = &view.request.path;
     let found = view.tree_for_write(path)?.occupant(path)?;
     if path.is_folder() || found.as_ref().is_some_and(|found| found.path.is_folder()) {
@@ -191,7 +191,7 @@ async fn acquire(call: &Call, holder: Holder, seconds: u64) -> Result<FileLock> 
 }
 
 async fn refresh(call: &Call, seconds: u64) -> Result<Response> {
-    let read = |view: &View<'_>| -> Result<Option<FileLock>> {
+    let read = |view: &DavView<'_>| -> Result<Option<FileLock>> {
         let path = &view.request.path;
         let found = view.tree_for_write(path)?.find(path)?;
         view.check_conditions(found.as_ref())?;
@@ -213,7 +213,7 @@ pub(super) async fn unlock(call: &Call) -> Result<Response> {
 }
 
 /// Returns the lock that `Lock-Token` names. An administrator may end any user's lock.
-fn find_own(view: &View<'_>) -> Result<FileLock> {
+fn find_own(view: &DavView<'_>) -> Result<FileLock> {
     let (caller, path) = (&view.request.caller, &view.request.path);
     let token = view.lock_token()?;
     let token =

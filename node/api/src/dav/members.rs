@@ -9,7 +9,7 @@ use protocol_api::dav::DavPath;
 use protocol_base::Kind;
 use protocol_metadata::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
 
-use super::call::{Call, View};
+use super::call::{Call, DavView};
 use super::error::{DavError, Result};
 use super::lock::{self, FileLock};
 use super::multistatus;
@@ -24,26 +24,26 @@ const FAILURES_MAX: usize = 100;
 
 /// What happens to each member.
 #[derive(Clone)]
-pub(super) enum Job {
+pub(super) enum MemberJob {
     /// Deletes the members whose version is below `before`.
     Delete { before: u64 },
     /// Copies or moves the members to the same names below `target`.
     Transfer { target: DavPath, is_move: bool, precondition: Precondition },
 }
 
-impl Job {
+impl MemberJob {
     pub(super) const DELETE_ALL: Self = Self::Delete { before: u64::MAX };
 }
 
 /// One command, and the lock that ends with it.
-pub(super) struct Step {
+pub(super) struct MemberStep {
     op: Op,
     lock: Option<FileLock>,
 }
 
-impl Step {
+impl MemberStep {
     pub(super) fn delete(
-        view: &View<'_>,
+        view: &DavView<'_>,
         path: &DavPath,
         precondition: Precondition,
     ) -> Result<Self> {
@@ -53,7 +53,7 @@ impl Step {
 
     /// Plans a copy or a move. Each side has its precondition. A lock on the target stays.
     pub(super) fn transfer(
-        view: &View<'_>,
+        view: &DavView<'_>,
         is_move: bool,
         (source, from_precondition): (&DavPath, Precondition),
         (target, to_precondition): (&DavPath, Precondition),
@@ -80,14 +80,14 @@ impl Step {
 
 /// The results of a request's commands.
 #[derive(Default)]
-pub(super) struct Report {
+pub(super) struct MemberReport {
     has_changed: bool,
     /// The lowest version that the request wrote. Versions are log indexes.
     pub(super) first_version: Option<u64>,
     failures: Vec<(DavPath, DavError)>,
 }
 
-impl Report {
+impl MemberReport {
     pub(super) fn record(&mut self, path: DavPath, result: Result<Option<u64>>) {
         match result {
             Ok(version) => {
@@ -115,34 +115,34 @@ impl Report {
     }
 }
 
-struct Page {
-    steps: Vec<(DavPath, Result<Step>)>,
+struct MemberPage {
+    steps: Vec<(DavPath, Result<MemberStep>)>,
     next: Option<String>,
 }
 
 fn step(
-    view: &View<'_>,
+    view: &DavView<'_>,
     folder: &DavPath,
-    job: &Job,
+    job: &MemberJob,
     path: &DavPath,
     object: &ObjectVersion,
-) -> Result<Step> {
+) -> Result<MemberStep> {
     match job {
-        Job::Delete { .. } if !path.has_url() || (path.is_folder() && object.size() > 0) => {
+        MemberJob::Delete { .. } if !path.has_url() || (path.is_folder() && object.size() > 0) => {
             let detail = format!(
                 "the folder holds the object {:?}, which WebDAV cannot show; remove it with shoal rm",
                 path.key()
             );
             Err(DavError::new(Kind::Conflict, detail))
         }
-        Job::Delete { .. } => {
-            Step::delete(view, path, Precondition::is(Tag::Version(object.version)))
+        MemberJob::Delete { .. } => {
+            MemberStep::delete(view, path, Precondition::is(Tag::Version(object.version)))
         }
-        Job::Transfer { target, is_move, precondition } => {
+        MemberJob::Transfer { target, is_move, precondition } => {
             let relative = path.key().strip_prefix(folder.key()).unwrap_or_default();
             let target = target.with_key(format!("{}{relative}", target.key()));
             let source = (path, Precondition::default());
-            Step::transfer(view, *is_move, source, (&target, precondition.clone()))
+            MemberStep::transfer(view, *is_move, source, (&target, precondition.clone()))
         }
     }
 }
@@ -151,14 +151,14 @@ async fn page(
     call: &Call,
     freshness: Freshness,
     folder: DavPath,
-    job: Job,
+    job: MemberJob,
     after: Option<String>,
-) -> Result<Page> {
-    let read = move |view: &View<'_>| -> Result<Page> {
+) -> Result<MemberPage> {
+    let read = move |view: &DavView<'_>| -> Result<MemberPage> {
         let listing = view.tree(&folder)?.page(&folder, true, after.as_deref())?;
         let mut steps = Vec::new();
         for found in listing.objects {
-            if matches!(job, Job::Delete { before } if found.object.version >= before) {
+            if matches!(job, MemberJob::Delete { before } if found.object.version >= before) {
                 continue;
             }
             let path = folder.with_key(found.name.key);
@@ -167,16 +167,17 @@ async fn page(
                 planned => steps.push((path, planned)),
             }
         }
-        Ok(Page { steps, next: listing.next })
+        Ok(MemberPage { steps, next: listing.next })
     };
     call.read(freshness, read).await
 }
 
 /// Fails if a member is locked or cannot have its new name, so that the folder is not split.
-pub(super) async fn check(call: &Call, folder: &DavPath, job: &Job) -> Result<()> {
+pub(super) async fn check(call: &Call, folder: &DavPath, job: &MemberJob) -> Result<()> {
     let mut after = None;
     loop {
-        let Page { steps, next } = page(call, GUARDED, folder.clone(), job.clone(), after).await?;
+        let MemberPage { steps, next } =
+            page(call, GUARDED, folder.clone(), job.clone(), after).await?;
         steps.into_iter().try_for_each(|(_, step)| step.map(drop))?;
         after = next;
         if after.is_none() {
@@ -186,16 +187,21 @@ pub(super) async fn check(call: &Call, folder: &DavPath, job: &Job) -> Result<()
 }
 
 /// Runs a job. If it stops early, the folder itself is among the failures.
-pub(super) async fn run(call: &Call, folder: &DavPath, job: &Job, report: &mut Report) {
+pub(super) async fn run(call: &Call, folder: &DavPath, job: &MemberJob, report: &mut MemberReport) {
     if let Err(error) = run_pages(call, folder, job, report).await {
         report.record(folder.clone(), Err(error));
     }
 }
 
-async fn run_pages(call: &Call, folder: &DavPath, job: &Job, report: &mut Report) -> Result<()> {
+async fn run_pages(
+    call: &Call,
+    folder: &DavPath,
+    job: &MemberJob,
+    report: &mut MemberReport,
+) -> Result<()> {
     let mut after = None;
     loop {
-        let Page { steps, next } =
+        let MemberPage { steps, next } =
             page(call, Freshness::Latest, folder.clone(), job.clone(), after).await?;
         let mut results = stream::iter(steps)
             .map(|(path, step)| run_step(call, path, step))
@@ -220,7 +226,7 @@ async fn run_pages(call: &Call, folder: &DavPath, job: &Job, report: &mut Report
 async fn run_step(
     call: &Call,
     path: DavPath,
-    step: Result<Step>,
+    step: Result<MemberStep>,
 ) -> (DavPath, Result<Option<u64>>) {
     match step {
         Ok(step) => (path, step.run(call).await),

@@ -71,15 +71,15 @@ const DETACHED_MAX: usize = 256;
 
 const CHALLENGE: &str = "Basic realm=\"Shoal\", charset=\"UTF-8\"";
 
-/// The slots of [`detached`].
+/// The concurrency limit for requests that run under [`detached`].
 #[derive(Clone)]
-struct Slots(Arc<Allowance>);
+struct DetachedSlots(Arc<Allowance>);
 
 pub(crate) fn router() -> Router<Arc<Api>> {
     // Windows asks the server's root whether it speaks WebDAV.
     let root = Router::new().route("/", options(|| std::future::ready(capabilities())));
     let routes = ROUTES.into_iter().fold(Router::new(), |router, it| router.route(it, any(serve)));
-    routes.route_layer(Extension(Slots(Allowance::new(DETACHED_MAX)))).merge(root)
+    routes.route_layer(Extension(DetachedSlots(Allowance::new(DETACHED_MAX)))).merge(root)
 }
 
 fn capabilities() -> Response {
@@ -97,7 +97,7 @@ fn with_allow(mut response: Response) -> Response {
 async fn serve(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
-    Extension(slots): Extension<Slots>,
+    Extension(slots): Extension<DetachedSlots>,
     request: Request,
 ) -> Response {
     let (parts, body) = request.into_parts();
@@ -129,7 +129,7 @@ async fn serve(
 async fn dispatch(
     api: Arc<Api>,
     services: Arc<Services>,
-    slots: Slots,
+    slots: DetachedSlots,
     parts: Parts,
     pieces: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
 ) -> Result<Response> {
@@ -180,7 +180,7 @@ async fn dispatch(
 /// otherwise leave a folder half moved, or a lock without a holder.
 async fn detached(
     Call { api, request, .. }: &Call,
-    Slots(slots): &Slots,
+    DetachedSlots(slots): &DetachedSlots,
     work: BoxFuture<'static, Result<Response>>,
 ) -> Result<Response> {
     let user = Holder::User(request.caller.user().name.clone());

@@ -12,17 +12,17 @@ use protocol_metadata::metadata::BucketName;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::call::{Call, Depth, View};
+use super::call::{Call, DavView, Depth};
 use super::error::Result;
 use super::get::media_type;
 use super::multistatus;
 use super::quota::{self, Space};
-use super::tree::Entry;
+use super::tree::DavEntry;
 use crate::common::auth::GUARDED;
 use node_runtime::env::Env;
 
 /// The live properties that `allprop` returns.
-const LIVE: [&str; 9] = [
+const LIVE_PROPERTIES: [&str; 9] = [
     "resourcetype",
     "displayname",
     "getlastmodified",
@@ -34,8 +34,8 @@ const LIVE: [&str; 9] = [
     "lockdiscovery",
 ];
 
-/// They cost a request to every peer, so they are returned only by name.
-const QUOTA: [&str; 2] = ["quota-used-bytes", "quota-available-bytes"];
+/// The quota properties. They cost a request to every peer, so they are returned only by name.
+const QUOTA_PROPERTIES: [&str; 2] = ["quota-used-bytes", "quota-available-bytes"];
 
 const EXCLUSIVE_WRITE: &str = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope>\
     <D:locktype><D:write/></D:locktype></D:lockentry>";
@@ -44,7 +44,7 @@ const EXCLUSIVE_WRITE: &str = "<D:lockentry><D:lockscope><D:exclusive/></D:locks
 const PAGE_BUCKETS: usize = 256;
 
 /// One request's selection of properties.
-struct Selection {
+struct PropertySelection {
     query: PropertyQuery,
     wants_quota: bool,
     cluster_free: Option<u64>,
@@ -53,19 +53,19 @@ struct Selection {
 
 /// `response` elements, and where the listing continues.
 #[derive(Default)]
-struct Page {
+struct PropfindPage {
     responses: String,
     next: Option<String>,
 }
 
 pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
     let (query, depth) = (PropertyQuery::parse(&body)?, call.request.depth()?);
-    let wants_quota = QUOTA.into_iter().any(|name| query.names_dav(name));
+    let wants_quota = QUOTA_PROPERTIES.into_iter().any(|name| query.names_dav(name));
     let cluster_free = if wants_quota { quota::cluster_free(call).await } else { None };
     let now = call.api.node.env().wall();
-    let selection = Arc::new(Selection { query, wants_quota, cluster_free, now });
+    let selection = Arc::new(PropertySelection { query, wants_quota, cluster_free, now });
     let shared = Arc::clone(&selection);
-    let read = move |view: &View<'_>| shared.first_page(view, depth);
+    let read = move |view: &DavView<'_>| shared.first_page(view, depth);
     let Some(first) = call.read(GUARDED, read).await? else {
         let condition = "<D:propfind-finite-depth/>";
         return Ok(multistatus::document(StatusCode::FORBIDDEN, "error", condition));
@@ -82,29 +82,32 @@ pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
 
 async fn next_page(
     call: Call,
-    selection: Arc<Selection>,
+    selection: Arc<PropertySelection>,
     after: Option<String>,
 ) -> Result<Option<(String, Option<String>)>, Fault> {
     let Some(after) = after else { return Ok(None) };
-    let read = move |view: &View<'_>| selection.members(view, Some(&after));
+    let read = move |view: &DavView<'_>| selection.members(view, Some(&after));
     let page = call.read(GUARDED, read).await;
     let page = page.map_err(|error| Fault::new(Kind::Unavailable, error.detail()))?;
     Ok(Some((page.responses, page.next)))
 }
 
-impl Selection {
+impl PropertySelection {
     /// Describes the resource and its first members. Returns `None` for a folder at infinite depth.
-    fn first_page(&self, view: &View<'_>, depth: Depth) -> Result<Option<Page>> {
+    fn first_page(&self, view: &DavView<'_>, depth: Depth) -> Result<Option<PropfindPage>> {
         let (path, free) = (&view.request.path, self.cluster_free);
         let (entry, space) = if path.bucket().is_some() {
             let tree = view.tree(path)?;
             (tree.get(path)?, self.space(|| view.bucket_space(&tree.rights, free))?)
         } else {
-            (Entry::implicit(DavPath::default(), self.now), self.space(|| view.user_space(free))?)
+            (
+                DavEntry::implicit(DavPath::default(), self.now),
+                self.space(|| view.user_space(free))?,
+            )
         };
         view.check_conditions(Some(&entry))?;
         let mut page = match (entry.path.is_folder(), depth) {
-            (false, _) | (true, Depth::Zero) => Page::default(),
+            (false, _) | (true, Depth::Zero) => PropfindPage::default(),
             (true, Depth::One) => self.members(view, None)?,
             (true, Depth::Infinity) => return Ok(None),
         };
@@ -112,7 +115,7 @@ impl Selection {
         Ok(Some(page))
     }
 
-    fn members(&self, view: &View<'_>, after: Option<&str>) -> Result<Page> {
+    fn members(&self, view: &DavView<'_>, after: Option<&str>) -> Result<PropfindPage> {
         let folder = view.request.path.as_folder();
         if folder.bucket().is_none() {
             return self.buckets(view, after);
@@ -134,29 +137,29 @@ impl Selection {
                 responses += &self.describe(view, &tree.entry(path, Some(found.object))?, space)?;
             }
         }
-        Ok(Page { responses, next: listing.next })
+        Ok(PropfindPage { responses, next: listing.next })
     }
 
-    fn buckets(&self, view: &View<'_>, after: Option<&str>) -> Result<Page> {
+    fn buckets(&self, view: &DavView<'_>, after: Option<&str>) -> Result<PropfindPage> {
         let after = after.and_then(|name| BucketName::new(name).ok());
         let principal = &view.request.caller.principal;
         let found = principal.listed_buckets(view.state, after.as_ref(), PAGE_BUCKETS)?;
         let mut responses = String::new();
         for rights in &found {
             let bucket = rights.bucket();
-            let entry = Entry::implicit(DavPath::new(bucket.name.clone(), ""), bucket.created);
+            let entry = DavEntry::implicit(DavPath::new(bucket.name.clone(), ""), bucket.created);
             let space = self.space(|| view.bucket_space(rights, self.cluster_free))?;
             responses += &self.describe(view, &entry, space)?;
         }
         let last = found.last().filter(|_| found.len() == PAGE_BUCKETS);
-        Ok(Page { responses, next: last.map(|last| last.bucket().name.to_string()) })
+        Ok(PropfindPage { responses, next: last.map(|last| last.bucket().name.to_string()) })
     }
 
     fn space(&self, read: impl FnOnce() -> Result<Space>) -> Result<Space> {
         if self.wants_quota { read() } else { Ok(Space::default()) }
     }
 
-    fn describe(&self, view: &View<'_>, entry: &Entry, space: Space) -> Result<String> {
+    fn describe(&self, view: &DavView<'_>, entry: &DavEntry, space: Space) -> Result<String> {
         let PropertyQuery { wants_all, omits_values, names, .. } = &self.query;
         let element = |name: &str, value: String| match *omits_values || value.is_empty() {
             true => format!("<D:{name}/>"),
@@ -165,7 +168,7 @@ impl Selection {
         let (mut found, mut missing) = (String::new(), String::new());
         let custom = entry.properties.custom();
         if *wants_all {
-            for name in LIVE.into_iter().filter(|name| !self.query.names_dav(name)) {
+            for name in LIVE_PROPERTIES.into_iter().filter(|name| !self.query.names_dav(name)) {
                 found.extend(live(view, entry, space, name)?.map(|value| element(name, value)));
             }
             for (name, whole) in custom.iter().filter(|(name, _)| !names.contains(name)) {
@@ -189,7 +192,7 @@ impl Selection {
 }
 
 /// Returns the XML content of a property in the `DAV:` namespace, if the entry has it.
-fn live(view: &View<'_>, entry: &Entry, space: Space, name: &str) -> Result<Option<String>> {
+fn live(view: &DavView<'_>, entry: &DavEntry, space: Space, name: &str) -> Result<Option<String>> {
     let path = &entry.path;
     Ok(match (name, entry.content()) {
         ("displayname", _) => Some(escape(path.name())),

@@ -11,9 +11,9 @@ use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::{Op, Precondition, Tag};
 
-use super::call::{Call, View};
+use super::call::{Call, DavView};
 use super::error::{DavError, Result};
-use super::tree::Entry;
+use super::tree::DavEntry;
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
 use node_services::meta::Freshness;
@@ -59,7 +59,7 @@ pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
     Err(DavError::new(Kind::Conflict, detail))
 }
 
-fn find(view: &View<'_>) -> Result<Entry> {
+fn find(view: &DavView<'_>) -> Result<DavEntry> {
     let tree = view.tree(&view.request.path)?;
     let entry = tree.get(&view.request.path)?;
     if entry.path.key().is_empty() {
@@ -73,7 +73,7 @@ fn find(view: &View<'_>) -> Result<Entry> {
     Ok(entry)
 }
 
-async fn store(call: &Call, entry: &Entry) -> Result<()> {
+async fn store(call: &Call, entry: &DavEntry) -> Result<()> {
     let properties = entry.properties.clone();
     let Some(object) = &entry.object else {
         return put::empty(call, &entry.path, properties, Precondition::absent()).await.map(drop);

@@ -10,7 +10,7 @@ use protocol_api::dav::{DavPath, Properties};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::{ContentType, Precondition, Written, query};
 
-use super::call::{Call, DavRequest, View};
+use super::call::{Call, DavRequest, DavView};
 use super::error::{DavError, Result};
 use super::get::media_type;
 use crate::common::headers::insert;
@@ -19,7 +19,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 
 /// The modification time in Unix seconds, which rclone and ownCloud clients send.
-const MTIME: &str = "x-oc-mtime";
+const MTIME_HEADER: &str = "x-oc-mtime";
 
 /// The length of a chunked body, which Finder sends.
 const EXPECTED_LENGTH: &str = "x-expected-entity-length";
@@ -33,7 +33,7 @@ pub(super) async fn file(
 ) -> Result<Response> {
     let Call { api, request, .. } = call;
     let now = api.node.env().wall();
-    let plan = move |view: &View<'_>| terms(view, now);
+    let plan = move |view: &DavView<'_>| terms(view, now);
     // Local state may be stale, so reject only after a linearizable read.
     if call.read(Freshness::Local, plan).await.is_err() {
         call.read(Freshness::Latest, plan).await?;
@@ -48,13 +48,13 @@ pub(super) async fn file(
     let status =
         if written.replaced.is_some() { StatusCode::NO_CONTENT } else { StatusCode::CREATED };
     let mut response = (status, [(header::ETAG, format!("\"{}\"", written.root))]).into_response();
-    if request.headers.contains_key(MTIME) {
-        insert(&mut response, HeaderName::from_static(MTIME), "accepted");
+    if request.headers.contains_key(MTIME_HEADER) {
+        insert(&mut response, HeaderName::from_static(MTIME_HEADER), "accepted");
     }
     Ok(response)
 }
 
-fn terms(view: &View<'_>, now: WallTime) -> Result<WriteTerms> {
+fn terms(view: &DavView<'_>, now: WallTime) -> Result<WriteTerms> {
     let (request, path) = (view.request, &view.request.path);
     let tree = view.tree_for_write(path)?;
     let old = tree.occupant(path)?;
@@ -73,7 +73,7 @@ fn terms(view: &View<'_>, now: WallTime) -> Result<WriteTerms> {
     let tags = old.as_ref().map(|old| tree.kept_tags(old)).unwrap_or_default();
     let mut properties = old.map(|old| old.properties.for_new_content()).unwrap_or_default();
     // A version's own time would change with each rename and each change of a property.
-    match request.header(MTIME)? {
+    match request.header(MTIME_HEADER)? {
         Some(text) => properties.parse_modified(text)?,
         None => properties.set_modified(now),
     }

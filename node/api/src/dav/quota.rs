@@ -3,7 +3,7 @@
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{Access, UserName, query};
 
-use super::call::{Call, View};
+use super::call::{Call, DavView};
 use super::error::Result;
 
 #[derive(Clone, Copy, Default)]
@@ -19,7 +19,7 @@ pub(super) async fn cluster_free(call: &Call) -> Option<u64> {
     report.status.capacity.as_ref().map(|capacity| capacity.free_bytes)
 }
 
-impl View<'_> {
+impl DavView<'_> {
     /// Returns the space of the list of buckets, which is that of the user's own.
     pub(super) fn user_space(&self, cluster_free: Option<u64>) -> Result<Space> {
         let own = self.space_of(&self.request.caller.user().name)?;

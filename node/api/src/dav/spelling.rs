@@ -8,7 +8,7 @@ use protocol_metadata::metadata::files;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 
-use super::call::View;
+use super::call::DavView;
 use super::error::{DavError, Result};
 use super::tree::Tree;
 
@@ -18,7 +18,7 @@ const LOOKUPS_MAX: usize = 256;
 /// Names of one path that are looked up. Deeper ones must match exactly.
 const DEPTH_MAX: usize = 32;
 
-impl View<'_> {
+impl DavView<'_> {
     /// Returns a path with each name in its stored spelling. A new name keeps the given one.
     pub(super) fn stored_path(&self, path: &DavPath) -> Result<DavPath> {
         if path.key().is_ascii() {

@@ -10,46 +10,46 @@ use protocol_base::Kind;
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::{FeatureLevel, Precondition, query};
 
-use super::call::{Call, DavRequest, Depth, View};
+use super::call::{Call, DavRequest, DavView, Depth};
 use super::conditions::unchanged;
 use super::error::{DavError, Result};
-use super::members::{self, Job, Report, Step};
+use super::members::{self, MemberJob, MemberReport, MemberStep};
 use super::{folder, put};
 use crate::common::auth::GUARDED;
 use crate::common::folder_links;
 
-/// What is written.
-enum Work {
-    File(Box<Step>),
-    Members(Job),
+/// What a COPY or MOVE writes at its target.
+enum TransferWork {
+    File(Box<MemberStep>),
+    Members(MemberJob),
     /// A folder without its members.
     Marker,
 }
 
-struct Plan {
+struct TransferPlan {
     source: DavPath,
     target: DavPath,
-    work: Work,
+    work: TransferWork,
     /// The properties of the target's marker, if no member creates the folder.
     properties: Properties,
-    /// What has the target's name now.
+    /// The file or folder that currently has the target's name.
     replaced: Option<DavPath>,
     /// Deletes a file that a folder replaces.
-    removal: Option<Step>,
+    removal: Option<MemberStep>,
     implicit_parent: Option<DavPath>,
 }
 
 pub(super) async fn serve(call: Call) -> Result<Response> {
-    let Plan { source, target, work, properties, replaced, removal, implicit_parent } =
+    let TransferPlan { source, target, work, properties, replaced, removal, implicit_parent } =
         call.read(GUARDED, plan).await?;
     let replaced_folder = replaced.as_ref().filter(|path| path.is_folder());
     if let Some(old) = replaced_folder {
-        members::check(&call, old, &Job::DELETE_ALL).await?;
+        members::check(&call, old, &MemberJob::DELETE_ALL).await?;
     }
-    let mut report = Report::default();
+    let mut report = MemberReport::default();
     match work {
-        Work::File(step) => report.record(source, step.run(&call).await),
-        Work::Members(job) => {
+        TransferWork::File(step) => report.record(source, step.run(&call).await),
+        TransferWork::Members(job) => {
             members::check(&call, &source, &job).await?;
             members::run(&call, &source, &job, &mut report).await;
             if call.request.method == "MOVE"
@@ -59,7 +59,7 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
                 report.record(source, Err(error));
             }
         }
-        Work::Marker => {}
+        TransferWork::Marker => {}
     }
     if target.is_folder() && report.first_version.is_none() && !report.has_failed() {
         let written = put::empty(&call, &target, properties, Precondition::default()).await?;
@@ -67,7 +67,7 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
     }
     if let Some(before) = report.first_version.filter(|_| !report.has_failed()) {
         if let Some(old) = replaced_folder {
-            members::run(&call, old, &Job::Delete { before }, &mut report).await;
+            members::run(&call, old, &MemberJob::Delete { before }, &mut report).await;
         } else if let Some(step) = removal {
             report.record(target.as_file(), step.run(&call).await);
         }
@@ -85,7 +85,7 @@ async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<(
     Ok(folder_links::follow(&call.api, &call.request.caller, &bucket, source.key(), to).await?)
 }
 
-fn plan(view: &View<'_>) -> Result<Plan> {
+fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
     let request = view.request;
     let (destination, may_overwrite) = destination(request)?;
     let is_move = request.method == "MOVE";
@@ -124,27 +124,39 @@ fn plan(view: &View<'_>) -> Result<Plan> {
                 false => Precondition::default(),
             };
             let (from, to) = ((&source.path, from_precondition), (&target, to_precondition));
-            Work::File(Box::new(Step::transfer(view, is_move, from, to)?))
+            TransferWork::File(Box::new(MemberStep::transfer(view, is_move, from, to)?))
         }
         (true, Depth::Infinity) => {
             let precondition =
                 if replaced.is_some() { Precondition::default() } else { Precondition::absent() };
-            Work::Members(Job::Transfer { target: target.clone(), is_move, precondition })
+            TransferWork::Members(MemberJob::Transfer {
+                target: target.clone(),
+                is_move,
+                precondition,
+            })
         }
-        (true, Depth::Zero) if !is_move => Work::Marker,
+        (true, Depth::Zero) if !is_move => TransferWork::Marker,
         (true, Depth::Zero | Depth::One) => {
             return Err(DavError::new(Kind::Invalid, "Depth must be infinity, or 0 for a copy"));
         }
     };
     let removal = match &replaced {
         Some(old) if is_folder && !old.path.is_folder() => {
-            Some(Step::delete(view, &old.path, unchanged(Some(old)))?)
+            Some(MemberStep::delete(view, &old.path, unchanged(Some(old)))?)
         }
         Some(_) | None => None,
     };
     let implicit_parent = folder::implicit_parent(&from, &source.path)?.filter(|_| is_move);
     let (properties, replaced) = (source.properties, replaced.map(|old| old.path));
-    Ok(Plan { source: source.path, target, work, properties, replaced, removal, implicit_parent })
+    Ok(TransferPlan {
+        source: source.path,
+        target,
+        work,
+        properties,
+        replaced,
+        removal,
+        implicit_parent,
+    })
 }
 
 /// Parses `Destination` and `Overwrite`.

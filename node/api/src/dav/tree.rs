@@ -10,7 +10,7 @@ use protocol_metadata::metadata::{
     BucketName, Content, ListQuery, Listing, ObjectName, ObjectVersion, Source, Tags, query, s3,
 };
 
-use super::call::View;
+use super::call::DavView;
 use super::error::{DavError, Result};
 use crate::common::conditions::Validators;
 
@@ -18,8 +18,8 @@ use crate::common::conditions::Validators;
 const PAGE_ROWS: usize = 256;
 
 /// A file or folder.
-pub(super) struct Entry {
-    /// It ends in a slash exactly if this is a folder.
+pub(super) struct DavEntry {
+    /// The path ends in a slash exactly if this is a folder.
     pub(super) path: DavPath,
     /// The file, or the folder's marker.
     pub(super) object: Option<ObjectVersion>,
@@ -29,7 +29,7 @@ pub(super) struct Entry {
     pub(super) has_customer_key: bool,
 }
 
-impl Entry {
+impl DavEntry {
     /// Returns a folder that has no marker.
     pub(super) fn implicit(path: DavPath, modified: WallTime) -> Self {
         let properties = Properties::default();
@@ -52,7 +52,7 @@ pub(super) struct Tree<'a> {
     pub(super) rights: Rights,
 }
 
-impl View<'_> {
+impl DavView<'_> {
     /// Opens the bucket of a path. A hidden bucket is reported as missing.
     pub(super) fn tree(&self, path: &DavPath) -> Result<Tree<'_>> {
         let name = path.bucket().ok_or_else(|| {
@@ -87,9 +87,9 @@ impl Tree<'_> {
         Ok(query::object(self.state, &bucket, &key)?)
     }
 
-    pub(super) fn entry(&self, path: DavPath, object: Option<ObjectVersion>) -> Result<Entry> {
+    pub(super) fn entry(&self, path: DavPath, object: Option<ObjectVersion>) -> Result<DavEntry> {
         let Some(found) = &object else {
-            return Ok(Entry::implicit(path, self.rights.bucket().created));
+            return Ok(DavEntry::implicit(path, self.rights.bucket().created));
         };
         let ObjectName { bucket, key } = path.object()?;
         let attributes = s3::query::attributes(self.state, &bucket, &key, found.version)?;
@@ -99,10 +99,10 @@ impl Tree<'_> {
             false => Properties::default(),
         };
         let modified = properties.modified().unwrap_or(found.modified);
-        Ok(Entry { path, object, properties, modified, has_customer_key })
+        Ok(DavEntry { path, object, properties, modified, has_customer_key })
     }
 
-    pub(super) fn folder(&self, path: DavPath) -> Result<Entry> {
+    pub(super) fn folder(&self, path: DavPath) -> Result<DavEntry> {
         let marker = self.object(&path)?;
         self.entry(path, marker)
     }
@@ -139,7 +139,7 @@ impl Tree<'_> {
     }
 
     /// Returns what the user sees at a path. Without a trailing slash, a file hides a folder.
-    pub(super) fn find(&self, path: &DavPath) -> Result<Option<Entry>> {
+    pub(super) fn find(&self, path: &DavPath) -> Result<Option<DavEntry>> {
         if !path.is_folder()
             && let Some(file) = self.object(path)?
             && (self.is_listed(path)
@@ -152,7 +152,7 @@ impl Tree<'_> {
     }
 
     /// Like [`Self::find`]. A hidden name and a missing one get the same error.
-    pub(super) fn get(&self, path: &DavPath) -> Result<Entry> {
+    pub(super) fn get(&self, path: &DavPath) -> Result<DavEntry> {
         if let Some(entry) = self.find(path)? {
             return Ok(entry);
         }
@@ -164,7 +164,7 @@ impl Tree<'_> {
 
     /// Returns what a write to `path` would replace, preferring an entry of the same kind. Call it
     /// only after [`Self::check_write`]. If the name is free, its folder must exist.
-    pub(super) fn occupant(&self, path: &DavPath) -> Result<Option<Entry>> {
+    pub(super) fn occupant(&self, path: &DavPath) -> Result<Option<DavEntry>> {
         if !path.is_folder()
             && let Some(file) = self.object(path)?
         {
@@ -208,7 +208,7 @@ impl Tree<'_> {
         Ok(query::list(self.state, self.bucket(), &page)?)
     }
 
-    pub(super) fn check(&self, action: Action, entry: &Entry) -> Result<()> {
+    pub(super) fn check(&self, action: Action, entry: &DavEntry) -> Result<()> {
         Ok(self.rights.check(&on(action, &entry.path, entry.object.as_ref()))?)
     }
 
@@ -218,7 +218,7 @@ impl Tree<'_> {
     }
 
     /// Returns the tags that new content for a file keeps: all, if the user may read and set them.
-    pub(super) fn kept_tags(&self, file: &Entry) -> Tags {
+    pub(super) fn kept_tags(&self, file: &DavEntry) -> Tags {
         let Some(object) = &file.object else { return Tags::default() };
         let set = on(Action::PutObjectTagging, &file.path, None).with_request_tags(&object.tags);
         let may_keep = self.rights.allows(&set)

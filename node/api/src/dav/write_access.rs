@@ -5,11 +5,11 @@ use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use protocol_api::dav::DavPath;
 use protocol_metadata::metadata::policy::{Action, Operation};
 
-use super::call::View;
+use super::call::DavView;
 use super::error::Result;
 use super::tree::Tree;
 
-impl View<'_> {
+impl DavView<'_> {
     /// Checks the policy's conditions that [`Tree::check_write`] skips, and the right to compare ETags.
     pub(super) fn check_write_conditions(&self, tree: &Tree<'_>, path: &DavPath) -> Result<()> {
         if tree.rights.settings().policy().is_none() {

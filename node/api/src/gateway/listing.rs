@@ -10,12 +10,13 @@ use protocol_base::dag::directory::{Entry, Listing};
 
 use super::access::BlockReader;
 use super::plain::PAGE_SANDBOX;
-use super::request::{GatewayRequest, Target, dag_fault};
+use super::request::{GatewayRequest, PathTarget, dag_fault};
 use super::trustless::unsized_empty;
 use crate::common::problem::Failure;
 
 /// Everything but the unreserved characters of RFC 3986.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const URL_ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 const STYLE: &str = ":root{color-scheme:light dark;font:15px system-ui}h1{font-size:1.1em;\
     overflow-wrap:anywhere}th,td{padding:.2em 2em .2em 0;text-align:left}";
@@ -23,7 +24,7 @@ const STYLE: &str = ":root{color-scheme:light dark;font:15px system-ui}h1{font-s
 pub(super) fn respond(
     request: &GatewayRequest,
     reader: BlockReader,
-    target: &Target,
+    target: &PathTarget,
 ) -> Result<Response, Failure> {
     let etag = format!("\"{}.listing\"", target.cid);
     if let Some(response) = request.not_modified(&etag)? {
@@ -61,7 +62,7 @@ async fn next_rows((mut listing, reader): Cursor) -> Result<Option<(Bytes, Curso
 }
 
 fn row(Entry { name, cid, dag_bytes }: &Entry) -> String {
-    let (link, name) = (utf8_percent_encode(name, ENCODED), escape(name));
+    let (link, name) = (utf8_percent_encode(name, URL_ESCAPED), escape(name));
     format!(
         "<tr><td><a href=\"./{link}\"><bdi>{name}</bdi></a><td>{dag_bytes}<td><code>{cid}</code></tr>\n"
     )

@@ -6,7 +6,7 @@ use protocol_base::dag::{ByteRange, Content, symlink};
 use protocol_base::{Cid, Fault};
 
 use super::access::BlockReader;
-use super::request::{GatewayRequest, Target, dag_fault, set_header};
+use super::request::{GatewayRequest, PathTarget, dag_fault, set_header};
 use super::{listing, media_type};
 use crate::common::Api;
 use crate::common::entity::{Entity, Payload, attachment};
@@ -22,7 +22,7 @@ pub(super) async fn respond(
     api: &Api,
     request: &GatewayRequest,
     reader: BlockReader,
-    target: Target,
+    target: PathTarget,
 ) -> Result<Response, Failure> {
     let cid = target.cid.cid();
     let invalid = |error| dag_fault(cid, &error);

@@ -28,16 +28,16 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long until a root that was not indexed completely is walked again.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// The task rests this many times as long as listing the roots took, which bounds what a stream of
+/// The index task pauses this many times as long as listing the roots took, which bounds what a stream of
 /// misses can cost.
 const REST_FACTOR: u32 = 3;
 
-type Lookup = (Cid, oneshot::Sender<Result<Option<Cid>, Fault>>);
+type RootLookup = (Cid, oneshot::Sender<Result<Option<Cid>, Fault>>);
 
 /// A handle to the task, which ends when the handle is dropped.
 pub(super) struct PublicIndex {
     env: RealEnv,
-    lookups: mpsc::Sender<Lookup>,
+    lookups: mpsc::Sender<RootLookup>,
 }
 
 impl PublicIndex {
@@ -68,7 +68,7 @@ struct IndexTask {
 }
 
 impl IndexTask {
-    async fn run(mut self, mut queue: mpsc::Receiver<Lookup>) {
+    async fn run(mut self, mut queue: mpsc::Receiver<RootLookup>) {
         let env = self.node.env().clone();
         let mut batch = Vec::new();
         while queue.recv_many(&mut batch, QUEUE_MAX).await > 0 {
@@ -102,7 +102,7 @@ impl IndexTask {
     async fn find(&self, cid: Cid) -> Result<Option<Cid>, Fault> {
         let lowest = Cid::from_digest(Codec::Raw, [0; 32]);
         let pairs = self.blocks.range((cid, lowest)..).take_while(|(block, _)| *block == cid);
-        // If all of these were unpublished, the miss causes a refresh that removes them.
+        // If all of these roots were unpublished, the miss causes a refresh that removes them.
         let roots: Vec<Cid> = pairs.map(|(_, root)| *root).take(16).collect();
         let read = move |state: &dyn Source| {
             for root in &roots {

@@ -24,16 +24,16 @@ pub(super) struct GatewayRequest {
 }
 
 /// The end of a path.
-pub(super) struct Target {
+pub(super) struct PathTarget {
     pub(super) cid: VersionedCid,
     pub(super) block: Bytes,
-    /// The directory blocks and shards that lead to it, from the requested CID down.
+    /// The directory blocks and shards that lead to the target, from the requested CID down.
     pub(super) proof: Vec<VersionedCid>,
     /// The requested CID, and the CID of each path segment.
     pub(super) segment_roots: Vec<VersionedCid>,
 }
 
-impl Target {
+impl PathTarget {
     /// Returns the entry `name` of this directory, or `None` if there is none or this is a file.
     pub(super) async fn child(
         &self,
@@ -81,8 +81,8 @@ impl GatewayRequest {
         reader: &BlockReader,
         cid: VersionedCid,
         block: Bytes,
-    ) -> Result<Target, Fault> {
-        let mut target = Target { cid, block, proof: Vec::new(), segment_roots: vec![cid] };
+    ) -> Result<PathTarget, Fault> {
+        let mut target = PathTarget { cid, block, proof: Vec::new(), segment_roots: vec![cid] };
         let segments: Vec<&str> = self.segments().collect();
         for name in segments {
             let child = target.child(reader, name).await?;

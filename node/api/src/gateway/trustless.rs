@@ -13,7 +13,7 @@ use protocol_base::{Cid, Fault, Kind, car};
 
 use super::PROBE_CID;
 use super::access::BlockReader;
-use super::request::{GatewayRequest, Target, dag_fault, set_header};
+use super::request::{GatewayRequest, PathTarget, dag_fault, set_header};
 use crate::common::entity::{Entity, Payload, attachment};
 use crate::common::problem::Failure;
 use crate::common::{Api, conditions};
@@ -36,7 +36,7 @@ pub(super) fn probe(request: &GatewayRequest) -> Result<Response, Failure> {
 pub(super) async fn block(
     api: &Api,
     request: &GatewayRequest,
-    target: Target,
+    target: PathTarget,
 ) -> Result<Response, Failure> {
     let etag = format!("\"{}.raw\"", target.cid);
     if let Some(response) = request.not_modified(&etag)? {
@@ -57,7 +57,7 @@ pub(super) async fn block(
 pub(super) fn car(
     request: &GatewayRequest,
     reader: BlockReader,
-    target: &Target,
+    target: &PathTarget,
     scope: DagScope,
     duplicates: bool,
 ) -> Result<Response, Failure> {

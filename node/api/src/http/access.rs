@@ -31,7 +31,8 @@ pub(super) fn check(rights: &Rights, operation: &Operation<'_>) -> Result<(), St
 pub(super) async fn in_bucket<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
-    (name, freshness): (&BucketName, Freshness),
+    name: &BucketName,
+    freshness: Freshness,
     query: impl Fn(&dyn Source, &Rights) -> Result<T, Stop> + Clone + Send + Sync + 'static,
 ) -> Result<T, Failure> {
     let (name, principal): (_, Principal) = (name.clone(), caller.principal.clone());

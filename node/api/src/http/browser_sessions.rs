@@ -19,7 +19,8 @@ use crate::common::params::Params;
 use crate::common::problem::Failure;
 use node_runtime::env::Env;
 
-/// Words of a `User-Agent` header and their meanings. Browsers also name those after them.
+/// Words of a `User-Agent` header and their meanings. Order matters, because a browser's header also names
+/// browsers later in this list.
 const BROWSERS: [(&str, &str); 7] = [
     ("Edg", "Edge"),
     ("OPR/", "Opera"),

@@ -31,7 +31,8 @@ use crate::common::{Api, body};
 use node_peer::objects::dry_run;
 use node_services::meta::Freshness;
 
-/// Leaves room for the indentation of the largest setting that fits in a command.
+/// The size limit of a settings document. It leaves room for the indentation of the largest setting that fits
+/// in a command.
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
 type Shown<T> = Result<Json<Option<T>>, Failure>;
@@ -50,14 +51,14 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 }
 
 /// The bucket that a request names, and who sent it.
-struct Target {
+struct TargetBucket {
     api: Arc<Api>,
     caller: Caller,
     name: BucketName,
     headers: HeaderMap,
 }
 
-impl FromRequestParts<Arc<Api>> for Target {
+impl FromRequestParts<Arc<Api>> for TargetBucket {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Failure> {
@@ -68,7 +69,7 @@ impl FromRequestParts<Arc<Api>> for Target {
     }
 }
 
-impl Target {
+impl TargetBucket {
     async fn read<T: Send + 'static>(
         &self,
         action: Action,
@@ -78,7 +79,7 @@ impl Target {
             access::check(rights, &Operation::on_bucket(action))?;
             Ok(read(state, &rights.bucket().name)?)
         };
-        access::in_bucket(&self.api, &self.caller, (&self.name, Freshness::Latest), query).await
+        access::in_bucket(&self.api, &self.caller, &self.name, Freshness::Latest, query).await
     }
 
     async fn text(&self, body: Body) -> Result<String, Failure> {
@@ -122,7 +123,7 @@ impl Target {
 
 /// Returns a bucket's S3 versioning, or null if it was never configured.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/versioning", responses((status = 200, body = Option<VersioningDocument>)))]
-async fn versioning(target: Target) -> Shown<VersioningDocument> {
+async fn versioning(target: TargetBucket) -> Shown<VersioningDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(VersioningDocument::of(query::config(state, name)?.versioning))
     };
@@ -134,14 +135,14 @@ async fn versioning(target: Target) -> Shown<VersioningDocument> {
 /// The bucket cannot return to the native or the unversioned mode.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/versioning", request_body = VersioningDocument,
     responses((status = 204)))]
-async fn set_versioning(target: Target, body: Body) -> Changed {
+async fn set_versioning(target: TargetBucket, body: Body) -> Changed {
     let enabled = target.parse(body, |it: VersioningDocument| it.is_enabled()).await?;
     target.configure(BucketChange::Versioning { enabled }).await
 }
 
 /// Returns a bucket's lifecycle rules, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/lifecycle", responses((status = 200, body = Option<LifecycleDocument>)))]
-async fn lifecycle(target: Target) -> Shown<LifecycleDocument> {
+async fn lifecycle(target: TargetBucket) -> Shown<LifecycleDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(LifecycleDocument::of(query::lifecycle(state, name)?, time_text))
     };
@@ -151,20 +152,20 @@ async fn lifecycle(target: Target) -> Shown<LifecycleDocument> {
 /// Replaces a bucket's lifecycle rules. They also apply to existing objects.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/lifecycle", request_body = LifecycleDocument,
     responses((status = 204)))]
-async fn set_lifecycle(target: Target, body: Body) -> Changed {
+async fn set_lifecycle(target: TargetBucket, body: Body) -> Changed {
     let rules = target.parse(body, LifecycleDocument::into_rules).await?;
     target.configure(BucketChange::Lifecycle(rules)).await
 }
 
 /// Removes a bucket's lifecycle rules.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/lifecycle", responses((status = 204)))]
-async fn remove_lifecycle(target: Target) -> Changed {
+async fn remove_lifecycle(target: TargetBucket) -> Changed {
     target.configure(BucketChange::Lifecycle(Vec::new())).await
 }
 
 /// Returns a bucket's CORS rules, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/cors", responses((status = 200, body = Option<CorsDocument>)))]
-async fn cors(target: Target) -> Shown<CorsDocument> {
+async fn cors(target: TargetBucket) -> Shown<CorsDocument> {
     let read =
         |state: &dyn Source, name: &BucketName| Ok(CorsDocument::of(query::cors(state, name)?));
     target.read(Action::GetBucketCors, read).await.map(Json)
@@ -173,20 +174,20 @@ async fn cors(target: Target) -> Shown<CorsDocument> {
 /// Replaces a bucket's CORS rules.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/cors", request_body = CorsDocument,
     responses((status = 204)))]
-async fn set_cors(target: Target, body: Body) -> Changed {
+async fn set_cors(target: TargetBucket, body: Body) -> Changed {
     let rules = target.parse(body, CorsDocument::into_rules).await?;
     target.configure(BucketChange::Cors(rules)).await
 }
 
 /// Removes a bucket's CORS rules.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/cors", responses((status = 204)))]
-async fn remove_cors(target: Target) -> Changed {
+async fn remove_cors(target: TargetBucket) -> Changed {
     target.configure(BucketChange::Cors(Vec::new())).await
 }
 
 /// Returns a bucket's notification rules, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/notification", responses((status = 200, body = Option<NotificationDocument>)))]
-async fn show_notification(target: Target) -> Shown<NotificationDocument> {
+async fn show_notification(target: TargetBucket) -> Shown<NotificationDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(NotificationDocument::of(notification::query::rules(state, name)?))
     };
@@ -196,20 +197,20 @@ async fn show_notification(target: Target) -> Shown<NotificationDocument> {
 /// Replaces a bucket's notification rules. They apply to later changes.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/notification", request_body = NotificationDocument,
     responses((status = 204)))]
-async fn set_notification(target: Target, body: Body) -> Changed {
+async fn set_notification(target: TargetBucket, body: Body) -> Changed {
     let rules = target.parse(body, NotificationDocument::into_rules).await?;
     target.notify(rules).await
 }
 
 /// Removes a bucket's notification rules. Earlier events are still delivered.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/notification", responses((status = 204)))]
-async fn remove_notification(target: Target) -> Changed {
+async fn remove_notification(target: TargetBucket) -> Changed {
     target.notify(Vec::new()).await
 }
 
 /// Returns a bucket's object lock and default retention, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/object-lock", responses((status = 200, body = Option<ObjectLockDocument>)))]
-async fn object_lock(target: Target) -> Shown<ObjectLockDocument> {
+async fn object_lock(target: TargetBucket) -> Shown<ObjectLockDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(ObjectLockDocument::of(&query::config(state, name)?))
     };
@@ -221,7 +222,7 @@ async fn object_lock(target: Target) -> Shown<ObjectLockDocument> {
 /// Versioning must be enabled. Neither can be turned off afterwards.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/object-lock", request_body = ObjectLockDocument,
     responses((status = 204)))]
-async fn set_object_lock(target: Target, body: Body) -> Changed {
+async fn set_object_lock(target: TargetBucket, body: Body) -> Changed {
     let retention = target.parse(body, ObjectLockDocument::into_retention).await?;
     target.configure(BucketChange::ObjectLock(retention)).await
 }
@@ -230,7 +231,7 @@ async fn set_object_lock(target: Target, body: Body) -> Changed {
 ///
 /// Object lock stays enabled, and existing versions keep their retention.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/object-lock", responses((status = 204)))]
-async fn remove_object_lock(target: Target) -> Changed {
+async fn remove_object_lock(target: TargetBucket) -> Changed {
     let read = |state: &dyn Source, name: &BucketName| Ok(query::config(state, name)?.object_lock);
     // The command would enable object lock.
     if !target.read(Action::PutBucketObjectLockConfiguration, read).await? {
@@ -241,7 +242,7 @@ async fn remove_object_lock(target: Target) -> Changed {
 
 /// Returns a bucket's public access block, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/public-access-block", responses((status = 200, body = Option<PublicAccessBlockDocument>)))]
-async fn block(target: Target) -> Shown<PublicAccessBlockDocument> {
+async fn block(target: TargetBucket) -> Shown<PublicAccessBlockDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(policy::access_settings(state, name)?.block.map(PublicAccessBlockDocument::from))
     };
@@ -251,20 +252,20 @@ async fn block(target: Target) -> Shown<PublicAccessBlockDocument> {
 /// Replaces a bucket's public access block.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/public-access-block", request_body = PublicAccessBlockDocument,
     responses((status = 204)))]
-async fn set_block(target: Target, body: Body) -> Changed {
+async fn set_block(target: TargetBucket, body: Body) -> Changed {
     let block = target.parse(body, |it: PublicAccessBlockDocument| Ok(it.into())).await?;
     target.set(BucketSetting::PublicAccessBlock(Some(block))).await
 }
 
 /// Removes a bucket's public access block.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/public-access-block", responses((status = 204)))]
-async fn remove_block(target: Target) -> Changed {
+async fn remove_block(target: TargetBucket) -> Changed {
     target.set(BucketSetting::PublicAccessBlock(None)).await
 }
 
 /// Returns a bucket's website settings, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/website", responses((status = 200, body = Option<WebsiteDocument>)))]
-async fn website(target: Target) -> Shown<WebsiteDocument> {
+async fn website(target: TargetBucket) -> Shown<WebsiteDocument> {
     let read = |state: &dyn Source, name: &BucketName| {
         Ok(query::website(state, name)?.map(WebsiteDocument::of))
     };
@@ -274,20 +275,20 @@ async fn website(target: Target) -> Shown<WebsiteDocument> {
 /// Replaces a bucket's website settings. A website serves only public objects.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/website", request_body = WebsiteDocument,
     responses((status = 204)))]
-async fn set_website(target: Target, body: Body) -> Changed {
+async fn set_website(target: TargetBucket, body: Body) -> Changed {
     let website = target.parse(body, WebsiteDocument::into_website).await?;
     target.set(BucketSetting::Website(Some(Box::new(website)))).await
 }
 
 /// Stops serving a bucket as a website.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/website", responses((status = 204)))]
-async fn remove_website(target: Target) -> Changed {
+async fn remove_website(target: TargetBucket) -> Changed {
     target.set(BucketSetting::Website(None)).await
 }
 
 /// Returns a bucket's policy as it was submitted, or null.
 #[utoipa::path(get, path = "/api/v1/buckets/{name}/policy", responses((status = 200, body = Option<Object>)))]
-async fn show_policy(target: Target) -> Result<Response, Failure> {
+async fn show_policy(target: TargetBucket) -> Result<Response, Failure> {
     let document = target.read(Action::GetBucketPolicy, policy::document).await?;
     let text = document.as_deref().map_or("null", without_bom).to_owned();
     Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
@@ -298,7 +299,7 @@ async fn show_policy(target: Target) -> Result<Response, Failure> {
     params(("dry_run" = Option<bool>, Query, description = "Check the policy and change nothing")),
     responses((status = 200, body = PolicySummary)))]
 async fn set_policy(
-    target: Target,
+    target: TargetBucket,
     Query(query): Query<Vec<(String, String)>>,
     body: Body,
 ) -> Result<Json<PolicySummary>, Failure> {
@@ -312,7 +313,7 @@ async fn set_policy(
     (summary.public, summary.public_write) = (parsed.is_public(), parsed.is_publicly_writable());
     let op = target.op_of(BucketSetting::Policy(Some((parsed, document))));
     if Params::new(query).flag("dry_run")?.unwrap_or(false) {
-        let Target { api, caller, .. } = &target;
+        let TargetBucket { api, caller, .. } = &target;
         // Under the client's request id, a stored response could stand in for the check.
         let request = request_id(api, &HeaderMap::new())?;
         dry_run(&caller.meta(api), request, &[op], &caller.actor()).await?;
@@ -324,7 +325,7 @@ async fn set_policy(
 
 /// Removes a bucket's policy. An administrator can always do that.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/policy", responses((status = 204)))]
-async fn remove_policy(target: Target) -> Changed {
+async fn remove_policy(target: TargetBucket) -> Changed {
     target.set(BucketSetting::Policy(None)).await
 }
 

@@ -223,7 +223,7 @@ async fn bucket(
     name: BucketName,
 ) -> Result<api::BucketInfo, Failure> {
     let read = |state: &dyn Source, rights: &Rights| Ok(info::bucket(state, rights, true)?);
-    let mut found = access::in_bucket(api, &caller, (&name, Freshness::Latest), read).await?;
+    let mut found = access::in_bucket(api, &caller, &name, Freshness::Latest, read).await?;
     classes::explain_waits(api, services, std::slice::from_mut(&mut found)).await?;
     Ok(found)
 }

@@ -36,13 +36,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Requests that wait at once. Each occupies a connection.
 const WAITERS_MAX: usize = 256;
 
-/// The share of one user, who therefore cannot lock the others out.
+/// The most waiting requests of one user, so that one user cannot lock the others out.
 const USER_WAITERS_MAX: usize = 64;
 
 const BUSY_RETRY: Duration = Duration::from_secs(2);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
-    OpenApiRouter::new().routes(routes!(follow)).layer(Extension(Arc::new(Waiters::default())))
+    OpenApiRouter::new().routes(routes!(follow)).layer(Extension(Arc::new(FeedWaiters::default())))
 }
 
 /// Returns the keys that changed after a cursor, and waits if there are none.
@@ -59,7 +59,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 async fn follow(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
-    Extension(waiters): Extension<Arc<Waiters>>,
+    Extension(waiters): Extension<Arc<FeedWaiters>>,
     Extension(credential): Extension<Credential>,
     mut caller: Caller,
     Path(bucket): Path<String>,
@@ -163,7 +163,7 @@ impl Feed<'_> {
             Ok((Scope::of(state, cluster, &user, rights)?, changes, rights.page_rows(limit)))
         };
         let (scope, changes, limit) =
-            access::in_bucket(self.api, caller, (&self.bucket, GUARDED), read).await?;
+            access::in_bucket(self.api, caller, &self.bucket, GUARDED, read).await?;
         self.limit = limit;
         Ok((scope, changes))
     }
@@ -171,14 +171,14 @@ impl Feed<'_> {
 
 /// The number of waiting requests of each user who has any.
 #[derive(Debug, Default)]
-struct Waiters(Mutex<BTreeMap<UserName, usize>>);
+struct FeedWaiters(Mutex<BTreeMap<UserName, usize>>);
 
-impl Waiters {
+impl FeedWaiters {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<UserName, usize>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn enter(&self, user: &UserName) -> Result<Slot<'_>, Fault> {
+    fn enter(&self, user: &UserName) -> Result<WaiterSlot<'_>, Fault> {
         let mut counts = self.lock();
         if counts.get(user).is_some_and(|count| *count >= USER_WAITERS_MAX)
             || counts.values().sum::<usize>() >= WAITERS_MAX
@@ -190,18 +190,18 @@ impl Waiters {
             return Err(Fault::busy(detail, BUSY_RETRY));
         }
         *counts.entry(user.clone()).or_default() += 1;
-        Ok(Slot { waiters: self, user: user.clone() })
+        Ok(WaiterSlot { waiters: self, user: user.clone() })
     }
 }
 
 /// Counts a request until it has finished waiting or its client disconnects.
 #[derive(Debug)]
-struct Slot<'a> {
-    waiters: &'a Waiters,
+struct WaiterSlot<'a> {
+    waiters: &'a FeedWaiters,
     user: UserName,
 }
 
-impl Drop for Slot<'_> {
+impl Drop for WaiterSlot<'_> {
     fn drop(&mut self) {
         let mut counts = self.waiters.lock();
         if let Some(count) = counts.remove(&self.user).filter(|count| *count > 1) {
@@ -214,11 +214,11 @@ impl Drop for Slot<'_> {
 mod tests {
     use protocol_metadata::metadata::UserName;
 
-    use super::{USER_WAITERS_MAX, WAITERS_MAX, Waiters};
+    use super::{FeedWaiters, USER_WAITERS_MAX, WAITERS_MAX};
 
     #[test]
     fn waiters_are_limited_per_user_and_per_peer() {
-        let waiters = Waiters::default();
+        let waiters = FeedWaiters::default();
         let user = |number: usize| UserName::new(&format!("user{number}")).unwrap();
         let enter = |at: usize| waiters.enter(&user(at / USER_WAITERS_MAX));
         let mut slots: Vec<_> = (0..USER_WAITERS_MAX).map(|at| enter(at).unwrap()).collect();

@@ -24,16 +24,16 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 
 /// The default lifetime of a join ticket.
-const TICKET_VALID: Duration = Duration::from_secs(24 * 3600);
+const TICKET_TTL_DEFAULT: Duration = Duration::from_secs(24 * 3600);
 
 /// The longest lifetime, so that a forgotten ticket cannot admit a peer years later.
-const TICKET_VALID_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
+const TICKET_TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// How long one request waits for a drain. The client repeats it to wait longer.
 const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// The poll interval while waiting for a drain.
-const DRAIN_LOOK: Duration = Duration::from_millis(200);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns the cluster and its members, as this peer sees them.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = api::Cluster)))]
@@ -141,7 +141,7 @@ pub(super) async fn drain(
         if env.now() >= until {
             return Ok((StatusCode::ACCEPTED, Json(peer)));
         }
-        env.sleep_until(env.now().after(DRAIN_LOOK)).await;
+        env.sleep_until(env.now().after(DRAIN_POLL_INTERVAL)).await;
     }
 }
 
@@ -156,9 +156,9 @@ pub(super) async fn invite(
     body: Option<Json<api::CreateInvite>>,
 ) -> Result<(StatusCode, Json<api::Invited>), Failure> {
     let Json(create) = body.unwrap_or_default();
-    let valid = create.valid_ms.map_or(TICKET_VALID, Duration::from_millis);
-    if valid.is_zero() || valid > TICKET_VALID_MAX {
-        let days = TICKET_VALID_MAX.as_secs() / 86_400;
+    let valid = create.valid_ms.map_or(TICKET_TTL_DEFAULT, Duration::from_millis);
+    if valid.is_zero() || valid > TICKET_TTL_MAX {
+        let days = TICKET_TTL_MAX.as_secs() / 86_400;
         return Err(Failure::invalid(format!(
             "valid_ms must be between 1 millisecond and {days} days"
         )));

@@ -13,23 +13,23 @@ use crate::common::headers::list;
 use crate::common::problem::Failure;
 
 /// Digest headers, each with the prefix that turns its items into `ALGORITHM=VALUE`.
-const HEADERS: [(&str, &str); 4] =
+const DIGEST_HEADERS: [(&str, &str); 4] =
     [("content-digest", ""), ("repr-digest", ""), ("digest", ""), ("content-md5", "md5=")];
 
-struct Checksum {
+struct BodyChecksum {
     header: &'static str,
     expected: Vec<u8>,
     hasher: Box<dyn DynDigest + Send>,
 }
 
 /// The checksums that a body must match, one per algorithm.
-pub(super) struct Verifier(BTreeMap<DigestAlgorithm, Checksum>);
+pub(super) struct Verifier(BTreeMap<DigestAlgorithm, BodyChecksum>);
 
 impl Verifier {
     /// Returns `None` if the request has no digest header.
     pub(super) fn of(headers: &HeaderMap) -> Result<Option<Self>, Failure> {
         let mut checksums = BTreeMap::new();
-        for (header, prefix) in HEADERS {
+        for (header, prefix) in DIGEST_HEADERS {
             if list(headers, "trailer").any(|name| name.eq_ignore_ascii_case(header)) {
                 return Err(Failure::invalid(format!(
                     "{header} is not supported as a trailer; send it as a header"
@@ -44,7 +44,7 @@ impl Verifier {
                 .map_err(|error| Failure::invalid(format!("invalid {header} header: {error}")))?;
             for (algorithm, expected) in digests {
                 let checksum =
-                    Checksum { header, expected: expected.clone(), hasher: hasher(algorithm) };
+                    BodyChecksum { header, expected: expected.clone(), hasher: hasher(algorithm) };
                 if checksums
                     .insert(algorithm, checksum)
                     .is_some_and(|other| other.expected != expected)
@@ -75,7 +75,7 @@ impl Verifier {
 
     /// Compares the checksums of the bytes seen so far.
     pub(super) fn finish(self) -> Result<(), String> {
-        for (algorithm, Checksum { header, expected, mut hasher }) in self.0 {
+        for (algorithm, BodyChecksum { header, expected, mut hasher }) in self.0 {
             let mut actual = vec![0; algorithm.bytes()];
             if hasher.finalize_into_reset(&mut actual).is_err() || actual != expected {
                 return Err(format!(

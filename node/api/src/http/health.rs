@@ -28,7 +28,7 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     if api.is_stopping() {
         return Err(Failure(Fault::new(Kind::Unavailable, "this peer is shutting down")));
     }
-    // Before the read below, which could wait for the same disk.
+    // Check the disk before the read below, which could wait for the same disk.
     api.node.meta().check_disk_progress()?;
     let own = api.node.meta().raft_id().0;
     let read = move |state: &dyn Source| {

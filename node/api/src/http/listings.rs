@@ -60,7 +60,7 @@ pub(super) async fn list(
         let objects = objects.collect::<Result<_, _>>()?;
         Ok(api::ObjectInfoList { objects, prefixes: found.prefixes, next: found.next })
     };
-    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+    access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
 
 /// Lists the older versions in a bucket that anyone can download over S3.
@@ -92,7 +92,7 @@ pub(super) async fn public_versions(
         let page = PageQuery { limit: rights.page_rows(page.limit), ..page.clone() };
         Ok(public_page(state, rights, &page, after)?)
     };
-    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+    access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
 
 fn public_page(
@@ -195,7 +195,7 @@ pub(super) async fn versions(
         };
         Ok((found.iter().map(describe).collect::<Result<Vec<_>, _>>()?, limit))
     };
-    let (versions, limit) = access::in_bucket(&api, &caller, (&name.bucket, GUARDED), read).await?;
+    let (versions, limit) = access::in_bucket(&api, &caller, &name.bucket, GUARDED, read).await?;
     if versions.is_empty() && after.is_none() {
         return Err(missing::object(&api, &caller, &name, None).await);
     }

@@ -19,7 +19,7 @@ use crate::common::problem::Failure;
 use node_peer::objects::{Acquire, acquire_lock, lock_name};
 
 /// The default lease time of a lock.
-const TTL: Duration = Duration::from_secs(30);
+const TTL_DEFAULT: Duration = Duration::from_secs(30);
 
 /// The shortest lease time, which leaves room for a renewal to commit.
 const TTL_MIN: Duration = Duration::from_millis(500);
@@ -44,7 +44,7 @@ pub(super) async fn change(
     Json(request): Json<api::LockRequest>,
 ) -> Result<(StatusCode, Json<LockAnswer>), Failure> {
     let (name, owner) = (usable_name(&caller, &name)?, lock_name(&request.owner)?);
-    let ttl = request.ttl_ms.map_or(TTL, Duration::from_millis);
+    let ttl = request.ttl_ms.map_or(TTL_DEFAULT, Duration::from_millis);
     if !(TTL_MIN..=TTL_MAX).contains(&ttl) {
         return Err(Failure::invalid(format!(
             "ttl_ms={} must be between {} and {}",

@@ -33,11 +33,11 @@ use node_peer::objects::{
 use node_services::meta::Freshness;
 
 /// Header with the version of an object.
-const VERSION: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
+const VERSION_HEADER: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
 /// Header with the user who wrote an object.
-const OWNER: HeaderName = HeaderName::from_static("x-shoal-owner");
+const OWNER_HEADER: HeaderName = HeaderName::from_static("x-shoal-owner");
 /// Header with one tag of an object.
-const TAG: HeaderName = HeaderName::from_static("x-shoal-tag");
+const TAG_HEADER: HeaderName = HeaderName::from_static("x-shoal-tag");
 
 /// Validates the bucket and key of a request path.
 pub(super) fn name_of(bucket: &str, key: &str) -> Result<ObjectName, Failure> {
@@ -190,10 +190,10 @@ pub(super) async fn read(
 }
 
 fn headers_of(object: &api::Object) -> Vec<(HeaderName, String)> {
-    let mut headers = vec![(OWNER, object.owner.clone())];
-    headers.extend(object.version.clone().map(|version| (VERSION, version)));
+    let mut headers = vec![(OWNER_HEADER, object.owner.clone())];
+    headers.extend(object.version.clone().map(|version| (VERSION_HEADER, version)));
     let tags = object.tags.iter().map(|(name, value)| format!("{name}={value}"));
-    headers.extend(tags.map(|tag| (TAG, documents::percent_encoded(&tag))));
+    headers.extend(tags.map(|tag| (TAG_HEADER, documents::percent_encoded(&tag))));
     headers
 }
 
@@ -383,7 +383,7 @@ pub(super) async fn find_version(
         let info = info::object(state, rights, &wanted, &found, is_current(&found))?;
         Ok(Some((found, info)))
     };
-    access::in_bucket(api, caller, (&name.bucket, freshness), read).await
+    access::in_bucket(api, caller, &name.bucket, freshness, read).await
 }
 
 /// Responds with a version that was just written. Its number is a log index, so the read waits for
@@ -442,7 +442,7 @@ fn object_response(status: StatusCode, info: api::ObjectInfo) -> Response {
     let etag = object.cid.as_ref().map(|cid| format!("\"{cid}\""));
     let version = object.version.clone();
     let mut response = (status, Json(info)).into_response();
-    for (name, value) in [(header::ETAG, etag), (VERSION, version)] {
+    for (name, value) in [(header::ETAG, etag), (VERSION_HEADER, version)] {
         if let Some(value) = value {
             headers::insert(&mut response, name, &value);
         }

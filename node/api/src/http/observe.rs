@@ -35,11 +35,11 @@ const REQUEST_ID_BYTES_MAX: usize = 64;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS"];
 
-type Shared = State<(Arc<Api>, Arc<Services>)>;
+type ObserverState = State<(Arc<Api>, Arc<Services>)>;
 
 /// Observes a request to the native API.
 pub(super) async fn observe(
-    State((api, services)): Shared,
+    State((api, services)): ObserverState,
     request: Request,
     next: Next,
 ) -> Response {
@@ -50,7 +50,7 @@ pub(super) async fn observe(
 
 /// Observes a request to the S3 API. Its route label is `s3:OPERATION`.
 pub(super) async fn observe_s3(
-    State((api, services)): Shared,
+    State((api, services)): ObserverState,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -67,7 +67,7 @@ pub(super) async fn observe_s3(
 
 /// Observes a request to a website. Its route label is `s3:Website`.
 pub(super) async fn observe_website(
-    State((api, services)): Shared,
+    State((api, services)): ObserverState,
     request: Request,
     next: Next,
 ) -> Response {

@@ -10,7 +10,7 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, OpenApi, SecurityRequireme
 use super::headers::ENTITY_ROUTES;
 
 /// Descriptions of parameters that mean the same on every route.
-const PARAMETERS: &[(&str, &str)] = &[
+const COMMON_PARAMETERS: &[(&str, &str)] = &[
     ("after", "The `next` value of the previous page"),
     ("append", "Append the body to the object"),
     ("chunker", "`fixed` (default) or `fastcdc`"),
@@ -34,7 +34,7 @@ const PARAMETERS: &[(&str, &str)] = &[
 ];
 
 /// Name of the bearer token security scheme.
-const TOKEN: &str = "token";
+const TOKEN_SCHEME: &str = "token";
 
 /// Completes the routes' description and serializes it.
 pub(super) fn document(mut description: OpenApi) -> Bytes {
@@ -49,10 +49,10 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
     let components =
         description.components.take().unwrap_or_else(|| ComponentsBuilder::new().build());
     let mut components = components;
-    components.add_security_scheme(TOKEN, SecurityScheme::Http(bearer));
+    components.add_security_scheme(TOKEN_SCHEME, SecurityScheme::Http(bearer));
     description.components = Some(components);
     let none: [&str; 0] = [];
-    description.security = Some(vec![SecurityRequirement::new(TOKEN, none)]);
+    description.security = Some(vec![SecurityRequirement::new(TOKEN_SCHEME, none)]);
     let mut document = serde_json::to_value(&description).unwrap_or_default();
     complete(&mut document);
     document.to_string().into()
@@ -135,7 +135,8 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
         };
         parameters.extend(headers.iter().map(|name| parameter(name, "header")));
         for parameter in parameters {
-            if let Some((_, text)) = PARAMETERS.iter().find(|(name, _)| parameter["name"] == *name)
+            if let Some((_, text)) =
+                COMMON_PARAMETERS.iter().find(|(name, _)| parameter["name"] == *name)
             {
                 parameter["description"] = (*text).into();
             }

@@ -39,7 +39,7 @@ pub(super) async fn check(
         Ok((rehearsal.run(state, rights.bucket(), &earlier, &commands)?, rehearsal))
     };
     let (steps, rehearsal) =
-        access::in_bucket(&api, &caller, (&bucket, Freshness::Latest), read).await?;
+        access::in_bucket(&api, &caller, &bucket, Freshness::Latest, read).await?;
     let roots = Vec::from_iter(steps.iter().filter_map(|step| step.result.clone().ok()?));
     let unreadable = api.node.unreadable_roots(&roots).await?;
     let read_error = |root| -> Option<Fault> { unreadable.get(&root).cloned() };

@@ -22,7 +22,7 @@ use node_runtime::env::Env;
 use node_services::index::{Page, Visible};
 
 /// The default page size.
-const HITS: usize = 20;
+const PAGE_HITS_DEFAULT: usize = 20;
 
 /// Searches the local objects that the caller can see, and the published objects of other clusters.
 ///
@@ -46,7 +46,7 @@ pub(super) async fn find(
     let text = params.take("q")?.unwrap_or_default();
     let cluster = params.take("cluster")?;
     let local = params.flag("local")?.unwrap_or(false);
-    let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(HITS);
+    let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(PAGE_HITS_DEFAULT);
     let after =
         params.parse::<usize>("after", "the `next` value of the previous page")?.unwrap_or(0);
     if limit == 0 {

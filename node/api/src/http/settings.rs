@@ -49,7 +49,7 @@ pub(super) async fn set(
     }
     let replicas = replicas.transpose()?;
     let mut request = request_id(&api, &headers)?;
-    // First, because a low feature level rejects only this part.
+    // Set the timeouts first, because a low feature level rejects only this part.
     if let Some(preset) = timeouts {
         let op = Op::Control(ControlOp::SetTimeouts { preset });
         propose(api.node.meta(), request, op, caller.actor()).await?;

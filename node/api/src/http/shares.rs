@@ -1,4 +1,5 @@
-//! `/api/v1/shares`: creates, lists and revokes share links. `visitor` serves them.
+//! `/api/v1/shares`: creates, lists and revokes share links. The `visitor` module serves them to the people
+//! who open them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ use crate::common::{Api, Services, folder_links, passwords};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 
-/// It covers a leader election with some margin.
+/// The timeout for committing a share link. It covers a leader election with some margin.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
@@ -209,7 +210,7 @@ async fn follow(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The state is that for a visitor at the caller's address.
+/// Describes a share link, in the state that a visitor at the caller's address would find.
 fn describe(
     state: &dyn Source,
     caller: &Caller,

@@ -80,7 +80,7 @@ async fn list(
         let page = api::TrashList { objects, prefixes: page.prefixes, next: page.next };
         Ok(conceal_cursor(page, rights, &scope, delimiter))
     };
-    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+    access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
 
 fn entry((key, deleted): (ObjectKey, Deleted)) -> api::TrashEntry {
@@ -129,7 +129,7 @@ async fn plan(
         let steps = page.rows.into_iter().map(step).collect();
         Ok(api::RestorePlan { steps, undo_at: time_text(undo_at), next: page.next })
     };
-    access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await.map(Json)
+    access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
 
 fn step((key, step): (ObjectKey, RevertStep)) -> api::RestoreStep {

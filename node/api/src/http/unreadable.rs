@@ -44,7 +44,7 @@ pub(super) async fn list_unreadable(
         let list = ListQuery { limit: rights.page_rows(list.limit), ..list.clone() };
         Ok(query::list(state, &rights.bucket().name, &list)?)
     };
-    let page = access::in_bucket(&api, &caller, (&bucket, GUARDED), read).await?;
+    let page = access::in_bucket(&api, &caller, &bucket, GUARDED, read).await?;
     let mut next = page.next;
     let mut examined = Vec::new();
     let mut roots = Vec::new();
@@ -67,6 +67,6 @@ pub(super) async fn list_unreadable(
         let objects = unreadable.iter().map(|found| info::listed(state, rights, found, false));
         Ok(objects.collect::<Result<_, _>>()?)
     };
-    let objects = access::in_bucket(&api, &caller, (&bucket, GUARDED), describe).await?;
+    let objects = access::in_bucket(&api, &caller, &bucket, GUARDED, describe).await?;
     Ok(Json(api::ObjectInfoList { objects, prefixes: Vec::new(), next }))
 }

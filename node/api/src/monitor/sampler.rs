@@ -12,17 +12,17 @@ use node_peer::node::Node;
 use node_runtime::env::Env;
 
 /// Samples kept, one per interval. Rates are measured from the oldest.
-const SAMPLES: usize = 5;
+const SAMPLES_MAX: usize = 5;
 
 /// Unreachable peers listed, which keeps a snapshot linear in the size of the cluster.
 const UNREACHABLE_MAX: usize = 64;
 
-/// Links listed, for the same reason.
+/// The most links that a peer lists, which keeps a snapshot linear in the size of the cluster.
 const LINKS_MAX: usize = 32;
 
 /// Counter values at one instant.
 #[derive(Clone, Copy)]
-struct Sample {
+struct CounterSample {
     at: Instant,
     requests: u64,
     errors: u64,
@@ -31,7 +31,7 @@ struct Sample {
     bytes_out: u64,
 }
 
-impl Sample {
+impl CounterSample {
     fn take(node: &Node<RealEnv>, http: &RequestMetrics) -> Self {
         let rpc = node.objects().rpc.metrics();
         let (received, sent) = node.env().net().metrics().bytes_received_and_sent();
@@ -49,25 +49,25 @@ impl Sample {
 pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: impl Fn() -> bool) {
     let Some(mut requests) = node.peers().stats().take_requests() else { return };
     let env = node.env();
-    let mut samples = VecDeque::from([Sample::take(&node, &http); SAMPLES]);
+    let mut samples = VecDeque::from([CounterSample::take(&node, &http); SAMPLES_MAX]);
     while !is_stopping() {
         tokio::select! {
             biased; // requests must not starve sampling
-            () = env.sleep_until(samples[SAMPLES - 1].at.after(INTERVAL)) => {
+            () = env.sleep_until(samples[SAMPLES_MAX - 1].at.after(INTERVAL)) => {
                 samples.pop_front();
-                samples.push_back(Sample::take(&node, &http));
+                samples.push_back(CounterSample::take(&node, &http));
             }
             Some(request) = requests.recv() => {
                 // A requester that has timed out needs no measurement.
                 if !request.is_closed() {
-                    request.send(measure(&node, samples[0], Sample::take(&node, &http)).await).ok();
+                    request.send(measure(&node, samples[0], CounterSample::take(&node, &http)).await).ok();
                 }
             }
         }
     }
 }
 
-async fn measure(node: &Node<RealEnv>, old: Sample, new: Sample) -> PeerStats {
+async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -> PeerStats {
     let env = node.env();
     let (process, report, queue) = tokio::join!(
         env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),

@@ -18,7 +18,7 @@ use node_services::meta::Freshness;
 use node_services::peers::fetch_stats;
 
 /// How long a snapshot waits for a peer.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
     let cluster = cluster(node).await?;
@@ -37,7 +37,7 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
     let mut classes = facts.assess(&peers);
     if classes.pending_versions > 0 && classes.waiting_for.is_none() {
         classes.waiting_for =
-            node.env().within(TIMEOUT, node.conversion_shortage()).await.flatten();
+            node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
     let capacity = Capacity::assess(&peers, copies);
     let capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
@@ -77,8 +77,8 @@ async fn query(node: &Node<RealEnv>, peer: Peer) -> PeerStatus {
 
 async fn query_local(node: &Node<RealEnv>) -> PeerStatus {
     let (stats, repair) = tokio::join!(
-        node.env().within(TIMEOUT, node.peers().stats().local()),
-        node.env().in_time(TIMEOUT, node.repair_status()),
+        node.env().within(PEER_TIMEOUT, node.peers().stats().local()),
+        node.env().in_time(PEER_TIMEOUT, node.repair_status()),
     );
     PeerStatus {
         reachable: true,
@@ -94,8 +94,8 @@ async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
     let (env, rpc) = (node.env(), &node.objects().rpc);
     let (sent, sent_ms) = (env.now(), env.wall().as_unix_millis());
     let ((stats, rtt), repair) = tokio::join!(
-        async { (fetch_stats(rpc, peer, TIMEOUT).await, env.now().since(sent)) },
-        rpc.call(peer, Class::Control, Request::RepairStatus, TIMEOUT),
+        async { (fetch_stats(rpc, peer, PEER_TIMEOUT).await, env.now().since(sent)) },
+        rpc.call(peer, Class::Control, Request::RepairStatus, PEER_TIMEOUT),
     );
     let repair = match repair {
         Ok(Reply::RepairStatus { body }) => RepairStatus::decode(&body).ok(),

@@ -27,7 +27,7 @@ use node_services::meta::Freshness;
 const LOCAL_FIRST: &[Freshness] = &[Freshness::Local, Freshness::Latest];
 
 /// The operations that `public-read` opens to anonymous requests. Their handlers check the ACL.
-const ANONYMOUS: [&str; 5] =
+const PUBLIC_READ_OPERATIONS: [&str; 5] =
     ["GetObject", "HeadObject", "HeadBucket", "ListObjects", "ListObjectsV2"];
 
 /// The user who signed a request.
@@ -161,7 +161,7 @@ impl Gate {
             return Ok(());
         }
         check_level(&self.node, Freshness::Latest).await?;
-        let is_admitted = ANONYMOUS.contains(&operation.as_str())
+        let is_admitted = PUBLIC_READ_OPERATIONS.contains(&operation.as_str())
             || (operation != "CreateBucket" && is_open(&self.node, bucket).await?);
         if is_admitted { Ok(()) } else { Err(call::unsigned()) }
     }

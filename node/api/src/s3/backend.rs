@@ -32,7 +32,7 @@ macro_rules! operations {
             $(async fn $method(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
                 let bucket = request.input.bucket.clone();
                 let operation = scope::operation_of(stringify!($input));
-                let (mut call, input) = Call::new(&self.node, &bucket, (operation, Action::$action), request)
+                let (mut call, input) = Call::new(&self.node, &bucket, operation, Action::$action, request)
                     .map_err(|error| error.0)?;
                 let result = async {
                     scope::check(operation, &call.headers, &call.params)?;

@@ -172,7 +172,8 @@ impl Call {
     pub(super) fn new<I>(
         node: &Node<RealEnv>,
         bucket: &str,
-        (operation, action): (&str, Action),
+        operation: &str,
+        action: Action,
         request: S3Request<I>,
     ) -> Result<(Self, I)> {
         let S3Request { input, method, mut extensions, .. } = request;

@@ -89,7 +89,7 @@ fn content_headers(headers: &HeaderMap) -> Result<BTreeMap<String, String>> {
     for name in CONTENT_HEADERS {
         let mut value = header(headers, name)?.unwrap_or_default().to_owned();
         if name == "content-encoding" && value.contains("aws-chunked") {
-            // That coding applies to the request, not to the object.
+            // The `aws-chunked` coding applies to the request, not to the object.
             let codings = value.split(',').map(str::trim).filter(|each| *each != "aws-chunked");
             value = codings.collect::<Vec<_>>().join(", ");
         }

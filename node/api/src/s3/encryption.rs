@@ -162,7 +162,7 @@ pub(super) fn open_if_presented(
     }
 }
 
-/// Like [`open_if_presented`], but an object that has a key needs it.
+/// Like [`open_if_presented`], but fails if the object has a key and the request lacks the customer key.
 pub(super) fn open(
     call: &Call,
     subject: Subject,

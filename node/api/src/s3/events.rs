@@ -39,7 +39,7 @@ const STREAMS_MAX: usize = 128;
 /// How often a stream checks for changes and for shutdown.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The longest silence. It is shorter than the timeouts of common proxies.
+/// The longest interval between two messages of a stream. It is shorter than the timeouts of common proxies.
 const PING_SECONDS_MAX: u64 = 10;
 
 /// A message without events, which clients skip.
@@ -96,8 +96,12 @@ impl Streams {
         let slot = self.slots.try_claim(&[Holder::User(user)], 1).ok_or_else(|| {
             error!(SlowDown, "too many event streams are open; close one or use another peer")
         })?;
-        let follower =
-            Follower { subscription, start: Cursor::new(scope, position), position, _slot: slot };
+        let follower = EventStream {
+            subscription,
+            start: Cursor::new(scope, position),
+            position,
+            _slot: slot,
+        };
         let lines = stream::try_unfold(follower, |mut follower| async move {
             let lines = follower.next_lines().await;
             lines.map(|lines| Some((lines, follower))).map_err(|error| error.0)
@@ -183,7 +187,7 @@ impl Subscription {
 }
 
 /// One open stream.
-struct Follower {
+struct EventStream {
     subscription: Arc<Subscription>,
     /// Records the bucket and the rights with which the stream began.
     start: Cursor,
@@ -191,7 +195,7 @@ struct Follower {
     _slot: Claim,
 }
 
-impl Follower {
+impl EventStream {
     /// Waits for events, or until a ping is due.
     async fn next_lines(&mut self) -> Result<String> {
         let Subscription { api, bucket, prefix, ping_interval, .. } = &*self.subscription;

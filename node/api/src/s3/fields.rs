@@ -18,7 +18,7 @@ use super::error::{Result, error};
 
 /// Prefixes of the headers that SDKs move into the query of a presigned URL. Only headers that
 /// affect an operation are listed.
-const HOISTED: [&str; 16] = [
+const PRESIGNED_HEADER_PREFIXES: [&str; 16] = [
     "x-amz-acl",
     "x-amz-bucket-",
     "x-amz-bypass-",
@@ -57,7 +57,7 @@ impl Params {
     pub(super) fn hoist_into(&self, headers: &mut HeaderMap) -> Result<()> {
         for (name, value) in &self.0 {
             let name = name.to_ascii_lowercase();
-            if !HOISTED.iter().any(|prefix| name.starts_with(prefix))
+            if !PRESIGNED_HEADER_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
                 || is_placeholder(&name, value)
             {
                 continue;

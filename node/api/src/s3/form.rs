@@ -29,7 +29,8 @@ const NOT_IN_URL: &AsciiSet = &CONTROLS.add(b' ');
 /// Authenticates the form and checks its policy, then streams its file into the bucket.
 pub(super) async fn post(
     node: &Node<RealEnv>,
-    (mut parts, head): (Parts, &Head),
+    mut parts: Parts,
+    head: &Head,
     mut reader: FormReader,
     mut pieces: Pieces,
 ) -> Result<s3s::HttpResponse> {

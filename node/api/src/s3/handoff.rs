@@ -35,7 +35,7 @@ const HIDDEN_HEADERS: [&str; 9] = [
     "x-amz-tagging",
 ];
 
-/// Parameters that `s3s` does not see, for the same reasons.
+/// Parameters that `s3s` does not see, for the same reasons as [`HIDDEN_HEADERS`].
 const HIDDEN_PARAMS: [&str; 3] = ["Signature", "X-Amz-Signature", "response-expires"];
 
 /// The headers that hold a customer's key. `s3s` must not see them, because it can log requests.

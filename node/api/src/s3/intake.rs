@@ -40,7 +40,7 @@ const OBJECT_DOCUMENTS: [&str; 4] = ["acl", "tagging", "retention", "legal-hold"
 pub(super) type Pieces = BoxStream<'static, std::result::Result<Bytes, Fault>>;
 
 /// A decoded body. It ends without an error only if the decoder has verified all of it.
-type Content = BoxStream<'static, std::result::Result<Bytes, StdError>>;
+type DecodedBody = BoxStream<'static, std::result::Result<Bytes, StdError>>;
 
 /// One request's share of the memory budget. It is released on drop.
 pub(super) struct Reservation<'a> {
@@ -77,7 +77,8 @@ pub(super) async fn prepare(
     env: &RealEnv,
     head: &Head,
     received: &Received,
-    (pieces, decoder): (Pieces, BodyDecoder),
+    pieces: Pieces,
+    decoder: BodyDecoder,
     reservation: &mut Reservation<'_>,
 ) -> Result<(s3s::Body, Option<u64>)> {
     let (is_put, length) = (head.method == "PUT", decoder.length());
@@ -126,13 +127,18 @@ pub(super) fn streamed(
     s3s::Body::http_body_unsync(Body::from_stream(decode(env, pieces, decoder, trailers)))
 }
 
-fn decode(env: &RealEnv, pieces: Pieces, decoder: BodyDecoder, trailers: TrailerSlot) -> Content {
+fn decode(
+    env: &RealEnv,
+    pieces: Pieces,
+    decoder: BodyDecoder,
+    trailers: TrailerSlot,
+) -> DecodedBody {
     let (input, decoded) = (Bytes::new(), VecDeque::new());
-    let reader = Reader { env: env.clone(), pieces, input, decoded, decoder, trailers };
-    stream::try_unfold(reader, Reader::next).boxed()
+    let reader = BodyReader { env: env.clone(), pieces, input, decoded, decoder, trailers };
+    stream::try_unfold(reader, BodyReader::next).boxed()
 }
 
-struct Reader {
+struct BodyReader {
     env: RealEnv,
     pieces: Pieces,
     input: Bytes,
@@ -141,7 +147,7 @@ struct Reader {
     trailers: TrailerSlot,
 }
 
-impl Reader {
+impl BodyReader {
     async fn next(mut self) -> std::result::Result<Option<(Bytes, Self)>, StdError> {
         loop {
             if let Some(content) = self.decoded.pop_front() {

@@ -164,7 +164,7 @@ impl Listener {
             return Ok(s3s::HttpResponse::default());
         }
         if let Some(reader) = FormReader::of_request(&head)? {
-            return Box::pin(form::post(&self.node, (parts, &head), reader, pieces)).await;
+            return Box::pin(form::post(&self.node, parts, &head, reader, pieces)).await;
         }
         let (received, mut reservation) = (Received::of(&head)?, Reservation::new(&self.buffered));
         let (body, length) = match signature? {
@@ -175,13 +175,13 @@ impl Listener {
                     return self.streams.open(&parts, received, signature.access_key()).await;
                 }
                 parts.extensions.insert(caller);
-                let body = (pieces, BodyDecoder::of_request(&head, signer)?);
-                intake::prepare(env, &head, &received, body, &mut reservation).await?
+                let decoder = BodyDecoder::of_request(&head, signer)?;
+                intake::prepare(env, &head, &received, pieces, decoder, &mut reservation).await?
             }
             None if events::is_requested(&head) => return Err(call::unsigned()),
             None if is_open_write => {
-                let body = (pieces, BodyDecoder::of_request(&head, None)?);
-                intake::prepare(env, &head, &received, body, &mut reservation).await?
+                let decoder = BodyDecoder::of_request(&head, None)?;
+                intake::prepare(env, &head, &received, pieces, decoder, &mut reservation).await?
             }
             // The request is a read or will be refused, so its body is not buffered.
             None => (s3s::Body::empty(), None),

@@ -74,7 +74,7 @@ impl Payload {
         let Self { pieces, length, trailers, declared } = self;
         let (to_hash, unhashed) = mpsc::channel(UNHASHED_PIECES_MAX);
         let (failure, mut failed) = oneshot::channel();
-        let reader = Reader { pieces, length, read: 0, to_hash };
+        let reader = PayloadReader { pieces, length, read: 0, to_hash };
         let pieces = stream::try_unfold((reader, failure), |(mut reader, failure)| async move {
             match reader.next().await {
                 Ok(piece) => Ok(piece.map(|bytes| (bytes, (reader, failure)))),
@@ -126,14 +126,14 @@ async fn hash(env: &RealEnv, mut hasher: Hasher, mut unhashed: mpsc::Receiver<By
 }
 
 /// Checks the length of a body, and passes each piece to the hasher too.
-struct Reader {
+struct PayloadReader {
     pieces: BoxStream<'static, Result<Bytes>>,
     length: Option<u64>,
     read: u64,
     to_hash: mpsc::Sender<Bytes>,
 }
 
-impl Reader {
+impl PayloadReader {
     async fn next(&mut self) -> Result<Option<Bytes>> {
         let Some(bytes) = self.pieces.try_next().await? else {
             return match self.length.filter(|length| *length != self.read) {

@@ -10,14 +10,14 @@ use super::error::{Result, error};
 use super::fields::Params;
 
 /// Parameters that any request may have, besides `x-*`. Most belong to version 2 signatures.
-const COMMON: [&str; 6] =
+const COMMON_PARAMETERS: [&str; 6] =
     ["AWSAccessKeyId", "Expires", "Signature", "content-type", "content-md5", "encoding-type"];
 
 /// Subresources of an object that `s3s` does not know, and routes to `GetObject`.
 const UNKNOWN_SUBRESOURCES: [&str; 2] = ["annotation", "part"];
 
 /// Headers with an integer value. `s3s` ignores whatever follows the digits.
-const INTEGERS: [&str; 4] =
+const INTEGER_HEADERS: [&str; 4] =
     ["x-amz-if-match-size", "x-amz-mp-object-size", "x-amz-max-parts", "x-amz-part-number-marker"];
 
 /// Returns the operation name for an `s3s` input type name, such as `GetObject` for
@@ -74,7 +74,7 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, params: &Params) -> Re
     }
     for (name, value) in headers {
         let (name, value) = (name.as_str(), value.to_str().unwrap_or("?"));
-        if INTEGERS.contains(&name) && value.parse::<u64>().is_err() {
+        if INTEGER_HEADERS.contains(&name) && value.parse::<u64>().is_err() {
             return Err(error!(InvalidArgument, "{name} must be a non-negative integer"));
         }
         if !is_read {
@@ -94,7 +94,7 @@ fn check_parameter(operation: &str, is_read: bool, name: &str, value: &str) -> R
         ));
     }
     let known = parameters(operation);
-    if known.contains(&name) || COMMON.contains(&name) {
+    if known.contains(&name) || COMMON_PARAMETERS.contains(&name) {
         return Ok(());
     }
     if let Some(meant) = known.iter().find(|each| letters(each).eq(letters(name))) {

@@ -7,7 +7,7 @@ use super::error::{Result, error};
 use super::fields::Params;
 
 /// Prefixes of the headers for S3 features that Shoal does not implement.
-const UNSUPPORTED: [&str; 4] =
+const UNSUPPORTED_HEADER_PREFIXES: [&str; 4] =
     ["x-amz-grant-", "x-amz-mfa", "x-amz-write-offset-bytes", "x-amz-if-match-initiated-time"];
 
 /// The storage classes whose objects are readable at once. They do not affect how data is stored.
@@ -21,13 +21,13 @@ const STORAGE_CLASSES: [&str; 6] = [
 ];
 
 /// The operations that copy an object or part of one.
-const COPIES: [&str; 2] = ["CopyObject", "UploadPartCopy"];
+const COPY_OPERATIONS: [&str; 2] = ["CopyObject", "UploadPartCopy"];
 
 /// The operations that take a new object's metadata from their headers.
-const WRITES: [&str; 3] = ["PutObject", "CopyObject", "CreateMultipartUpload"];
+const NEW_OBJECT_OPERATIONS: [&str; 3] = ["PutObject", "CopyObject", "CreateMultipartUpload"];
 
 /// The writes that enforce `If-Match` and `If-None-Match`.
-const CONDITIONAL: [&str; 4] =
+const CONDITIONAL_WRITES: [&str; 4] =
     ["PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"];
 
 /// `s3s` routes a request with an unknown subresource to one of these operations.
@@ -79,17 +79,19 @@ pub(super) fn check_field(operation: &str, name: &str, value: &[u8]) -> Result<(
             value.is_empty() || STORAGE_CLASSES.iter().any(|class| class.as_bytes() == value)
         }
         "x-amz-object-ownership" => operation == "CreateBucket",
-        "x-amz-website-redirect-location" => WRITES.contains(&operation),
-        "x-amz-source-expected-bucket-owner" => COPIES.contains(&operation),
-        "x-amz-acl" => value == b"private" || takes_acl || WRITES.contains(&operation),
-        "if-match" | "if-none-match" => is_read || CONDITIONAL.contains(&operation),
+        "x-amz-website-redirect-location" => NEW_OBJECT_OPERATIONS.contains(&operation),
+        "x-amz-source-expected-bucket-owner" => COPY_OPERATIONS.contains(&operation),
+        "x-amz-acl" => {
+            value == b"private" || takes_acl || NEW_OBJECT_OPERATIONS.contains(&operation)
+        }
+        "if-match" | "if-none-match" => is_read || CONDITIONAL_WRITES.contains(&operation),
         "if-modified-since" | "if-unmodified-since" => is_read,
         _ if name.starts_with("x-amz-server-side-encryption") => encryption::applies_to(operation),
         _ if name.starts_with("x-amz-copy-source-server-side-encryption") => {
-            COPIES.contains(&operation)
+            COPY_OPERATIONS.contains(&operation)
         }
-        _ if name.starts_with("x-amz-object-lock-") => WRITES.contains(&operation),
-        _ => !UNSUPPORTED.iter().any(|prefix| name.starts_with(prefix)),
+        _ if name.starts_with("x-amz-object-lock-") => NEW_OBJECT_OPERATIONS.contains(&operation),
+        _ => !UNSUPPORTED_HEADER_PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
     };
     if is_supported {
         return Ok(());

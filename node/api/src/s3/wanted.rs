@@ -23,7 +23,7 @@ pub(super) struct Wanted {
     pub(super) action: Action,
     /// The object's key, or the prefix of a listing.
     pub(super) subject: String,
-    /// The source of a copy.
+    /// The source object of a copy.
     pub(super) source: Option<ObjectName>,
     delimiter: Option<String>,
     is_continuation: bool,

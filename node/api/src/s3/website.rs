@@ -35,10 +35,10 @@ struct Sites {
 }
 
 /// What a request resolves to.
-enum Page {
+enum WebsitePage {
     NoSite,
     Object(Box<(ObjectName, Version)>),
-    /// With the error document, if there is a public one.
+    /// No public object matches. Holds the error document, if there is a public one.
     Missing(Option<Box<(ObjectName, Version)>>),
     Redirect(StatusCode, String),
 }
@@ -85,20 +85,20 @@ async fn find(
     bucket: Option<BucketName>,
     host: &str,
     request: &Parts,
-) -> Result<Page, Failure> {
-    let Some(bucket) = bucket else { return Ok(Page::NoSite) };
+) -> Result<WebsitePage, Failure> {
+    let Some(bucket) = bucket else { return Ok(WebsitePage::NoSite) };
     let path = request.uri.path();
     let key = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8();
     let key =
         key.map_err(|_| Failure::invalid("the path is not percent-encoded UTF-8"))?.into_owned();
     let query = request.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     let (target, context) =
-        (Target { host: host.to_owned(), key, query }, context_of(&request.extensions));
+        (RequestUrl { host: host.to_owned(), key, query }, context_of(&request.extensions));
     let read = move |state: &dyn Source| {
         let rights = Rights::of_anonymous(state, &bucket, Arc::clone(&context))?;
         match rights.zip(s3::query::website(state, &bucket)?) {
             Some((rights, website)) => target.resolve(state, &rights, &website),
-            None => Ok(Page::NoSite),
+            None => Ok(WebsitePage::NoSite),
         }
     };
     // The local state could still show an object that is no longer public.
@@ -107,27 +107,27 @@ async fn find(
 
 /// The URL of a request.
 #[derive(Clone)]
-struct Target {
+struct RequestUrl {
     host: String,
     key: String,
-    /// Empty, or with its question mark.
+    /// The query string including its question mark, or empty.
     query: String,
 }
 
-impl Target {
+impl RequestUrl {
     fn resolve(
         &self,
         state: &dyn Source,
         rights: &Rights,
         website: &Website,
-    ) -> Result<Page, SourceError> {
+    ) -> Result<WebsitePage, SourceError> {
         let Self { key, query, .. } = self;
         let (index, error, rules) = match website {
             Website::Pages { index, error, rules } => (index, error, rules),
             Website::Elsewhere { host, scheme } => {
                 let location =
                     self.location(Some(host), *scheme, &format!("/{}{query}", encode_path(key)));
-                return Ok(Page::Redirect(StatusCode::MOVED_PERMANENTLY, location));
+                return Ok(WebsitePage::Redirect(StatusCode::MOVED_PERMANENTLY, location));
             }
         };
         let redirect = |is_missing| {
@@ -135,7 +135,7 @@ impl Target {
                 rules.iter().find_map(|rule| Some((rule, rule.path_for(key, is_missing)?)))?;
             let status = rule.status.and_then(|code| StatusCode::from_u16(code).ok());
             let location = self.location(rule.host.as_deref(), rule.scheme, &path);
-            Some(Page::Redirect(status.unwrap_or(StatusCode::MOVED_PERMANENTLY), location))
+            Some(WebsitePage::Redirect(status.unwrap_or(StatusCode::MOVED_PERMANENTLY), location))
         };
         if let Some(page) = redirect(false) {
             return Ok(page);
@@ -144,17 +144,19 @@ impl Target {
         let name = if is_folder { format!("{key}{index}") } else { key.clone() };
         if let Some(found) = public_object(state, rights, &name)? {
             return Ok(match found.1.attributes.headers.get(Attributes::REDIRECT) {
-                Some(location) => Page::Redirect(StatusCode::MOVED_PERMANENTLY, location.clone()),
-                None => Page::Object(found),
+                Some(location) => {
+                    WebsitePage::Redirect(StatusCode::MOVED_PERMANENTLY, location.clone())
+                }
+                None => WebsitePage::Object(found),
             });
         }
         // Relative links in a folder's index need the slash.
         if !is_folder && public_object(state, rights, &format!("{key}/{index}"))?.is_some() {
             let location = self.location(None, None, &format!("/{}/{query}", encode_path(key)));
-            return Ok(Page::Redirect(StatusCode::FOUND, location));
+            return Ok(WebsitePage::Redirect(StatusCode::FOUND, location));
         }
         let document = error.as_ref().map(|key| public_object(state, rights, key.as_str()));
-        Ok(redirect(true).unwrap_or(Page::Missing(document.transpose()?.flatten())))
+        Ok(redirect(true).unwrap_or(WebsitePage::Missing(document.transpose()?.flatten())))
     }
 
     /// Keeps whatever part of the request's URL is not given.
@@ -185,20 +187,20 @@ fn public_object(
     Ok((is_public && found.attributes.sealed_key().is_none()).then(|| Box::new((name, found))))
 }
 
-async fn respond(api: &Api, page: Page, request: &Parts) -> Result<Response, Failure> {
+async fn respond(api: &Api, page: WebsitePage, request: &Parts) -> Result<Response, Failure> {
     let not_found = |text: &'static str| (StatusCode::NOT_FOUND, text).into_response();
     Ok(match page {
-        Page::NoSite => not_found("No website has this host name.\n"),
-        Page::Missing(None) => not_found("This page does not exist.\n"),
-        Page::Object(found) => send(api, &found, &request.method, &request.headers).await?,
+        WebsitePage::NoSite => not_found("No website has this host name.\n"),
+        WebsitePage::Missing(None) => not_found("This page does not exist.\n"),
+        WebsitePage::Object(found) => send(api, &found, &request.method, &request.headers).await?,
         // The request's range and preconditions are not about the error document.
-        Page::Missing(Some(document)) => {
+        WebsitePage::Missing(Some(document)) => {
             let mut response = send(api, &document, &request.method, &HeaderMap::new()).await?;
             *response.status_mut() = StatusCode::NOT_FOUND;
             insert(&mut response, header::CACHE_CONTROL, "no-cache");
             response
         }
-        Page::Redirect(status, location) => {
+        WebsitePage::Redirect(status, location) => {
             let mut response = status.into_response();
             response
                 .headers_mut()

@@ -116,7 +116,7 @@ fn padding(buffer: *const u8, alignment: usize) -> usize {
     buffer.addr().next_multiple_of(alignment) - buffer.addr()
 }
 
-/// Some file systems accept the flag at open and reject the request.
+/// Returns `None` if direct I/O was refused. Some file systems accept the flag at open and reject the request.
 fn unless_refused<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),

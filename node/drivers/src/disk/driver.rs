@@ -63,7 +63,7 @@ pub(super) struct Inner {
     cipher: Option<Cipher>,
     /// A lower bound on the block index WAL records lost to corruption at startup.
     cut_records: Counter,
-    /// `None` once closed.
+    /// The open databases and their threads, or `None` once the disk is closed.
     running: RwLock<Option<Running>>,
 }
 

@@ -46,15 +46,15 @@ pub struct VolumeOptions {
     pub segments_dir: PathBuf,
     /// A file on the same device. The volume fails unless it contains `id`.
     pub marker: PathBuf,
-    /// See `marker`.
+    /// The text that the `marker` file must contain.
     pub id: String,
     /// The number of volumes on this file system. Each reports an equal share of its space.
     pub sharers: u64,
 }
 
-/// What the two databases may use.
+/// The resources that the two databases may use.
 pub(super) struct Resources {
-    /// Shared, so that an idle database leaves its room to the other.
+    /// The RocksDB block cache. It is shared, so that an idle database leaves its room to the other.
     pub(super) cache: Cache,
     pub(super) table_files: usize,
     pub(super) values: ValueCipher,

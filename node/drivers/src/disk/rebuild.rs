@@ -17,23 +17,23 @@ use super::recovery::{self, OpenError, Recovered};
 use super::salvage;
 
 /// A file in the index directory that requests a rebuild. It contains the error.
-const MARKER: &str = "corrupt";
+const CORRUPT_MARKER_FILE: &str = "corrupt";
 
-/// The corrupt database during the salvage.
-const SALVAGING: &str = "index.salvaging";
+/// The directory of the corrupt database while its small blocks are salvaged.
+const SALVAGING_DIR: &str = "index.salvaging";
 
-/// The corrupt database afterwards, if some small blocks may remain in it.
-const RETAINED: &str = "index.corrupt";
+/// The directory of the corrupt database after the salvage, if some small blocks may remain in it.
+const RETAINED_DIR: &str = "index.corrupt";
 
 /// Returns when the block index in a data directory was found corrupt, if it awaits a rebuild.
 #[must_use]
 pub fn index_marked_corrupt(data_dir: &Path) -> Option<SystemTime> {
-    fs::metadata(data_dir.join("index").join(MARKER)).ok()?.modified().ok()
+    fs::metadata(data_dir.join("index").join(CORRUPT_MARKER_FILE)).ok()?.modified().ok()
 }
 
 /// Requests a rebuild at the next start. It needs no sync: the corruption would be found again.
 pub(super) fn mark_corrupt(dir: &Path, error: &str) -> io::Result<()> {
-    fs::write(dir.join(MARKER), error)
+    fs::write(dir.join(CORRUPT_MARKER_FILE), error)
 }
 
 /// Returns whether an error is caused by the environment and says nothing about the files. RocksDB
@@ -63,7 +63,7 @@ pub(super) fn is_corruption(error: &Error) -> bool {
 /// Opens the block index in `dir`, and rebuilds it if it is corrupt.
 pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
     let open = || recovery::open(Database::Blocks, dir, resources);
-    let old = dir.with_file_name(SALVAGING);
+    let old = dir.with_file_name(SALVAGING_DIR);
     let opened = match known_corruption(dir)? {
         Some(reason) => Err(reason),
         None => match open() {
@@ -88,7 +88,7 @@ pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenE
     };
     if old.try_exists()? {
         let is_complete = salvage::copy_small_blocks(&old, &recovered.db, resources)?;
-        let retained = dir.with_file_name(RETAINED);
+        let retained = dir.with_file_name(RETAINED_DIR);
         remove_if_present(&retained)?;
         fs::rename(&old, &retained)?;
         sync_parent(dir)?;
@@ -106,8 +106,10 @@ pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenE
 
 /// Returns why the database must not be opened, if that is known beforehand.
 fn known_corruption(dir: &Path) -> io::Result<Option<String>> {
-    if dir.join(MARKER).try_exists()? {
-        return Ok(Some(String::from_utf8_lossy(&fs::read(dir.join(MARKER))?).into_owned()));
+    if dir.join(CORRUPT_MARKER_FILE).try_exists()? {
+        return Ok(Some(
+            String::from_utf8_lossy(&fs::read(dir.join(CORRUPT_MARKER_FILE))?).into_owned(),
+        ));
     }
     if dir.join("CURRENT").try_exists()? {
         return Ok(None);

@@ -22,7 +22,7 @@ use super::thread_pool::{Health, ThreadPool};
 const STALL_POLLS_MAX: u32 = 18;
 const STALL_POLL: Duration = Duration::from_secs(5);
 
-/// More than any marker holds.
+/// Bytes read from a volume's marker file, which is more than any marker holds.
 const MARKER_BYTES_MAX: usize = 64;
 
 /// The threads of one volume.

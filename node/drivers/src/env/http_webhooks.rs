@@ -59,7 +59,7 @@ impl HttpWebhooks {
         let built = tokio::task::spawn_blocking(move || build(&trust)).await;
         let client = built.map_err(|error| error.to_string())??;
         let mut clients = self.clients();
-        // Some of them belong to certificates that were replaced.
+        // Some cached clients belong to certificates that were replaced.
         if clients.len() >= WEBHOOKS_MAX {
             clients.clear();
         }

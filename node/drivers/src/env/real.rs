@@ -24,13 +24,13 @@ const COMPUTE_MAX: usize = 16;
 /// The environment of the daemon.
 #[derive(Clone, Debug)]
 pub struct RealEnv {
-    shared: Arc<Shared>,
+    shared: Arc<EnvShared>,
     net: RealNet,
     disk: RealDisk,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct EnvShared {
     origin: std::time::Instant,
     runtime: Handle,
     compute: Semaphore,
@@ -45,7 +45,7 @@ impl RealEnv {
     pub fn new(runtime: Handle, net: RealNet, disk: RealDisk, failed: CancellationToken) -> Self {
         let mut seed = [0; 8];
         fill(&mut seed);
-        let shared = Shared {
+        let shared = EnvShared {
             origin: std::time::Instant::now(),
             runtime,
             compute: Semaphore::new(COMPUTE_MAX),

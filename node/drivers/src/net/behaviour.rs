@@ -24,8 +24,8 @@ pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/
 /// The protocol version that this peer reports through identify.
 const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
 
-/// libp2p reports only the second failure in a row, so a dead connection is detected after about
-/// twice the sum of these.
+/// libp2p reports only the second ping failure in a row, so a dead connection is detected after about twice the sum
+/// of the ping interval and timeout.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 

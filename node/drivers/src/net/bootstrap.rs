@@ -20,7 +20,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 pub(super) const ADDRESSES_MAX: usize = 64;
 
 #[derive(Debug)]
-struct Entry {
+struct BootstrapAddress {
     address: Multiaddr,
     /// The peer at this address, if known.
     peer: Option<PeerId>,
@@ -32,11 +32,11 @@ struct Entry {
 
 /// The dial state of each bootstrap address.
 #[derive(Debug)]
-pub(super) struct Bootstrap(Vec<Entry>);
+pub(super) struct Bootstrap(Vec<BootstrapAddress>);
 
 impl Bootstrap {
     pub(super) fn new(addresses: Vec<Multiaddr>, now: Instant) -> Self {
-        let entry = |address: Multiaddr| Entry {
+        let entry = |address: Multiaddr| BootstrapAddress {
             peer: peer_of(&address),
             address: without_peer(address),
             dial: None,
@@ -95,7 +95,7 @@ impl Bootstrap {
         self.0.retain(|entry| entry.dial != Some(dial));
     }
 
-    fn entry_of(&mut self, dial: ConnectionId) -> Option<&mut Entry> {
+    fn entry_of(&mut self, dial: ConnectionId) -> Option<&mut BootstrapAddress> {
         self.0.iter_mut().find(|entry| entry.dial == Some(dial))
     }
 }

@@ -110,7 +110,8 @@ fn begin_handshake(
     Ok(())
 }
 
-/// Excludes mapped files, such as the search index, which the kernel can evict.
+/// Returns the process's anonymous memory. That excludes mapped files, such as the search index, which the kernel
+/// can evict.
 fn anonymous_memory_bytes() -> Option<usize> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let field = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;

@@ -22,7 +22,7 @@ struct Connection {
     endpoint: ConnectedPoint,
     rtt: Option<Duration>,
     opened: Instant,
-    /// When it opened or last carried a successful ping.
+    /// When the connection opened or last carried a successful ping.
     worked: Instant,
     ping_failures: u32,
 }
@@ -39,7 +39,7 @@ impl Connection {
     }
 }
 
-/// Clones share one table, which only the swarm task changes.
+/// The table of open connections. Clones share it, and only the swarm task changes it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Connections(Arc<Mutex<BTreeMap<ConnectionId, Connection>>>);
 

@@ -4,6 +4,8 @@
 //! identified by their hash. A message is forwarded only after the receiving service has validated
 //! it, and a peer that sends invalid messages is soon graylisted. This module does not parse
 //! messages.
+//!
+//! The *overlay* is the network that peers of all clusters form to find and read public content.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;

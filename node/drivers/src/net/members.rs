@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use libp2p::PeerId;
 
-/// Clones share one set, which only the swarm task changes.
+/// The peer ids of the cluster's members. Clones share one set, which only the swarm task changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberSet(Arc<RwLock<BTreeSet<PeerId>>>);
 

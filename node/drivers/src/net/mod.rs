@@ -7,6 +7,8 @@
 //!
 //! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
 //! overlay. Apart from discovery, the layers above decide which peers to contact.
+//!
+//! The *overlay* is the network that peers of all clusters form to find and read public content.
 
 mod behaviour;
 mod bootstrap;

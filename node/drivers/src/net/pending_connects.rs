@@ -14,10 +14,10 @@ const PEERS_MAX: usize = 4096;
 const WAITERS_MAX: usize = 1024;
 
 #[derive(Debug)]
-pub(super) struct PendingConnects(BTreeMap<PeerId, Entry>);
+pub(super) struct PendingConnects(BTreeMap<PeerId, PendingConnect>);
 
 #[derive(Debug, Default)]
-struct Entry {
+struct PendingConnect {
     /// Empty after `Net::dial`, whose callers watch events instead.
     waiters: Vec<oneshot::Sender<bool>>,
     /// Whether a new address was recorded after the dial started.

@@ -35,7 +35,7 @@ use super::swarm::{Command, SwarmShared, SwarmTask};
 use super::transport::TransportOptions;
 
 /// Worker threads of the network's own runtime, if it has one.
-const THREADS: usize = 2;
+const WORKER_THREADS: usize = 2;
 
 /// How long a send waits for a connection before it reports the peer as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,7 +86,7 @@ impl NetRuntime {
             return Ok((Self(None), handle));
         }
         let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(THREADS)
+            .worker_threads(WORKER_THREADS)
             .thread_name("shoal-net")
             .enable_all()
             .build()

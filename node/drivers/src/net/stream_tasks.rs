@@ -46,19 +46,19 @@ pub(super) struct StreamTasks {
     metrics: NetMetrics,
     inboxes: PerClass<mpsc::Sender<Inbound>>,
     failures: mpsc::Sender<StreamFailure>,
-    writers: BTreeMap<PeerId, PerClass<Writer>>,
+    writers: BTreeMap<PeerId, PerClass<WriterHandle>>,
     readers: BTreeMap<PeerId, PerClass<Readers>>,
 }
 
 /// Handle to a writer task.
 #[derive(Debug)]
-struct Writer {
+struct WriterHandle {
     /// Passes replacement streams to the task.
     streams: mpsc::Sender<Stream>,
     task: AbortHandle,
 }
 
-impl Drop for Writer {
+impl Drop for WriterHandle {
     /// Aborts the task, even if it is blocked on a stalled peer. Queued frames are dropped.
     fn drop(&mut self) {
         self.task.abort();
@@ -90,7 +90,7 @@ impl Drop for Readers {
 }
 
 impl StreamTasks {
-    /// Also returns the channel on which the tasks report failures.
+    /// Returns an empty set of tasks, and the channel on which tasks report failures.
     pub(super) fn new(
         links: Arc<Outboxes>,
         metrics: NetMetrics,
@@ -169,7 +169,7 @@ impl StreamTasks {
                 let _has_stopped =
                     failures.send(StreamFailure::WriteFailed { peer, class }).await.is_err();
             }));
-            Writer { streams, task: task.abort_handle() }
+            WriterHandle { streams, task: task.abort_handle() }
         });
         self.writers.insert(peer, writers);
         self.metrics.set_peers(self.writers.len());

@@ -18,7 +18,7 @@ use super::ClusterContext;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Timeout for committing a weight.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Changes below this fraction are ignored, because the size of some file systems fluctuates.
 const TOLERANCE_DIVISOR: u64 = 100;
@@ -76,7 +76,7 @@ async fn set_weight<E: Env>(context: &ClusterContext<E>, weight: u64) -> Result<
     let (old, new) = (member.capacity_bytes, weight.max(1));
     if old > 0 && differs(old, new) {
         let op = Op::SetMember { raft_id, name: None, zone: None, capacity_bytes: Some(new) };
-        context.meta.propose(op, Actor::System, TIMEOUT).await?;
+        context.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await?;
         info!(old, new, "placement weight adjusted to this peer's disks");
     }
     Ok(())

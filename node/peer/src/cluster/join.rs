@@ -24,9 +24,9 @@ use tracing::{info, warn};
 /// Timeout for committing a new member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Join attempts and the delay between them. The cluster may be electing a leader.
+/// The number of join attempts. One can fail because the cluster is electing a leader.
 const JOIN_ATTEMPTS: u32 = 5;
-/// See [`JOIN_ATTEMPTS`].
+/// The delay between join attempts.
 const JOIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Sends a join request to the peers in the ticket.
@@ -42,7 +42,7 @@ pub(super) async fn request_join<E: Env>(
     if env.is_encrypted() {
         let question = [&[JOIN_ENCRYPTED], &request.encode_with(options)[..]].concat();
         match send(env, ticket, question.into()).await {
-            // Versions 0.1 and 0.2 cannot decode it.
+            // Versions 0.1 and 0.2 cannot decode this request.
             Err(fault) if fault.kind == Kind::Invalid => {}
             outcome => return outcome,
         }

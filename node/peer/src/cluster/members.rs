@@ -29,13 +29,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without a leader before requesting other peers' member lists. It exceeds an election.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Peers queried per round, and the timeout for each.
+/// The most peers that are asked for their member list in one round.
 const FANOUT_MAX: usize = 3;
-/// See [`FANOUT_MAX`].
+/// The timeout for requesting one peer's member list.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for committing a topology or an address change.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Members and topologies in the local metadata. Empty on a peer that has only just joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -221,7 +221,7 @@ async fn publish_addresses<E: Env>(context: &ClusterContext<E>, snapshot: &Membe
         return;
     }
     let op = Op::SetAddresses { raft_id, addresses: info.addresses.clone() };
-    if let Err(fault) = context.meta.propose(op, Actor::System, TIMEOUT).await {
+    if let Err(fault) = context.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await {
         debug!(err = %fault, "cannot update this peer's addresses; will retry");
     }
 }
@@ -238,7 +238,11 @@ async fn update_topology<E: Env>(context: &ClusterContext<E>, snapshot: &MemberS
     });
     let Some(topology) = desired.await else { return };
     let epoch = topology.epoch().0;
-    match context.meta.propose(Op::SetTopology { base, topology }, Actor::System, TIMEOUT).await {
+    match context
+        .meta
+        .propose(Op::SetTopology { base, topology }, Actor::System, COMMIT_TIMEOUT)
+        .await
+    {
         Ok(_) => info!(epoch, "topology proposed"),
         // Another proposal won, or leadership changed.
         Err(fault) => debug!(epoch, err = %fault, "topology proposal failed"),

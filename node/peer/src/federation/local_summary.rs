@@ -26,9 +26,9 @@ use super::server::BUSY_MS;
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
 /// smaller after a withdrawal.
 const TTL_MIN: Duration = Duration::from_secs(5);
-/// See [`TTL_MIN`].
+/// The lifetime of a cached summary as a multiple of its build time. See [`TTL_MIN`].
 const TTL_FACTOR: u32 = 100;
-/// See [`TTL_MIN`].
+/// Replaces [`TTL_FACTOR`] once an entry has been withdrawn from the catalog.
 const TTL_FACTOR_WITHDRAWN: u32 = 10;
 
 /// Extra lifetime for a summary whose download has already started.
@@ -36,7 +36,7 @@ const DOWNLOAD_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 struct CachedSummary {
-    /// The catalog state that it was built from.
+    /// The catalog state that the summary was built from.
     of: Catalog,
     /// Empty if the summary would exceed the size limit.
     bytes: Bytes,

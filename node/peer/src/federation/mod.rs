@@ -1,11 +1,13 @@
 //! Federation: publishing this cluster's catalog and reading those of other clusters.
 //!
-//! `local_catalog` signs and announces the public entries, `local_summary` condenses them for peers
-//! that cannot store them all, `provide` announces public roots, and `server` handles remote
-//! requests. Visibility itself is decided by the replicated metadata.
+//! A *catalog* lists a cluster's public objects. Its *head* is a signed record of its current version.
 //!
-//! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch`
-//! downloads remote content from the peers that `sources` finds, and `import` stores it locally.
+//! `local_catalog` signs and announces the public entries, `local_summary` condenses them for peers that
+//! cannot store them all, `provide` announces public roots, and `server` handles remote requests. Visibility
+//! itself is decided by the replicated metadata.
+//!
+//! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch` downloads
+//! remote content from the peers that `sources` finds, and `import` stores it locally.
 
 mod client;
 mod context;

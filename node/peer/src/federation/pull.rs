@@ -31,13 +31,12 @@ use super::registry::RegistryEvent;
 
 /// Attempts per request, rotating through the contacts.
 const ATTEMPTS_MAX: u32 = 4;
-/// Delay between attempts.
+/// The delay between attempts of one request in a pull.
 const RETRY_DELAY: Duration = Duration::from_millis(400);
 
-/// Base timeout of a pull, and the extension per received entry in microseconds. A slow cluster
-/// would otherwise hold a pull slot indefinitely.
+/// Base timeout of a pull. A slow cluster would otherwise hold a pull slot indefinitely.
 const TIMEOUT_BASE: Duration = Duration::from_secs(60);
-/// See [`TIMEOUT_BASE`].
+/// Microseconds that each received entry adds to [`TIMEOUT_BASE`].
 const TIMEOUT_PER_ENTRY_MICROS: u32 = 2_000;
 
 /// Entries per index commit. A commit takes about 15 ms, and an entry up to 16 KiB of memory.
@@ -100,7 +99,8 @@ pub(super) async fn pull<E: Env>(
     index: Index,
     write_lock: Arc<Mutex<()>>,
     registry: mpsc::Sender<RegistryEvent>,
-    (pull, cursor): (Pull, Option<PullCursor>),
+    pull: Pull,
+    cursor: Option<PullCursor>,
 ) -> PullResult {
     let cluster = pull.cluster;
     let deadline = context.env.now().after(TIMEOUT_BASE);

@@ -238,7 +238,7 @@ impl<E: Env> RegistryTask<E> {
                 RegistryEvent::Pulled(if next.is_too_large {
                     fetch_summary(context, catalogs, next).await
                 } else {
-                    pull(context, index, write_lock, registry, (next, cursor)).await
+                    pull(context, index, write_lock, registry, next, cursor).await
                 })
             });
         }

@@ -22,10 +22,9 @@ use super::{Catalogs, FederationContext};
 /// Retries per summary. The download restarts if the remote peer rebuilds the summary.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// Base timeout and the extension per KiB received. A slow cluster would otherwise hold a pull slot
-/// indefinitely.
+/// Base timeout of a summary download. A slow cluster would otherwise hold a pull slot indefinitely.
 const TIMEOUT_BASE: Duration = Duration::from_secs(60);
-/// See [`TIMEOUT_BASE`].
+/// The time that each received KiB adds to [`TIMEOUT_BASE`].
 const TIMEOUT_PER_KIB: Duration = Duration::from_millis(10);
 
 /// Retry delay while the remote peer builds its summary.

@@ -25,7 +25,7 @@ impl<E: Env> Node<E> {
         page: Page,
     ) -> Result<Searched, Fault> {
         let context = &self.subsystems.search;
-        self.search.search(context, &self.catalogs, query, (scope, visible), page).await
+        self.search.search(context, &self.catalogs, query, scope, visible, page).await
     }
 
     /// Downloads what another cluster published, without looking at this cluster's blocks.

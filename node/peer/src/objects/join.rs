@@ -16,10 +16,11 @@ use super::multipart::while_renewed;
 use super::provenance::require_uploaded;
 use super::{ObjectContext, Root, UploadOptions, Uploaded, block, put_block, write};
 
-/// As in S3. The list fits in a request body.
+/// The most parts in one file, as in S3. The list fits in a request body.
 const PARTS_MAX: usize = 10_000;
 
-/// A larger part would be too slow to send again. With [`PARTS_MAX`], this bounds a request's work.
+/// The maximum size of a part. A larger part would be too slow to send again. With [`PARTS_MAX`], this bounds
+/// a request's work.
 const PART_BYTES_MAX: u64 = 1 << 30;
 
 /// Builds the file that consists of `parts`, given as roots and sizes. It has the same CID as an

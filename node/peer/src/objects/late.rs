@@ -1,7 +1,8 @@
-//! A write whose terms are decided after its body has arrived.
+//! A write whose terms, meaning everything that it commits besides the content, are decided after its body
+//! has arrived.
 //!
-//! A front end can then check conditions that the state machine does not know, such as a WebDAV
-//! lock, just before the commit. The check overlaps the sync of the last blocks.
+//! A front end can then check conditions that the state machine does not know, such as a WebDAV lock, just
+//! before the commit. The check overlaps the sync of the last blocks.
 
 use std::task::Poll;
 

@@ -21,7 +21,7 @@ const FANOUT_MAX: usize = 16;
 const MEMBER_REQUESTS_MAX: usize = 4;
 
 /// Timeout for one member's index lookups.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The locations of a batch of blocks.
 #[derive(Debug)]
@@ -141,12 +141,13 @@ async fn held_by<E: Env>(
 ) -> Option<Vec<bool>> {
     let view = context.peers.view();
     if peer == view.own() {
-        return context.env.within(TIMEOUT, context.store.has(cids)).await?.ok();
+        return context.env.within(PROBE_TIMEOUT, context.store.has(cids)).await?.ok();
     }
     if !view.is_online(peer) {
         return None;
     }
-    let reply = context.rpc.call(peer, Class::Control, Request::HasBlocks { cids }, TIMEOUT).await;
+    let reply =
+        context.rpc.call(peer, Class::Control, Request::HasBlocks { cids }, PROBE_TIMEOUT).await;
     if let Ok(Reply::Held { held, .. }) = reply { Some(held) } else { None }
 }
 

@@ -11,10 +11,10 @@ use protocol_base::wire::Class;
 
 use super::{ObjectContext, replica};
 
-/// Replicas checked for a cached root before falling back to a full read, and the timeout for each.
+/// Replicas checked for a cached root before falling back to a full read.
 const FANOUT_MAX: usize = 2;
-/// See [`FANOUT_MAX`].
-const TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout for asking one replica whether it has a cached root.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The root of a download, or a single block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,5 +62,5 @@ async fn is_held<E: Env>(context: &ObjectContext<E>, cid: Cid) -> bool {
     if replica::has(context, cid, own, Class::Control).await == Ok(true) {
         return true;
     }
-    replica::find(context, cid, others, TIMEOUT).await.is_some()
+    replica::find(context, cid, others, PROBE_TIMEOUT).await.is_some()
 }

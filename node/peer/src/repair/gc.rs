@@ -1,12 +1,13 @@
 //! Garbage collection of blocks that no committed object or active upload references.
 //!
-//! Each peer checks the owners of its blocks against its local metadata. A dead owner never comes
-//! back to life (see `protocol_metadata::metadata`), so stale metadata is safe and no coordination is
-//! needed, except after a disaster recovery (see `recovered`). A crash only repeats work. Age alone never frees a block.
+//! An *owner* is the upload under whose ID a block is referenced. Each peer checks the owners of its blocks
+//! against its local metadata. A dead owner never comes back to life (see `protocol_metadata::metadata`), so stale
+//! metadata is safe and no coordination is needed, except after a disaster recovery (see `recovered`). A
+//! crash only repeats work. Age alone never frees a block.
 //!
-//! An owner is checked when the metadata reports its death, when its session closes, and when it
-//! gains a reference, which may arrive after it died. A sweep checks all owners whenever such events
-//! may have been missed, and once a day. These automatic sweeps are paced.
+//! An owner is checked when the metadata reports its death, when its session closes, and when it gains a
+//! reference, which may arrive after it died. A sweep checks all owners whenever such events may have been
+//! missed, and once a day. These automatic sweeps are paced.
 
 use std::mem;
 use std::pin::pin;

@@ -22,7 +22,7 @@ use crate::objects::{ObjectContext, coded, referenced};
 const REQUESTS_MAX: usize = 16;
 
 /// A reference that an upload has to a block or fragment key on a peer.
-type Reference = (OwnerId, Cid, PeerId);
+type BlockReference = (OwnerId, Cid, PeerId);
 
 /// Surveys `roots`, and makes each of `uploads` reference the readable blocks of its root.
 pub(super) async fn survey_and_reference<'a, E: Env>(
@@ -50,7 +50,11 @@ pub(super) async fn survey_and_reference<'a, E: Env>(
 
 /// Returns whether these references of the block's own upload are enough to read it. Anti-entropy
 /// then adds the rest.
-fn is_kept(located: &LocatedBlock, uploads: &[OwnerId], references: &BTreeSet<Reference>) -> bool {
+fn is_kept(
+    located: &LocatedBlock,
+    uploads: &[OwnerId],
+    references: &BTreeSet<BlockReference>,
+) -> bool {
     let upload = uploads[located.block.dag];
     located.holders.readable_forms(located.block.cid).into_iter().any(|(key, peers)| {
         let held = peers.iter().filter(|peer| references.contains(&(upload, key, **peer)));
@@ -73,7 +77,7 @@ async fn find_references<E: Env>(
     uploads: &[OwnerId],
     roots: &[ContentRoots],
     blocks: &[LocatedBlock],
-) -> Result<BTreeSet<Reference>, Fault> {
+) -> Result<BTreeSet<BlockReference>, Fault> {
     // Older peers do not know the request. Claiming every block has the same result.
     if context.meta.read(Freshness::Local, query::level).await? < FeatureLevel::ACCESS_CONTROL {
         return Ok(BTreeSet::new());
@@ -118,7 +122,7 @@ async fn add_references<E: Env>(
     uploads: &[OwnerId],
     blocks: &[LocatedBlock],
     have_all_responded: bool,
-) -> Result<BTreeSet<Reference>, Fault> {
+) -> Result<BTreeSet<BlockReference>, Fault> {
     let owners: BTreeSet<OwnerId> = blocks.iter().map(|it| uploads[it.block.dag]).collect();
     let read = move |state: &dyn Source| {
         let mut codings = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! Surveys stored content in the background, to find what is lost and to keep what has healed.
+//! Surveys stored content in the background, to find lost blocks and to restore the references to blocks that
+//! were stored again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

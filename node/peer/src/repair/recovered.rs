@@ -26,7 +26,7 @@ use super::{Heal, RepairContext, gc};
 use crate::objects::loss::record_live;
 
 /// The key in [`Map::RaftState`] that is present once the references are restored.
-const RESTORED: &[u8] = b"references";
+const RESTORED_KEY: &[u8] = b"references";
 
 /// Why a peer neither frees nor hands over its blocks.
 pub(super) const PENDING: &str = "block references are still being restored after a recovery; if \
@@ -94,7 +94,7 @@ async fn attempt<E: Env>(
     if !has_state || recovery.is_none() {
         return Ok(has_state);
     }
-    let key = Bytes::from_static(RESTORED);
+    let key = Bytes::from_static(RESTORED_KEY);
     if env.disk().get(Map::RaftState, key).await.map_err(failed)?.is_none() {
         if is_paused && gate.has_walked.load(Ordering::Acquire) {
             return Ok(false);
@@ -121,7 +121,7 @@ async fn attempt<E: Env>(
             return Ok(false);
         }
         let mut batch = Batch::default();
-        batch.put(Map::RaftState, RESTORED, Bytes::new());
+        batch.put(Map::RaftState, RESTORED_KEY, Bytes::new());
         env.disk().write(batch, Durability::Synced).await.map_err(failed)?;
         info!("block references restored after the recovery");
         // A walk records only some losses, and a peer without blocks does not walk.

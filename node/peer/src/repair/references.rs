@@ -32,7 +32,7 @@ const RETRY_MIN: Duration = Duration::from_secs(1);
 /// [`RETRY_MAX`].
 const PAUSE_FACTOR: u32 = 10;
 
-/// See [`PAUSE_FACTOR`].
+/// The longest pause between attempts to restore the references.
 const RETRY_MAX: Duration = Duration::from_secs(600);
 
 /// Concurrent reference writes, which share syncs.
@@ -171,7 +171,7 @@ struct Losses {
     blocks: BTreeMap<Cid, Cid>,
     /// The roots that have lost an interior node.
     incomplete: BTreeSet<Cid>,
-    /// Whether there are more such roots.
+    /// Whether more roots have lost an interior node than `incomplete` can list.
     has_more: bool,
 }
 

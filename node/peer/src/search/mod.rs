@@ -46,10 +46,10 @@ const RUNNING_MAX: usize = 2;
 /// Running and queued searches. Beyond this, another peer would respond sooner.
 const OPEN_MAX: usize = 64;
 
-/// Size and lifetime of the remote result cache. It keeps the pages of a search consistent even if
-/// different clusters time out.
+/// The size of the remote result cache. It keeps the pages of a search consistent even if different clusters
+/// time out.
 const REMOTE_CACHE_MAX: NonZeroUsize = NonZeroUsize::new(8).expect("8 is not zero");
-/// See [`REMOTE_CACHE_MAX`].
+/// How long the results of a remote search stay cached.
 const REMOTE_CACHE_TTL: Duration = Duration::from_secs(60);
 
 /// Retry delay sent with a `busy` response.
@@ -169,7 +169,8 @@ impl Search {
         context: &SearchContext<E>,
         catalogs: &Catalogs,
         query: Query,
-        (scope, visible): (Scope, Option<Visible>),
+        scope: Scope,
+        visible: Option<Visible>,
         page: Page,
     ) -> Result<Searched, Fault> {
         let own = self.index.clone().ok_or_else(no_index)?;
@@ -210,8 +211,8 @@ impl Search {
         let among = (!is_all).then_some(ids);
         let is_restricted = visible.is_some();
         let own = wanted.own.then_some((own, visible));
-        let indexes = (own, others.clone().map(|others| (others, among)));
-        let local_query = self.search_local(context, indexes, query.clone(), first, wall);
+        let remote_index = others.clone().map(|others| (others, among));
+        let local_query = self.search_local(context, own, remote_index, query.clone(), first, wall);
         let (found, results) = tokio::join!(local_query, remote_query);
         let RemoteResults { found: theirs, parts } = results.unwrap_or_else(|err| {
             warn!(%err, "remote search failed");
@@ -283,7 +284,7 @@ impl Search {
         }
         let text = remote_query.0.clone();
         let results =
-            remote::search_remote(context, catalogs, &self.running, index, (query, text), clusters)
+            remote::search_remote(context, catalogs, &self.running, index, query, text, clusters)
                 .await?;
         remote_cache().put(remote_query, (now, results.clone()));
         Ok(results)
@@ -293,7 +294,8 @@ impl Search {
     async fn search_local<E: Env>(
         &self,
         context: &SearchContext<E>,
-        (own, others): (Option<LocalIndex>, Option<RemoteIndex>),
+        own: Option<LocalIndex>,
+        others: Option<RemoteIndex>,
         query: Query,
         page: Page,
         wall: WallTime,

@@ -67,7 +67,7 @@ impl IndexProgress {
 
     /// Waits until a search would see what it could have seen without deferred commits.
     pub(super) async fn prepare_search(&self, env: &impl Env) {
-        // Created first, so that it sees a commit that ends right after the check.
+        // Create the future first, so that it sees a commit that ends right after the check.
         let ended = self.deferral_ended.notified();
         if self.note_search(env.now()) {
             self.commit_wanted.notify_one();

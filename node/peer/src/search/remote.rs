@@ -23,10 +23,9 @@ use tracing::debug;
 use super::SearchContext;
 use crate::federation::{self, Catalogs};
 
-/// Contacts tried per cluster, and the stagger between them. Most respond at once, but some are
-/// offline.
+/// Contacts tried per cluster. Most respond at once, but some are offline.
 const CONTACTS_MAX: usize = 3;
-/// See [`CONTACTS_MAX`].
+/// The delay before a query is also sent to a cluster's next contact.
 const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// How a search treated a cluster whose catalog is not stored locally.
@@ -61,7 +60,8 @@ pub(super) async fn search_remote<E: Env>(
     catalogs: &Catalogs,
     running: &Arc<Semaphore>,
     index: &Index,
-    (query, text): (&Query, String),
+    query: &Query,
+    text: String,
     clusters: Vec<ClusterStatus>,
 ) -> Result<RemoteResults, Fault> {
     let now = context.env.now();

@@ -133,7 +133,7 @@ impl BlockCache {
         table.needs_resize()
     }
 
-    /// Rebuilds the table if it still needs that. After a concurrent insert, the next one retries.
+    /// Rebuilds the table if it still needs resizing. If an insert holds the lock, the next insert retries.
     fn resize(&self) {
         let Some(enabled) = &self.enabled else { return };
         let Some(_insert_lock) = enabled.try_lock() else { return };

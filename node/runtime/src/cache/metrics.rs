@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 pub struct CacheMetrics {
     /// Lookups that found their block.
     pub hits: Counter,
-    /// Lookups that did not.
+    /// Lookups that did not find their block.
     pub misses: Counter,
     /// Memory in use, including the overhead per entry.
     pub held_bytes: Gauge,

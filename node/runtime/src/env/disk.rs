@@ -188,9 +188,9 @@ impl Batch {
 /// Whether a completed write survives a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// It survives.
+    /// The write survives a power cut.
     Synced,
-    /// It may be lost until a later sync. If it is, so are all later writes to its database.
+    /// The write may be lost until a later sync. If it is, so are all later writes to its database.
     Buffered,
 }
 
@@ -206,15 +206,15 @@ pub struct Space {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Volume {
-    /// The name that operators know it by.
+    /// The path by which operators know the volume.
     pub path: String,
-    /// Its size when it was last seen. Set only if there are several volumes.
+    /// The volume's size when it was last seen. Set only if there are several volumes.
     pub size_bytes: u64,
-    /// Whether its contents are to move to the other volumes.
+    /// Whether the volume's contents are to move to the other volumes.
     pub is_draining: bool,
-    /// Why it was unavailable at startup.
+    /// Why the volume was unavailable at startup.
     pub missing: Option<String>,
-    /// Why it cannot be written, although its files can be read.
+    /// Why the volume cannot be written, although its files can be read.
     pub read_only: Option<String>,
 }
 

@@ -5,14 +5,15 @@ const MIB: u64 = 1 << 20;
 /// Code, thread stacks, connections, and the small queues and caches that have a fixed size.
 const OVERHEAD_BYTES: u64 = 48 * MIB;
 
-/// Per search index. tantivy refuses less than 15 MB, and commits every second, so more rarely helps.
+/// Minimum writer memory per search index. tantivy refuses less than 15 MB, and commits every second, so more
+/// rarely helps.
 const SEARCH_WRITER_BYTES_MIN: u64 = 16 * MIB;
 const SEARCH_WRITER_BYTES_MAX: u64 = 64 * MIB;
 
 /// Larger write buffers would only lengthen the WAL replay at startup.
 const WRITE_BUFFER_BYTES_MAX: u64 = 192 * MIB;
 
-/// A full window for 64 transfers at once.
+/// Maximum memory for blocks in flight: a full window for 64 transfers at once.
 const TRANSFER_BYTES_MAX: u64 = 1024 * MIB;
 
 /// The size of each cache and buffer, in bytes.

@@ -4,6 +4,9 @@
 //! The guarantees are deliberately weak. A frame may be lost, duplicated, delayed or reordered, and
 //! a connection may close at any time. A frame that arrives is intact and its sender is
 //! authenticated. Callers that need more must retry.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
+//! The *overlay* is the network that peers of all clusters form to find and read public content.
 
 use std::collections::BTreeSet;
 use std::future::Future;

@@ -58,7 +58,8 @@ impl ValueCipher {
 
     fn cipher_of(&self, map: Map) -> Option<&Cipher> {
         match map {
-            // These only say where blocks are, which their keys and the record headers reveal too.
+            // These maps need no encryption. They only say where blocks are, which their keys and the record
+            // headers reveal too.
             Map::Blocks | Map::References | Map::Segments => None,
             Map::Small
             | Map::Peers

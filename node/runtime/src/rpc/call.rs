@@ -28,7 +28,7 @@ const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
 
 /// Identifies a pending request by peer, class and request id.
-type Key = (PeerId, Class, u64);
+type RequestKey = (PeerId, Class, u64);
 
 /// Raft has its own credit pool, so that other requests cannot starve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,40 +41,41 @@ enum CreditPool {
 #[derive(Clone, Debug)]
 pub struct Rpc<E: Env> {
     env: E,
-    shared: Arc<Shared>,
+    shared: Arc<RpcShared>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct RpcShared {
     next_id: AtomicU64,
     // Locked only briefly. Bounded by the credit of each peer and class.
-    pending: Mutex<BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>>,
+    pending: Mutex<BTreeMap<RequestKey, oneshot::Sender<Result<Reply, Fault>>>>,
     // One entry per peer, class and pool, so it is bounded by the size of the cluster.
     credits: Mutex<BTreeMap<(PeerId, Class, CreditPool), Arc<Semaphore>>>,
     timeouts: Mutex<TimeoutPreset>,
     /// When each peer last responded in each class. Bounded by the size of the cluster.
     responded: Mutex<BTreeMap<(PeerId, Class), Instant>>,
-    /// Bounded by the size of the cluster.
+    /// The transfer window of each peer and class. Bounded by the size of the cluster.
     windows: Mutex<BTreeMap<(PeerId, Class), Arc<Window>>>,
     metrics: RpcMetrics,
 }
 
 /// Removes a request from the table when its call returns or is cancelled.
-struct Pending<'a> {
-    shared: &'a Shared,
-    key: Key,
+struct PendingRequestGuard<'a> {
+    shared: &'a RpcShared,
+    key: RequestKey,
 }
 
-impl Drop for Pending<'_> {
+impl Drop for PendingRequestGuard<'_> {
     fn drop(&mut self) {
         self.shared.pending().remove(&self.key);
     }
 }
 
-impl Shared {
+impl RpcShared {
     fn pending(
         &self,
-    ) -> std::sync::MutexGuard<'_, BTreeMap<Key, oneshot::Sender<Result<Reply, Fault>>>> {
+    ) -> std::sync::MutexGuard<'_, BTreeMap<RequestKey, oneshot::Sender<Result<Reply, Fault>>>>
+    {
         // The map stays consistent even if the lock is poisoned.
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -100,7 +101,7 @@ impl<E: Env> Rpc<E> {
     pub fn new(env: E, metrics: RpcMetrics) -> Self {
         // Start at a random id, so that a late response to the previous process matches no request.
         let next_id = AtomicU64::new(env.prng().next_u64());
-        Self { env, shared: Arc::new(Shared { next_id, metrics, ..Shared::default() }) }
+        Self { env, shared: Arc::new(RpcShared { next_id, metrics, ..RpcShared::default() }) }
     }
 
     #[must_use]
@@ -259,7 +260,7 @@ impl<E: Env> Rpc<E> {
         let key = (to, class, self.shared.next_id.fetch_add(1, Ordering::Relaxed));
         let (reply_to, reply) = oneshot::channel();
         self.shared.pending().insert(key, reply_to);
-        let _pending = Pending { shared: &self.shared, key };
+        let _pending = PendingRequestGuard { shared: &self.shared, key };
 
         let message = Message::Request { id: key.2, patience: timeout, request };
         let frame = message.encode().map_err(|error| {
@@ -308,9 +309,9 @@ impl<E: Env> Rpc<E> {
         self.fail((peer, class, 0)..=(peer, class, u64::MAX));
     }
 
-    fn fail(&self, requests: RangeInclusive<Key>) {
+    fn fail(&self, requests: RangeInclusive<RequestKey>) {
         let mut pending = self.shared.pending();
-        let keys: Vec<Key> = pending.range(requests).map(|(key, _)| *key).collect();
+        let keys: Vec<RequestKey> = pending.range(requests).map(|(key, _)| *key).collect();
         for key in keys {
             pending.remove(&key);
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use protocol_base::limits::{CHUNK_BYTES, CREDIT_BYTES};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A faster response widens the window, and one that takes twice as long narrows it.
-const TARGET: Duration = Duration::from_secs(2);
+/// The target response time. A faster response widens the window, and one that takes twice as long narrows it.
+const TARGET_RESPONSE_TIME: Duration = Duration::from_secs(2);
 
 const SLOTS_MAX: u32 = CREDIT_BYTES / CHUNK_BYTES;
 
@@ -37,10 +37,10 @@ impl Window {
     /// Frees the slot of a request that got its response after `elapsed`.
     pub(super) fn leave(&self, slot: OwnedSemaphorePermit, elapsed: Duration) {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-        if elapsed < TARGET && *slots < SLOTS_MAX {
+        if elapsed < TARGET_RESPONSE_TIME && *slots < SLOTS_MAX {
             *slots += 1;
             self.free.add_permits(1);
-        } else if elapsed > 2 * TARGET && *slots > 1 {
+        } else if elapsed > 2 * TARGET_RESPONSE_TIME && *slots > 1 {
             *slots -= 1;
             slot.forget();
         }
@@ -51,12 +51,16 @@ impl Window {
 mod tests {
     use futures::executor::block_on;
 
-    use super::{SLOTS_MAX, TARGET, Window};
+    use super::{SLOTS_MAX, TARGET_RESPONSE_TIME, Window};
 
     #[test]
     fn the_window_follows_response_times_within_its_bounds() {
         let window = Window::default();
-        for (elapsed, slots) in [(TARGET / 2, SLOTS_MAX), (TARGET, SLOTS_MAX), (TARGET * 3, 1)] {
+        for (elapsed, slots) in [
+            (TARGET_RESPONSE_TIME / 2, SLOTS_MAX),
+            (TARGET_RESPONSE_TIME, SLOTS_MAX),
+            (TARGET_RESPONSE_TIME * 3, 1),
+        ] {
             (0..50).for_each(|_| window.leave(block_on(window.enter()), elapsed));
             assert_eq!(window.free.available_permits(), slots as usize);
         }

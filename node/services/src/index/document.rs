@@ -171,7 +171,7 @@ pub(super) const LAYOUT: u32 = 7;
 /// The layout without word parts and metadata checksums. It stores documents in the same JSON.
 pub(super) const PREVIOUS_LAYOUT: u32 = 6;
 
-fn add_text(doc: &mut TantivyDocument, (whole, parts): (Field, Field), text: &str) {
+fn add_text(doc: &mut TantivyDocument, whole: Field, parts: Field, text: &str) {
     doc.add_text(whole, text);
     if has_compound(text) {
         doc.add_text(parts, text);
@@ -180,18 +180,17 @@ fn add_text(doc: &mut TantivyDocument, (whole, parts): (Field, Field), text: &st
 
 impl SearchFields {
     fn add(&self, doc: &mut TantivyDocument, document: &Document) {
-        let (names, words) = ((self.name, self.name_parts), (self.words, self.word_parts));
         // Separate values, so that no phrase spans the key and the bucket.
-        add_text(doc, names, &document.key);
-        add_text(doc, names, &document.bucket);
+        add_text(doc, self.name, self.name_parts, &document.key);
+        add_text(doc, self.name, self.name_parts, &document.bucket);
         for (name, value) in &document.tags {
-            add_text(doc, words, name);
-            add_text(doc, words, value);
+            add_text(doc, self.words, self.word_parts, name);
+            add_text(doc, self.words, self.word_parts, value);
             doc.add_text(self.tag, tag_term(name, None));
             doc.add_text(self.tag, tag_term(name, Some(value)));
         }
         let content_type = type_of(&document.content_type);
-        add_text(doc, words, &content_type);
+        add_text(doc, self.words, self.word_parts, &content_type);
         if let Some((major, _)) = content_type.split_once('/') {
             doc.add_text(self.content_type, major);
         }

@@ -247,8 +247,7 @@ impl Index {
     ) -> Result<Vec<(Id, u64, bool)>, Fault> {
         let mut found = BTreeSet::new();
         for segment in self.searcher().segment_readers() {
-            let read =
-                || self.ids_of(segment, (after, last), limit).map_err(|error| failed(&error));
+            let read = || self.ids_of(segment, after, last, limit).map_err(|error| failed(&error));
             found.extend(self.checked(read)?);
         }
         Ok(found.into_iter().take(limit).collect())
@@ -257,7 +256,8 @@ impl Index {
     fn ids_of(
         &self,
         segment: &SegmentReader,
-        (after, last): (Option<&Id>, Option<&Id>),
+        after: Option<&Id>,
+        last: Option<&Id>,
         limit: usize,
     ) -> Result<Vec<(Id, u64, bool)>, TantivyError> {
         let versions = segment.fast_fields().u64(VERSION)?;

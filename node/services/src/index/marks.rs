@@ -51,7 +51,7 @@ struct Highlighter<'a> {
     words: Words,
     /// One sequence of adjacent words per text clause.
     phrases: Vec<Vec<Pattern>>,
-    /// The same clauses, split into word parts.
+    /// The query's text clauses, split into word parts.
     part_phrases: Vec<Vec<Pattern>>,
     query: &'a Query,
 }
@@ -67,20 +67,20 @@ impl<'a> Highlighter<'a> {
     /// Returns a document's highlights, in order.
     fn marks(&mut self, document: &Document) -> Vec<Mark> {
         let mut marks = Vec::new();
-        self.mark(&document.bucket, (Marked::Bucket, None), &mut marks);
-        self.mark(&document.key, (Marked::Key, None), &mut marks);
+        self.mark(&document.bucket, Marked::Bucket, None, &mut marks);
+        self.mark(&document.key, Marked::Key, None, &mut marks);
         for (name, value) in &document.tags {
-            self.mark(name, (Marked::TagName, Some(name)), &mut marks);
-            self.mark(value, (Marked::TagValue, Some(name)), &mut marks);
+            self.mark(name, Marked::TagName, Some(name), &mut marks);
+            self.mark(value, Marked::TagValue, Some(name), &mut marks);
         }
         // Content type parameters are not indexed.
         let content_type = document.content_type.split(';').next().unwrap_or_default();
-        self.mark(content_type, (Marked::ContentType, None), &mut marks);
+        self.mark(content_type, Marked::ContentType, None, &mut marks);
         marks.truncate(SEARCH_HIGHLIGHTS_MAX);
         marks
     }
 
-    fn mark(&mut self, text: &str, (part, tag): (Marked, Option<&String>), marks: &mut Vec<Mark>) {
+    fn mark(&mut self, text: &str, part: Marked, tag: Option<&String>, marks: &mut Vec<Mark>) {
         if marks.len() >= SEARCH_HIGHLIGHTS_MAX {
             return;
         }

@@ -18,7 +18,7 @@ use super::visible::Visible;
 
 /// Relative score boost of an object that was just written.
 const FRESH_BOOST: f64 = 0.25;
-/// Half-life of that boost: 30 days.
+/// Half-life of [`FRESH_BOOST`]: 30 days.
 const FRESH_HALF_LIFE_MS: f64 = 30.0 * 24.0 * 3600.0 * 1000.0;
 
 /// Entries fetched at a time when looking for the clusters that list a root.

@@ -34,8 +34,8 @@ impl Visible {
         Ok(Some(Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }))
     }
 
-    /// Returns a query that matches those objects. Filtering inside the query keeps the others out
-    /// of totals and pages.
+    /// Returns a query that matches the objects that the user may find. Filtering inside the query keeps all other
+    /// objects out of totals and pages.
     pub(super) fn query(&self, fields: &Fields) -> Box<dyn Query> {
         let term = |name: &BucketName| Term::from_field_text(fields.all.bucket, name.as_str());
         let whole = Box::new(TermSetQuery::new(self.whole.iter().map(term)));

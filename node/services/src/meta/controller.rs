@@ -24,7 +24,7 @@ use super::role::Role;
 use super::status::{MetaStatus, RaftId};
 
 /// Interval between membership checks. It adds to the time needed to replace an offline voter.
-const ROUND: Duration = Duration::from_secs(1);
+const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.voters", while_leading(meta.clone(), keep_members));
@@ -66,7 +66,7 @@ async fn keep_members<E: Env>(meta: Meta<E>) {
             // A concurrent change won or leadership was lost. The next round retries.
             Err(fault) => debug!(err = %fault, "Raft membership change failed"),
         }
-        meta.env().sleep_until(meta.env().now().after(ROUND)).await;
+        meta.env().sleep_until(meta.env().now().after(MEMBERSHIP_CHECK_INTERVAL)).await;
     }
 }
 

@@ -26,7 +26,7 @@ const GROUP_BYTES_MAX: usize = 4 << 20;
 /// Delay before retrying a write to a full disk.
 const FULL_PAUSE: Duration = Duration::from_millis(500);
 /// Retries between two warnings about a full disk.
-const TRIES_PER_LINE: u32 = 120;
+const RETRIES_PER_WARNING: u32 = 120;
 
 /// How to report that a write has finished.
 pub(super) enum Completion {
@@ -43,7 +43,7 @@ pub(super) enum Completion {
 /// A queued write.
 pub(super) struct Job {
     pub(super) changes: Vec<Change>,
-    /// Whether it must be synced before it is reported as finished.
+    /// Whether the write must be synced before it is reported as finished.
     pub(super) synced: bool,
     pub(super) completion: Completion,
 }
@@ -210,7 +210,7 @@ pub(super) async fn write_retrying_if_full<E: Env>(
 /// Sleeps before retrying a write to a full disk. Warns only once a minute, because the log output
 /// may be on that disk.
 pub(super) async fn wait_for_room<E: Env>(env: &E, tries: &mut u32) {
-    if tries.is_multiple_of(TRIES_PER_LINE) {
+    if tries.is_multiple_of(RETRIES_PER_WARNING) {
         warn!("disk is full: metadata writes are paused until space is freed");
     }
     *tries = tries.wrapping_add(1);

@@ -79,7 +79,7 @@ struct Inner<E: Env> {
     /// When an append or heartbeat from a leader was last accepted, in nanoseconds of this peer's
     /// clock.
     contact_nanos: AtomicU64,
-    /// Whether that has happened yet. Until then, `contact_nanos` is the start time.
+    /// Whether a leader has contacted this peer since startup. Until then, `contact_nanos` is the start time.
     has_contact: AtomicBool,
     quorum_probe: QuorumProbe,
     replication_pause: ReplicationPause,

@@ -23,7 +23,7 @@ use super::read::Freshness;
 const EXPIRIES_MAX: usize = 64;
 /// Timeout of an expiry proposal, and the delay before a failed one is retried.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The deadline and renewal count of every lease.
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
         if !is_complete {
             is_complete = load(&meta, &mut timers).await;
         }
-        let retry = (!is_complete).then(|| env.now().after(RETRY));
+        let retry = (!is_complete).then(|| env.now().after(RETRY_DELAY));
         let wake = [retry, timers.next()].into_iter().flatten().min();
         let wake = wake.unwrap_or(Instant::from_nanos(u64::MAX));
         tokio::select! {
@@ -156,7 +156,7 @@ async fn propose<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) {
             }
             Err(fault) => {
                 debug!(lease = %id, err = %fault, "cannot expire lease");
-                let again = meta.env().now().after(RETRY);
+                let again = meta.env().now().after(RETRY_DELAY);
                 timers.set(id, renewals, again);
             }
         }

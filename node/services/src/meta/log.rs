@@ -49,7 +49,7 @@ const SCAN_ENTRIES: usize = 512;
 pub(super) struct Log<E: Env> {
     disk: E::Disk,
     flusher: Flusher,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<LogContents>>,
     sync_before_return: bool,
     bugs: Bugs,
 }
@@ -68,7 +68,7 @@ impl<E: Env> Clone for Log<E> {
 
 /// The log as readers see it, including unsynced changes.
 #[derive(Debug, Default)]
-struct State {
+struct LogContents {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
@@ -85,7 +85,7 @@ struct State {
     truncations: u64,
 }
 
-impl State {
+impl LogContents {
     fn append(&mut self, entry: Entry) {
         if self.last.next_index() <= self.first {
             self.first = entry.log_id.index;
@@ -177,11 +177,11 @@ impl<E: Env> Log<E> {
         let decode_id = |bytes: Option<Bytes>| {
             bytes.map(|bytes| decode::<raft::LogId>("place", &bytes)).transpose().map_err(corrupt)
         };
-        let mut state = State {
+        let mut state = LogContents {
             vote: vote.map_err(corrupt)?.map(convert::vote),
             committed: decode_id(committed)?.map(convert::log_id),
             purged: decode_id(purged)?.map(convert::log_id),
-            ..State::default()
+            ..LogContents::default()
         };
         state.last = state.purged;
         let state = Arc::new(Mutex::new(state));
@@ -231,7 +231,7 @@ impl<E: Env> Log<E> {
         Ok(())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LogContents> {
         // A panic under this lock stops the peer, so poisoning can be ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -120,9 +120,9 @@ impl<E: Env> fmt::Debug for Machine<E> {
 pub(super) type Changes = Vec<(Bytes, Option<Bytes>)>;
 
 /// The result of applying a batch of entries.
-struct Step {
+struct AppliedBatch {
     changes: Changes,
-    /// One per entry.
+    /// The result of each entry in the batch.
     results: Vec<Applied>,
     effects: Vec<Effect>,
     records: Vec<feed::Record>,
@@ -192,7 +192,7 @@ impl<E: Env> Machine<E> {
                     StoredConfiguration { at, configuration: convert::configuration(membership) };
             }
         }
-        // Before the write, so that neither a crash nor a reader gets ahead of the observer.
+        // Notify the observer before the write, so that neither a crash nor a reader gets ahead of it.
         for entry in entries.iter().filter(|_| self.observer.wants()) {
             self.observer.applied(entry.log_id.index, &convert::record(entry));
         }
@@ -307,7 +307,7 @@ fn apply_all(
     source: &dyn Source,
     entries: &[Entry],
     timer: Option<&StallTimer>,
-) -> Result<Step, String> {
+) -> Result<AppliedBatch, String> {
     let mut draft = Draft::new(source);
     let mut results = Vec::with_capacity(entries.len());
     let (mut effects, mut records) = (Vec::new(), Vec::new());
@@ -330,7 +330,7 @@ fn apply_all(
             timer.note_progress();
         }
     }
-    Ok(Step { changes: draft.into_changes(), results, effects, records })
+    Ok(AppliedBatch { changes: draft.into_changes(), results, effects, records })
 }
 
 impl<E: Env> RaftStateMachine<Types> for Machine<E> {

@@ -13,10 +13,10 @@ use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
 /// The record's key in `Map::RaftState`.
-const KEY: &[u8] = b"home";
+const RECORD_KEY: &[u8] = b"home";
 
 /// The key under which a cluster's secret seed is kept during founding.
-const SEED: &[u8] = b"seed";
+const SEED_KEY: &[u8] = b"seed";
 
 /// The record's version at feature level 2 and above. Its body is unchanged. Version 0.1 ignores the
 /// `format` file but reads this record before anything else, and so refuses the directory.
@@ -54,7 +54,7 @@ impl MembershipRecord {
     /// The disk fails or the record is corrupt.
     pub async fn load<E: Env>(env: &E) -> Result<Option<Self>, Fault> {
         let found =
-            env.disk().get(Map::RaftState, Bytes::from_static(KEY)).await.map_err(failed)?;
+            env.disk().get(Map::RaftState, Bytes::from_static(RECORD_KEY)).await.map_err(failed)?;
         let Some(bytes) = found else { return Ok(None) };
         let bytes = match bytes.split_first() {
             Some((&LOCKED_VERSION, body)) => [&[FORMAT_VERSION][..], body].concat().into(),
@@ -79,7 +79,7 @@ impl MembershipRecord {
     pub async fn save_with<E: Env>(&self, env: &E, mut batch: Batch) -> Result<(), Fault> {
         let record = (self.cluster.as_bytes(), &self.stage);
         let bytes = encode(RECORD_NAME, &record, BYTES_MAX).map_err(format_error)?;
-        batch.put(Map::RaftState, KEY, bytes);
+        batch.put(Map::RaftState, RECORD_KEY, bytes);
         env.disk().write(batch, Durability::Synced).await.map_err(failed)
     }
 
@@ -88,7 +88,7 @@ impl MembershipRecord {
         let record = (cluster.as_bytes(), Stage::Member(Vec::new()));
         batch.put(
             Map::RaftState,
-            KEY,
+            RECORD_KEY,
             locked(&encode(RECORD_NAME, &record, BYTES_MAX).map_err(format_error)?),
         );
         Ok(())
@@ -97,14 +97,14 @@ impl MembershipRecord {
     /// Returns a batch that stores a new cluster's seed until it is committed to the metadata.
     pub fn with_seed(seed: &[u8; 32]) -> Batch {
         let mut batch = Batch::default();
-        batch.put(Map::RaftState, SEED, Bytes::copy_from_slice(seed));
+        batch.put(Map::RaftState, SEED_KEY, Bytes::copy_from_slice(seed));
         batch
     }
 
     /// Returns a batch that deletes the seed.
     pub fn without_seed() -> Batch {
         let mut batch = Batch::default();
-        batch.delete(Map::RaftState, SEED);
+        batch.delete(Map::RaftState, SEED_KEY);
         batch
     }
 
@@ -114,7 +114,7 @@ impl MembershipRecord {
     /// # Errors
     /// The disk fails.
     pub async fn seed<E: Env>(env: &E) -> Result<Option<[u8; 32]>, Fault> {
-        let found = env.disk().get(Map::RaftState, Bytes::from_static(SEED)).await;
+        let found = env.disk().get(Map::RaftState, Bytes::from_static(SEED_KEY)).await;
         Ok(found.map_err(failed)?.and_then(|bytes| bytes[..].try_into().ok()))
     }
 
@@ -142,12 +142,13 @@ impl MembershipRecord {
 /// # Errors
 /// The disk fails.
 pub async fn lock_out_released_build<E: Env>(env: &E) -> Result<(), Fault> {
-    let found = env.disk().get(Map::RaftState, Bytes::from_static(KEY)).await.map_err(failed)?;
+    let found =
+        env.disk().get(Map::RaftState, Bytes::from_static(RECORD_KEY)).await.map_err(failed)?;
     let Some(record) = found.filter(|record| record.first() == Some(&FORMAT_VERSION)) else {
         return Ok(());
     };
     let mut batch = Batch::default();
-    batch.put(Map::RaftState, KEY, locked(&record));
+    batch.put(Map::RaftState, RECORD_KEY, locked(&record));
     env.disk().write(batch, Durability::Synced).await.map_err(failed)
 }
 

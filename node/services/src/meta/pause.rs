@@ -17,7 +17,7 @@ use super::handle::Meta;
 use super::status::MetaStatus;
 
 /// A value that matches no term.
-const NEVER: u64 = u64::MAX;
+const NO_TERM: u64 = u64::MAX;
 
 /// The term in which replication is paused, if any. Clones share it.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct ReplicationPause(Arc<AtomicU64>);
 
 impl Default for ReplicationPause {
     fn default() -> Self {
-        Self(Arc::new(AtomicU64::new(NEVER)))
+        Self(Arc::new(AtomicU64::new(NO_TERM)))
     }
 }
 
@@ -51,7 +51,7 @@ pub(super) async fn watch<E: Env>(meta: Meta<E>) {
         }
         is_yielding = should_yield;
         let is_paused = is_yielding || should_pause_sending(silence, election);
-        let term = if is_paused { status.term } else { NEVER };
+        let term = if is_paused { status.term } else { NO_TERM };
         meta.replication_pause().0.store(term, Ordering::Relaxed);
         env.sleep_until(env.now().after(election / 4)).await;
     }

@@ -28,7 +28,7 @@ use super::source::Generation;
 
 /// Timeout of a linearizable read. It allows for one election and the catch-up after it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// Backoff between attempts.
+/// Backoff between attempts to get a read index from the leader.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
@@ -45,25 +45,25 @@ pub enum Freshness {
     Since(u64),
 }
 
-type Waiting = oneshot::Sender<Result<u64, Fault>>;
+type ReadIndexReply = oneshot::Sender<Result<u64, Fault>>;
 
 /// The reads that are waiting for a read index.
 #[derive(Debug, Default)]
 pub(super) struct ReadIndexes {
-    state: Mutex<Queue>,
+    state: Mutex<ReadIndexQueue>,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct ReadIndexQueue {
     /// Whether the task that requests read indexes is running.
     is_requesting: bool,
     /// Reads that arrived after the current request was sent. Bounded by the number of waiting
     /// callers.
-    waiting: Vec<Waiting>,
+    waiting: Vec<ReadIndexReply>,
 }
 
 impl ReadIndexes {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Queue> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, ReadIndexQueue> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

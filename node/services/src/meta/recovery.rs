@@ -45,7 +45,7 @@ pub struct Inspection {
     pub members: Vec<Member>,
     /// The last log entry that this peer has.
     pub last_index: u64,
-    /// How many entries it has stored but not applied.
+    /// The number of log entries that this peer has stored but not applied.
     pub tail_entries: u64,
     /// Current objects in all buckets.
     pub objects: u64,

@@ -22,11 +22,11 @@ pub(super) struct LogRetention {
     entries_kept: u64,
     /// How far behind the last compaction a follower may still be served from the log.
     lag_max: u64,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<RetentionState>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct RetentionState {
     /// The followers that are catching up, and when each last accepted data.
     catching_up: BTreeMap<u64, Instant>,
     /// Compactions deferred since the last one.
@@ -44,7 +44,7 @@ impl LogRetention {
         Self { entries_kept, lag_max, state: Arc::default() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RetentionState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

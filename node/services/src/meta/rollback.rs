@@ -9,6 +9,8 @@
 //! current run. It accepts none until enough voters have done so, which ensures that an older copy
 //! reaches a member that knows a newer marker. It records other peers' markers without waiting for
 //! its own check, so a cluster that was shut down entirely can restart.
+//!
+//! The key `marks` holds this peer's markers. `marked/` followed by a Raft id holds that member's latest marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,12 +37,12 @@ use super::network::RaftTransport;
 use super::serve::failed;
 use super::watch::{FairReceiver, FairSender, channel};
 
-/// The key of this peer's markers. `OTHERS` followed by a Raft id is the key of that member's
+/// The key of this peer's markers. `MEMBER_MARKERS_PREFIX` followed by a Raft id is the key of that member's
 /// latest one.
-const OWN: &[u8] = b"marks";
-const OTHERS: &[u8] = b"marked/";
-/// The exclusive upper bound of the `OTHERS` keys.
-const OTHERS_END: &[u8] = b"marked0";
+const OWN_MARKERS_KEY: &[u8] = b"marks";
+const MEMBER_MARKERS_PREFIX: &[u8] = b"marked/";
+/// The exclusive upper bound of the `MEMBER_MARKERS_PREFIX` keys.
+const MEMBER_MARKERS_END: &[u8] = b"marked0";
 
 /// Timeout for one voter to record a marker: a long round trip plus a sync.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -71,7 +73,7 @@ struct Inner<E: Env> {
     began: Instant,
     /// The number of this run's first marker.
     start: u64,
-    state: Mutex<State>,
+    state: Mutex<MarkerState>,
     /// Serialises the recording of markers, so that memory matches the last write to disk.
     recording: tokio::sync::Mutex<()>,
     /// Whether the check has passed, so that this peer participates in Raft.
@@ -79,7 +81,7 @@ struct Inner<E: Env> {
     participation: FairReceiver<bool>,
 }
 
-struct State {
+struct MarkerState {
     own: Marks,
     /// The latest marker of each member, by Raft id. Bounded by [`META_MARKS_MAX`].
     remembered: BTreeMap<u64, Mark>,
@@ -112,15 +114,23 @@ impl<E: Env> RollbackCheck<E> {
         is_disabled: bool,
     ) -> Result<Self, DiskError> {
         let read = env.disk().query(Database::Metadata, |reader| {
-            let own = reader.get(Map::RaftState, OWN)?;
+            let own = reader.get(Map::RaftState, OWN_MARKERS_KEY)?;
             let limit = META_MARKS_MAX;
-            Ok((own, reader.scan(Map::RaftState, OTHERS, Some(OTHERS_END), limit)?))
+            Ok((
+                own,
+                reader.scan(
+                    Map::RaftState,
+                    MEMBER_MARKERS_PREFIX,
+                    Some(MEMBER_MARKERS_END),
+                    limit,
+                )?,
+            ))
         });
         let (own, others) = read.await?;
         let corrupt = |error: &dyn fmt::Display| DiskError::Corrupt { detail: error.to_string() };
         let mut remembered = BTreeMap::new();
         for (key, value) in others {
-            let id = key.strip_prefix(OTHERS).and_then(|id| id.try_into().ok());
+            let id = key.strip_prefix(MEMBER_MARKERS_PREFIX).and_then(|id| id.try_into().ok());
             let id = id.ok_or_else(|| corrupt(&"incarnation record has an invalid Raft ID"))?;
             let mark = decode::<Mark>("mark", &value).map_err(|error| corrupt(&error))?;
             remembered.insert(u64::from_be_bytes(id), mark);
@@ -133,7 +143,7 @@ impl<E: Env> RollbackCheck<E> {
         write_retrying_if_full(&env, batch, Durability::Synced).await?;
         let (participating, participation) = channel(false);
         let (began, start) = (env.now(), own.latest.number);
-        let state = Mutex::new(State { own, remembered, recorded_by: BTreeMap::new() });
+        let state = Mutex::new(MarkerState { own, remembered, recorded_by: BTreeMap::new() });
         let recording = tokio::sync::Mutex::default();
         let inner = Inner {
             env,
@@ -150,7 +160,7 @@ impl<E: Env> RollbackCheck<E> {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, MarkerState> {
         // A panic under this lock stops the peer, so poisoning can be ignored.
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -438,12 +448,12 @@ fn random_nonce<E: Env>(env: &E) -> u64 {
 
 fn batch_of(own: &Marks) -> Result<Batch, Fault> {
     let mut batch = Batch::default();
-    batch.put(Map::RaftState, OWN, encode("marks", own).map_err(failed)?);
+    batch.put(Map::RaftState, OWN_MARKERS_KEY, encode("marks", own).map_err(failed)?);
     Ok(batch)
 }
 
 fn key_of(raft_id: u64) -> Bytes {
-    [OTHERS, &raft_id.to_be_bytes()[..]].concat().into()
+    [MEMBER_MARKERS_PREFIX, &raft_id.to_be_bytes()[..]].concat().into()
 }
 
 /// Describes a detected rollback and how to recover from it.

@@ -39,12 +39,12 @@ struct CacheState {
     generation: u32,
     epoch: Epoch,
     is_writing: bool,
-    rows: LruCache<Bytes, Row>,
+    rows: LruCache<Bytes, CachedRow>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct Row {
+struct CachedRow {
     /// `None` caches the absence of a row.
     value: Option<Bytes>,
     /// Since when the disk has had this value. `None` while it is being overwritten.
@@ -113,7 +113,7 @@ impl RowCache {
 
 impl CacheState {
     fn insert(&mut self, key: Bytes, value: Option<Bytes>) {
-        let row = Row { value, since: Some(self.epoch) };
+        let row = CachedRow { value, since: Some(self.epoch) };
         self.bytes += weight(&key, &row);
         if let Some((key, old)) = self.rows.push(key, row) {
             self.bytes -= weight(&key, &old);
@@ -125,7 +125,7 @@ impl CacheState {
     }
 }
 
-fn weight(key: &Bytes, row: &Row) -> usize {
+fn weight(key: &Bytes, row: &CachedRow) -> usize {
     ROW_BYTES + key.len() + row.value.as_ref().map_or(0, Bytes::len)
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Keys are prefixed with a generation number. Each installed snapshot is written to a new
 //! generation, so one small write can make it the current state.
+//!
+//! A key on disk is the generation as a big-endian `u32`, followed by the state machine's key.
 
 use std::cell::OnceCell;
 

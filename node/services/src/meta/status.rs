@@ -31,9 +31,9 @@ pub struct RaftMember {
     pub raft_id: RaftId,
     pub peer: PeerId,
     pub is_voter: bool,
-    /// The number of the leader's entries that it lacks. Known only on the leader.
+    /// The number of the leader's entries that the member lacks. Known only on the leader.
     pub lag: Option<u64>,
-    /// The time since it last responded to the leader. Known only on the leader.
+    /// The time since the member last responded to the leader. Known only on the leader.
     pub silent_for: Option<Duration>,
 }
 
@@ -59,9 +59,9 @@ pub struct MetaStatus {
     pub members: Vec<RaftMember>,
     /// The version of this membership.
     pub membership: MembershipAt,
-    /// Whether it is a joint configuration, in transition between two sets of voters.
+    /// Whether the membership is a joint configuration, in transition between two sets of voters.
     pub is_joint: bool,
-    /// Whether that membership is known to be committed.
+    /// Whether the membership is known to be committed.
     pub is_membership_committed: bool,
 }
 

@@ -18,7 +18,7 @@ use openraft::{OptionalSend, OptionalSync};
 pub(super) struct FairWatch;
 
 #[derive(Debug)]
-struct Shared<T> {
+struct WatchShared<T> {
     value: RwLock<Versioned<T>>,
     waiters: Mutex<Waiters>,
     senders: AtomicUsize,
@@ -38,7 +38,7 @@ struct Waiters {
     queue: VecDeque<(u64, Waker)>,
 }
 
-impl<T> Shared<T> {
+impl<T> WatchShared<T> {
     fn read(&self) -> RwLockReadGuard<'_, Versioned<T>> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -56,12 +56,12 @@ impl<T> Shared<T> {
 
 /// The sending half.
 #[derive(Debug)]
-pub(super) struct FairSender<T>(Arc<Shared<T>>);
+pub(super) struct FairSender<T>(Arc<WatchShared<T>>);
 
 /// The receiving half. A clone starts with the same version marked as seen.
 #[derive(Debug)]
 pub(super) struct FairReceiver<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<WatchShared<T>>,
     id: u64,
     seen: u64,
 }
@@ -79,7 +79,7 @@ impl<T> Deref for FairRef<'_, T> {
 
 /// Creates a channel whose initial value counts as seen.
 pub(super) fn channel<T>(init: T) -> (FairSender<T>, FairReceiver<T>) {
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(WatchShared {
         value: RwLock::new(Versioned { value: init, version: 0 }),
         waiters: Mutex::default(),
         senders: AtomicUsize::new(1),
@@ -121,7 +121,7 @@ impl<T> Drop for FairSender<T> {
 }
 
 impl<T> FairReceiver<T> {
-    fn new(shared: &Arc<Shared<T>>, seen: u64) -> Self {
+    fn new(shared: &Arc<WatchShared<T>>, seen: u64) -> Self {
         shared.receivers.fetch_add(1, Ordering::Relaxed);
         let mut waiters = shared.waiters();
         waiters.next_receiver += 1;

@@ -34,7 +34,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const PAGE_EVENTS: usize = 500;
 const ACKNOWLEDGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A receiver with one thread may still be working on the previous event.
+/// Timeout of a webhook request. A receiver with one thread may still be working on the previous event.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -60,7 +60,7 @@ async fn run_senders<E: Env>(meta: &Meta<E>, client: &Arc<dyn WebhookClient>) {
                     if outbox.backlog() > 0 && busy.insert(outbox.id) {
                         let Outbox { name, id, .. } = outbox;
                         let (meta, client) = (meta.clone(), Arc::clone(client));
-                        senders.push(Sender { meta, client, name, id }.run());
+                        senders.push(WebhookSender { meta, client, name, id }.run());
                     }
                 }
             }
@@ -90,15 +90,15 @@ async fn sweep<E: Env>(meta: &Meta<E>) {
     }
 }
 
-/// The start of an outbox.
-struct Page {
+/// The oldest events in a webhook's outbox, with the settings needed to deliver them.
+struct OutboxPage {
     webhook: Webhook,
     authorization: Option<Authorization>,
     outbox: Outbox,
     events: Vec<Event>,
 }
 
-impl Page {
+impl OutboxPage {
     fn read(state: &dyn Source, name: &WebhookName, id: u64) -> Result<Option<Self>, SourceError> {
         let outbox = query::outbox(state, name)?.filter(|outbox| outbox.id == id);
         let Some((webhook, outbox)) = query::webhook(state, name)?.zip(outbox) else {
@@ -111,7 +111,7 @@ impl Page {
 }
 
 /// How the delivery of a page ended.
-enum Progress {
+enum DeliveryProgress {
     CaughtUp,
     More,
     /// A request failed, after others had or had not succeeded.
@@ -121,14 +121,14 @@ enum Progress {
 }
 
 /// Delivers the outbox of one webhook.
-struct Sender<E: Env> {
+struct WebhookSender<E: Env> {
     meta: Meta<E>,
     client: Arc<dyn WebhookClient>,
     name: WebhookName,
     id: u64,
 }
 
-impl<E: Env> Sender<E> {
+impl<E: Env> WebhookSender<E> {
     /// Runs until the backlog is delivered or the webhook is removed, and returns its id.
     async fn run(self) -> u64 {
         let env = self.meta.env();
@@ -136,12 +136,12 @@ impl<E: Env> Sender<E> {
         loop {
             let progress = self.deliver_page().await.unwrap_or_else(|fault| {
                 debug!(webhook = %self.name, err = %fault, "cannot update the outbox");
-                Progress::Failed { has_delivered: false }
+                DeliveryProgress::Failed { has_delivered: false }
             });
             match progress {
-                Progress::CaughtUp => return self.id,
-                Progress::More => failures = 0,
-                Progress::Failed { has_delivered } => {
+                DeliveryProgress::CaughtUp => return self.id,
+                DeliveryProgress::More => failures = 0,
+                DeliveryProgress::Failed { has_delivered } => {
                     failures = if has_delivered { 1 } else { failures.saturating_add(1) };
                     env.sleep_until(env.now().after(retry_delay(failures, &mut prng))).await;
                 }
@@ -149,12 +149,13 @@ impl<E: Env> Sender<E> {
         }
     }
 
-    async fn deliver_page(&self) -> Result<Progress, Fault> {
+    async fn deliver_page(&self) -> Result<DeliveryProgress, Fault> {
         let (name, id) = (self.name.clone(), self.id);
         // Local state has only committed events. At worst it has some that were delivered.
-        let page = self.meta.read(Freshness::Local, move |state| Page::read(state, &name, id));
-        let Some(Page { webhook, authorization, outbox, events }) = page.await? else {
-            return Ok(Progress::CaughtUp);
+        let page =
+            self.meta.read(Freshness::Local, move |state| OutboxPage::read(state, &name, id));
+        let Some(OutboxPage { webhook, authorization, outbox, events }) = page.await? else {
+            return Ok(DeliveryProgress::CaughtUp);
         };
         let deadline = self.meta.env().now().after(ACKNOWLEDGE_INTERVAL);
         let (mut delivered, mut error) = (outbox.first, None);
@@ -169,9 +170,9 @@ impl<E: Env> Sender<E> {
         }
         let has_delivered = delivered > outbox.first;
         let progress = match &error {
-            Some(_) => Progress::Failed { has_delivered },
-            None if has_delivered && delivered < outbox.next => Progress::More,
-            None => Progress::CaughtUp,
+            Some(_) => DeliveryProgress::Failed { has_delivered },
+            None if has_delivered && delivered < outbox.next => DeliveryProgress::More,
+            None => DeliveryProgress::CaughtUp,
         };
         match (&outbox.error, &error) {
             (None, Some(err)) => {

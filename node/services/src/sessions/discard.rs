@@ -20,7 +20,7 @@ use crate::meta::{Freshness, Meta};
 pub(super) const BATCH_MAX: usize = 4096;
 
 /// Time for a commit in flight to be applied. It also batches the checks.
-const DELAY: Duration = Duration::from_secs(1);
+const COMMIT_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// Concurrent proposals.
 const PROPOSALS_MAX: usize = 8;
@@ -31,7 +31,7 @@ pub(super) async fn run<E: Env>(env: E, meta: Meta<E>, mut finished: mpsc::Recei
         if finished.recv_many(&mut uploads, BATCH_MAX).await == 0 {
             return;
         }
-        env.sleep_until(env.now().after(meta.timeouts().scale(DELAY))).await;
+        env.sleep_until(env.now().after(meta.timeouts().scale(COMMIT_GRACE_PERIOD))).await;
         if let Err(fault) = end_uncommitted(&meta, uploads).await {
             debug!(err = %fault, "failed uploads keep their blocks until their session closes");
         }

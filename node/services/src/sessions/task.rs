@@ -30,7 +30,7 @@ const IDLE_MAX: Duration = Duration::from_secs(10);
 const AGE_MAX: Duration = Duration::from_secs(300);
 
 /// How often the sessions are checked.
-const TICK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the cluster may take to commit a session.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -52,13 +52,13 @@ struct Open {
 
 /// A proposal about an open session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Action {
+enum SessionAction {
     Renew,
     Close,
 }
 
 /// The session, the action, when it was proposed, and its result.
-type Completion = (u64, Action, Instant, Result<(), Fault>);
+type FinishedProposal = (u64, SessionAction, Instant, Result<(), Fault>);
 
 pub(super) struct Task<E: Env> {
     env: E,
@@ -67,7 +67,7 @@ pub(super) struct Task<E: Env> {
     open: Vec<Open>,
     /// Proposals in flight, at most one per session. They can take long without a leader, so
     /// uploads do not wait for them.
-    pending: FuturesUnordered<Pin<Box<dyn Future<Output = Completion> + Send>>>,
+    pending: FuturesUnordered<Pin<Box<dyn Future<Output = FinishedProposal> + Send>>>,
     finished: mpsc::Sender<OwnerId>,
 }
 
@@ -81,7 +81,7 @@ impl<E: Env> Task<E> {
         mut waiting: mpsc::Receiver<oneshot::Sender<Result<Upload, Fault>>>,
     ) {
         loop {
-            let tick = self.env.sleep_until(self.env.now().after(TICK));
+            let tick = self.env.sleep_until(self.env.now().after(CHECK_INTERVAL));
             tokio::select! {
                 biased; // waiting uploads come before housekeeping
                 request = waiting.recv() => {
@@ -106,7 +106,7 @@ impl<E: Env> Task<E> {
         if !fresh {
             self.open().await?;
         }
-        let busy = || Fault::busy("too many upload sessions are open; retry later", TICK);
+        let busy = || Fault::busy("too many upload sessions are open; retry later", CHECK_INTERVAL);
         let last = self.open.last_mut().ok_or_else(busy)?;
         let owner = upload_in(last.session.id, last.next);
         last.next += 1;
@@ -117,7 +117,10 @@ impl<E: Env> Task<E> {
 
     async fn open(&mut self) -> Result<(), Fault> {
         if self.open.len() >= SESSIONS_MAX {
-            return Err(Fault::busy("too many upload sessions are open; retry later", TICK));
+            return Err(Fault::busy(
+                "too many upload sessions are open; retry later",
+                CHECK_INTERVAL,
+            ));
         }
         let raft_id = self.meta.raft_id().0;
         let op = Op::OpenSession { raft_id, ttl_ms: millis(SESSION_TTL) };
@@ -158,16 +161,16 @@ impl<E: Env> Task<E> {
             let is_over = idle >= IDLE_MAX || (Some(id) != newest && idle > Duration::ZERO);
             let is_due = is_active && now.since(open.renewed) >= RENEW_EVERY;
             let (action, op) = if is_over {
-                (Action::Close, Op::CloseSession { session: id })
+                (SessionAction::Close, Op::CloseSession { session: id })
             } else if is_due {
-                (Action::Renew, Op::RenewSession { session: id })
+                (SessionAction::Renew, Op::RenewSession { session: id })
             } else {
                 continue;
             };
             if std::mem::replace(&mut open.is_pending, true) {
                 continue;
             }
-            open.is_closing |= action == Action::Close;
+            open.is_closing |= action == SessionAction::Close;
             let meta = self.meta.clone();
             self.pending.push(Box::pin(async move {
                 let outcome = meta.propose(op, Actor::System, COMMIT_TIMEOUT).await;
@@ -176,18 +179,18 @@ impl<E: Env> Task<E> {
         }
     }
 
-    fn complete(&mut self, (session, action, began, outcome): Completion) {
+    fn complete(&mut self, (session, action, began, outcome): FinishedProposal) {
         match (action, &outcome) {
             (_, Ok(())) => {}
-            (Action::Renew, Err(fault)) => {
+            (SessionAction::Renew, Err(fault)) => {
                 warn!(session, err = %fault, "cannot renew upload session");
             }
-            // It expires, because it is no longer renewed.
-            (Action::Close, Err(fault)) => {
+            // The session will expire, because it is no longer renewed.
+            (SessionAction::Close, Err(fault)) => {
                 debug!(session, err = %fault, "cannot close upload session")
             }
         }
-        if action == Action::Close && outcome.is_ok() {
+        if action == SessionAction::Close && outcome.is_ok() {
             self.open.retain(|open| open.session.id != session);
         } else if let Some(open) = self.open.iter_mut().find(|open| open.session.id == session) {
             open.is_pending = false;

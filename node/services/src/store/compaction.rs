@@ -23,7 +23,7 @@ use super::update::IndexUpdate;
 /// more than fifteen bytes to gain one would wear out the disk.
 const GARBAGE_DIVISOR: u64 = 16;
 
-/// The same threshold for an idle store, which copies at most seven bytes per byte reclaimed.
+/// Like [`GARBAGE_DIVISOR`] for an idle store, which copies at most seven bytes per byte reclaimed.
 const IDLE_GARBAGE_DIVISOR: u64 = 8;
 
 /// An idle store also compacts while it has more than one byte of garbage per this many live bytes.
@@ -51,7 +51,7 @@ enum Urgency {
 }
 
 /// A possibly live record in the segment being compacted.
-struct Candidate {
+struct RecordToMove {
     key: Bytes,
     cid: Cid,
     offset: u64,
@@ -204,14 +204,19 @@ impl<E: Env> Writer<E> {
         candidates.min_by_key(|(_, segment)| segment.live).map(|(number, _)| *number)
     }
 
-    async fn candidates(&self, victim: u32) -> Result<Vec<Candidate>, StoreError> {
+    async fn candidates(&self, victim: u32) -> Result<Vec<RecordToMove>, StoreError> {
         let (from, until) = index::range_of(&index::records_of(victim));
         let found =
             self.shared.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
         let candidates = found.into_iter().filter_map(|(key, value)| {
             let (cid, offset) = (block_in(&value)?, index::offset_in(&key)?);
-            Some(Candidate { key, cid, offset, verified: index::verified_checksum(&value, &cid) })
+            Some(RecordToMove {
+                key,
+                cid,
+                offset,
+                verified: index::verified_checksum(&value, &cid),
+            })
         });
         Ok(candidates.collect())
     }
@@ -220,7 +225,7 @@ impl<E: Env> Writer<E> {
     async fn move_blocks(
         &mut self,
         victim: u32,
-        candidates: Vec<Candidate>,
+        candidates: Vec<RecordToMove>,
     ) -> Result<bool, StoreError> {
         self.ensure_active().await?;
         let Some(number) = self.active.as_ref().map(|active| active.number) else {
@@ -229,7 +234,7 @@ impl<E: Env> Writer<E> {
         let start = self.table.segment(number).indexed;
         let mut update = IndexUpdate::new(&self.table);
         let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
-        for Candidate { key, cid, offset, verified } in candidates {
+        for RecordToMove { key, cid, offset, verified } in candidates {
             let entry = self.shared.lookup(&cid).await?;
             let Some(entry) = entry.filter(|entry| {
                 matches!(entry.location(), BlockLocation::Segment { number, offset: at, .. }
@@ -317,7 +322,8 @@ impl<E: Env> Writer<E> {
                 Err(error) => return Err(self.file_error(volume, error)),
             }
         } else if self.shared.volumes.first_failed().is_some() {
-            // The file may be on that volume. Without a row, it would look like a lost index.
+            // The file may be on a volume that is out of use. Without its row, recovery would conclude that the
+            // index was lost.
             return Ok(());
         }
         let mut batch = Batch::default();

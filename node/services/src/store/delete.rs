@@ -86,11 +86,12 @@ pub(super) struct DeletionStep {
 
 /// One page of references.
 struct ReferencePage {
-    /// Those in the range's class.
+    /// The references in the range's storage class. Those of other classes were not confirmed, so they must not be
+    /// deleted.
     references: Vec<RowKey>,
     /// The number of references in all classes.
     scanned: usize,
-    /// The digest of those that belong in an inventory.
+    /// The digest of the references that belong in an inventory.
     bucket: Bucket,
     /// The key that follows the page, if the range continues.
     next: Option<Bytes>,

@@ -159,7 +159,7 @@ impl<E: Env> Store<E> {
         Ok(saved.and_then(|value| index::decode_number(&value)))
     }
 
-    /// The writer never uses this key, so this bypasses it.
+    /// Stores this peer's placement weight. It bypasses the writer task, which never uses this key.
     pub async fn save_weight(&self, weight: Option<u64>) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();

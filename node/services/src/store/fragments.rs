@@ -11,7 +11,7 @@ use super::command::Command;
 use super::read::PageCache;
 use super::{Store, StoreError};
 
-/// More than the forms that one digest can have.
+/// An upper bound on the stored forms of one block: its replica, and its fragments in any coding.
 const FORMS_MAX: usize = 32;
 
 impl<E: Env> Store<E> {

@@ -4,6 +4,8 @@
 //! then updates the index, and only then do the callers get their replies. If the disk fills up,
 //! the segment is truncated to its previous length. If that or a failure concerns only one of several
 //! volumes, the group is written again on another.
+//!
+//! A *put* stores a block. A *claim* adds references to blocks that are already stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +32,7 @@ pub(super) enum GroupWrite {
 
 /// The reply to send once the group is durable.
 #[derive(Debug)]
-enum Verdict {
+enum WriteOutcome {
     Put(BlockOutcome),
     /// The length of each claimed block, or `None` if it is missing.
     Held(Vec<Option<u32>>),
@@ -42,7 +44,7 @@ enum Verdict {
 
 /// The writes and replies of one group.
 struct GroupPlan {
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<WriteOutcome>,
     /// Headers and blocks for the active segment, in order.
     parts: Vec<Bytes>,
     segment_bytes: u64,
@@ -81,19 +83,21 @@ impl GroupWrite {
     }
 
     /// Replies to the caller, and releases the queue permit of a put.
-    fn respond(self, verdict: Verdict, full: impl Fn() -> StoreError) {
+    fn respond(self, verdict: WriteOutcome, full: impl Fn() -> StoreError) {
         match (self, verdict) {
-            (Self::Put(put), Verdict::Put(outcome)) => {
+            (Self::Put(put), WriteOutcome::Put(outcome)) => {
                 if put.owner == OwnerId::REPAIR && outcome == BlockOutcome::Stored {
                     tracing::debug!(cid = %put.cid, "corrupt replica repaired");
                 }
                 put.respond(Ok(outcome));
             }
-            (Self::Claim(claim), Verdict::Held(held)) => claim.respond(Ok(held)),
-            (member, Verdict::Unreferenced(cid)) => {
+            (Self::Claim(claim), WriteOutcome::Held(held)) => claim.respond(Ok(held)),
+            (member, WriteOutcome::Unreferenced(cid)) => {
                 member.refuse(StoreError::Unreferenced { cid });
             }
-            (member, Verdict::Put(_) | Verdict::Held(_) | Verdict::Full) => member.refuse(full()),
+            (member, WriteOutcome::Put(_) | WriteOutcome::Held(_) | WriteOutcome::Full) => {
+                member.refuse(full())
+            }
         }
     }
 
@@ -125,7 +129,7 @@ impl<E: Env> Writer<E> {
         match stored {
             Ok(verdicts) => {
                 let refused =
-                    verdicts.iter().filter(|verdict| matches!(verdict, Verdict::Full)).count();
+                    verdicts.iter().filter(|verdict| matches!(verdict, WriteOutcome::Full)).count();
                 for (member, verdict) in group.into_iter().zip(verdicts) {
                     member.respond(verdict, || self.full());
                 }
@@ -155,7 +159,7 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    async fn store_group(&mut self, group: &[GroupWrite]) -> Result<Vec<Verdict>, StoreError> {
+    async fn store_group(&mut self, group: &[GroupWrite]) -> Result<Vec<WriteOutcome>, StoreError> {
         self.shared.check()?;
         self.note_absent().await?;
         let mut blocks = self.locations_of(group).await?;
@@ -299,7 +303,7 @@ impl<E: Env> Writer<E> {
                         }
                         held.push(bytes);
                     }
-                    Verdict::Held(held)
+                    WriteOutcome::Held(held)
                 }
             };
             plan.verdicts.push(verdict);
@@ -320,7 +324,7 @@ impl<E: Env> Writer<E> {
         blocks: &mut KnownBlocks,
         update: &mut IndexUpdate<'_>,
         plan: &mut GroupPlan,
-    ) -> Verdict {
+    ) -> WriteOutcome {
         let is_repair = put.owner == OwnerId::REPAIR;
         match blocks.locations.get(&put.cid) {
             Some(location) if location.is_held() => {
@@ -328,14 +332,14 @@ impl<E: Env> Writer<E> {
                     update.add_reference(&put.cid, &put.owner, put.root);
                     plan.synced = true;
                 }
-                return Verdict::Put(BlockOutcome::AlreadyHeld);
+                return WriteOutcome::Put(BlockOutcome::AlreadyHeld);
             }
-            None if is_repair => return Verdict::Unreferenced(put.cid),
+            None if is_repair => return WriteOutcome::Unreferenced(put.cid),
             Some(_) | None => {}
         }
         let taken = self.table.footprint(put.payload.bytes.len() as u64);
         if !self.fits(plan.stored_bytes + taken) {
-            return Verdict::Full;
+            return WriteOutcome::Full;
         }
         let (payload, original_bytes) = (&put.payload, put.payload.original_bytes());
         // Unreachable in practice: `Store::put` rejects oversized blocks.
@@ -350,7 +354,7 @@ impl<E: Env> Writer<E> {
             ),
             u32::try_from(put.bytes.len()),
         ) else {
-            return Verdict::Full;
+            return WriteOutcome::Full;
         };
         // Like a record moved by compaction, a repaired one adds no reference when it is replayed.
         header.record.moved = is_repair;
@@ -385,10 +389,10 @@ impl<E: Env> Writer<E> {
         plan.block_bytes += u64::from(bytes);
         plan.stored_blocks += 1;
         plan.stored_bytes += taken;
-        Verdict::Put(BlockOutcome::Stored)
+        WriteOutcome::Put(BlockOutcome::Stored)
     }
 
-    async fn execute(&mut self, plan: GroupPlan) -> Result<Vec<Verdict>, StoreError> {
+    async fn execute(&mut self, plan: GroupPlan) -> Result<Vec<WriteOutcome>, StoreError> {
         let skip_sync = self.bugs.has(Bug::AckBeforeSync);
         self.append(plan.parts, !skip_sync).await?;
         if let Some(changes) = plan.changes {

@@ -31,7 +31,7 @@ use super::volumes::Volumes;
 /// State shared by the writer and all handles.
 pub(super) struct Shared<E: Env> {
     pub(super) env: E,
-    /// As configured. The writer has a copy that is fitted to the devices.
+    /// The settings as configured. The writer has a copy that is fitted to the devices.
     pub(super) settings: StoreSettings,
     pub(super) volumes: Arc<Volumes>,
     /// Whether new records are compressed.
@@ -51,7 +51,7 @@ pub(super) struct Shared<E: Env> {
     pub(super) changes: ChangeTracker,
     /// Reports corrupt blocks to repair.
     found: mpsc::Sender<Cid>,
-    /// The receiver of those reports, until [`Store::take_corrupt`] takes it.
+    /// The receiver of corrupt block reports, until [`Store::take_corrupt`] takes it.
     corrupt: Mutex<Option<mpsc::Receiver<Cid>>>,
     /// The first fatal error.
     failure: OnceLock<String>,

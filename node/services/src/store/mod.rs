@@ -10,6 +10,10 @@
 //! Acknowledged writes are durable. After a crash the index may lag behind a segment, so recovery
 //! replays the segment's tail. A failed sync is never retried. Callers must verify a block against
 //! its CID before they put it. `docs/internals/protocol.md` specifies the formats.
+//!
+//! A *reference* records that an *owner*, such as an upload, needs a block. A block is freed when its last
+//! reference is removed. A *put* stores a block with a reference, and a *claim* adds references to blocks that are
+//! already stored.
 
 mod batch;
 mod changes;

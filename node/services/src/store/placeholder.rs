@@ -1,4 +1,7 @@
 //! The placeholder owner of an index rebuild, and the restoration of the real references.
+//!
+//! A rebuilt index has lost its references. A reference from the placeholder owner keeps each block from being
+//! freed until repair has restored them.
 
 use std::sync::atomic::Ordering;
 

@@ -23,8 +23,8 @@ const DIRECT_BYTES_MIN: u64 = 512 << 10;
 /// How a segment is read.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PageCache {
-    /// Only for a record that is small or was read recently. Filling the page cache costs more CPU
-    /// than the read itself, and a restore or a repair reads each block once.
+    /// Use the page cache only for a record that is small or was read recently. Filling the page cache costs more
+    /// CPU than the read itself, and a restore or a repair reads each block once.
     IfRepeated,
     Bypass,
 }

@@ -15,7 +15,7 @@ const WRITTEN_BYTES_MAX: usize = 8 << 20;
 
 pub(super) struct RecentBlocks {
     read: LruCache<Cid, ()>,
-    /// Oldest first. Direct writes leave nothing in the page cache for a relay to read.
+    /// Newly written blocks, oldest first. Direct writes leave nothing in the page cache for a relay to read.
     written: VecDeque<(Cid, Bytes)>,
     written_bytes: usize,
 }

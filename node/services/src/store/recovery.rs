@@ -40,7 +40,7 @@ const SEARCH_BYTES: usize = 1 << 20;
 
 /// An intact record found during replay.
 #[derive(Clone, Copy, Debug)]
-struct Record {
+struct ReplayedRecord {
     offset: u64,
     header: StoredHeader,
 }
@@ -291,7 +291,7 @@ impl<E: Env> Writer<E> {
             let mut ended = false;
             while step.len() < STORE_STEP_RECORDS {
                 if let Some(header) = self.record_at(tail, at).await? {
-                    step.push(Record { offset: at, header });
+                    step.push(ReplayedRecord { offset: at, header });
                     at += header.record_bytes();
                     end = at;
                     continue;
@@ -398,7 +398,7 @@ impl<E: Env> Writer<E> {
     async fn index_replayed<F>(
         &mut self,
         tail: &Tail<F>,
-        records: &[Record],
+        records: &[ReplayedRecord],
         end: u64,
     ) -> Result<(), StoreError> {
         if records.is_empty() {
@@ -412,7 +412,7 @@ impl<E: Env> Writer<E> {
         });
         let mut locations: BTreeMap<Cid, BlockEntry> = known.collect();
         let mut update = IndexUpdate::new(&self.table);
-        for Record { offset, header: stored } in records {
+        for ReplayedRecord { offset, header: stored } in records {
             let header = &stored.record;
             let old = locations.get(&header.cid).copied();
             if header.moved && old.is_none() && !tail.index_lost {

@@ -33,7 +33,7 @@ pub(super) struct SegmentTable {
     /// The absent segments that the sums account for. It can lag behind [`Volumes::absent`].
     absent: AbsentSegments,
     pub(super) absent_blocks: u64,
-    /// By volume, and then one for the segments that are on no working volume.
+    /// One sum per volume, followed by one for the segments that are on no working volume.
     sums: Vec<SegmentSum>,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct SegmentSum {
     pub(super) live: u64,
 }
 
-/// What the writer publishes about its table.
+/// The usage figures that the writer publishes from its segment table.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Figures {
     pub(super) volumes: Vec<SegmentSum>,

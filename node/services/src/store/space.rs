@@ -31,14 +31,14 @@ const SPREAD_BYTES_MIN: u64 = 4 << 20;
 #[derive(Clone, Debug)]
 pub(super) struct FreeSpace {
     read_at: Instant,
-    /// By volume. `None` for one that takes no records.
+    /// One reading per volume, or `None` for a volume that takes no records.
     readings: Vec<Option<Reading>>,
     written_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
-    /// Less the bytes written since.
+    /// The free space at the time of the reading, minus the bytes written since.
     free_bytes: u64,
     reserve_bytes: u64,
 }

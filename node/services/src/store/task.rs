@@ -55,7 +55,7 @@ pub(super) struct Writer<E: Env> {
     pub(super) room: Option<FreeSpace>,
     /// The volume for the next records. `None` if no volume takes any.
     pub(super) target: Option<usize>,
-    /// Until when the other volumes are preferred to each one.
+    /// For each volume, the time until which the writer prefers other volumes because this one was full.
     pub(super) avoid_until: Vec<Instant>,
 }
 

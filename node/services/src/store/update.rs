@@ -1,7 +1,7 @@
 //! Builds an atomic update of the block index.
 //!
-//! A draft collects a batch together with the matching changes to the writer's in-memory segment
-//! table, so the two cannot diverge. Dropping a draft changes nothing.
+//! An update collects a batch together with the matching changes to the writer's in-memory segment
+//! table, so the two cannot diverge. Dropping an update changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(super) struct IndexUpdate<'a> {
     segments: BTreeMap<u32, Segment>,
 }
 
-/// A finished draft. Write its batch, then apply it to the table.
+/// A finished [`IndexUpdate`]. Write its batch, then apply it to the segment table.
 #[derive(Debug)]
 #[must_use = "changes are not made until they are written and applied"]
 pub(super) struct Changes {

@@ -17,11 +17,11 @@ use super::handle::Shared;
 #[derive(Debug)]
 pub(super) struct Volumes {
     pub(super) list: Vec<Volume>,
-    state: RwLock<State>,
+    state: RwLock<VolumesState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct VolumesState {
     /// Why each volume is out of use.
     failures: Vec<Option<String>>,
     /// The volume of each segment file that was found or created.
@@ -93,15 +93,16 @@ impl MapReader for Masked<'_> {
 impl Volumes {
     pub(super) fn new(list: Vec<Volume>) -> Self {
         let failures = list.iter().map(|volume| volume.missing.clone()).collect();
-        let state = State { failures, homes: BTreeMap::new(), absent: AbsentSegments::default() };
+        let state =
+            VolumesState { failures, homes: BTreeMap::new(), absent: AbsentSegments::default() };
         Self { list, state: RwLock::new(state) }
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, State> {
+    fn read(&self) -> RwLockReadGuard<'_, VolumesState> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, State> {
+    fn write(&self) -> RwLockWriteGuard<'_, VolumesState> {
         self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -171,7 +172,7 @@ impl<E: Env> Shared<E> {
     /// because it is the last one that works.
     pub(super) fn isolate(&self, volume: usize, error: &DiskError) -> bool {
         let absent = {
-            let State { failures, homes, absent } = &mut *self.volumes.write();
+            let VolumesState { failures, homes, absent } = &mut *self.volumes.write();
             if failures[volume].is_some() {
                 return true;
             }

@@ -1,5 +1,8 @@
 //! The queue's disk format: one row per job, keyed by job number, and the limit of the reserved
 //! numbers.
+//!
+//! Keys in [`Map::Jobs`]: `j` followed by the job number as a big-endian `u64` holds an encoded [`Row`]. `n` holds
+//! the limit, also a big-endian `u64`.
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, DiskError, Map};
@@ -9,9 +12,9 @@ use tracing::error;
 /// Rows read per disk call.
 const PAGE_ROWS: usize = 1_024;
 /// The key of the limit of reserved job numbers. Its value is a big-endian `u64`.
-const NUMBERS: &[u8] = b"n";
+const RESERVED_NUMBERS_KEY: &[u8] = b"n";
 /// The key prefix of job rows.
-const JOB: u8 = b'j';
+const JOB_PREFIX: u8 = b'j';
 
 /// The queue as loaded from disk.
 #[derive(Debug, Default)]
@@ -21,7 +24,7 @@ pub(super) struct Stored {
 }
 
 fn key_of(number: u64) -> Bytes {
-    let mut key = vec![JOB];
+    let mut key = vec![JOB_PREFIX];
     key.extend_from_slice(&number.to_be_bytes());
     key.into()
 }
@@ -31,12 +34,13 @@ fn key_of(number: u64) -> Bytes {
 /// # Errors
 /// [`DiskError`]
 pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
-    let numbers = disk.get(Map::Jobs, Bytes::from_static(NUMBERS)).await?;
+    let numbers = disk.get(Map::Jobs, Bytes::from_static(RESERVED_NUMBERS_KEY)).await?;
     let numbers = numbers.and_then(|bytes| <[u8; 8]>::try_from(&bytes[..]).ok());
     let mut stored = Stored { numbers: numbers.map_or(0, u64::from_be_bytes), ..Stored::default() };
     let mut from = key_of(0);
     loop {
-        let page = disk.scan(Map::Jobs, from, Some(Bytes::from_static(&[JOB + 1])), PAGE_ROWS);
+        let page =
+            disk.scan(Map::Jobs, from, Some(Bytes::from_static(&[JOB_PREFIX + 1])), PAGE_ROWS);
         let page = page.await?;
         let is_last = page.len() < PAGE_ROWS;
         let Some((last, _)) = page.last() else { return Ok(stored) };
@@ -71,7 +75,7 @@ pub(super) fn put(changes: &[Change], batch: &mut Batch) {
             Change::Remove(job) => batch.delete(Map::Jobs, key_of(job.number)),
             Change::Numbers(numbers) => {
                 let bytes = Bytes::copy_from_slice(&numbers.to_be_bytes());
-                batch.put(Map::Jobs, Bytes::from_static(NUMBERS), bytes);
+                batch.put(Map::Jobs, Bytes::from_static(RESERVED_NUMBERS_KEY), bytes);
             }
         }
     }

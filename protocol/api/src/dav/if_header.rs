@@ -5,14 +5,14 @@ use protocol_base::Fault;
 
 use super::invalid;
 
-/// Conditions in one header. A client sends one for each lock that it holds in a folder.
+/// Maximum number of conditions in one header. A client sends one for each lock that it holds in a folder.
 const CONDITIONS_MAX: usize = 256;
 
 /// Longest resource URL, which every list after it repeats. A fully escaped key has 3,072 bytes.
 const URL_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Condition {
+struct IfCondition {
     is_negated: bool,
     is_token: bool,
     /// A lock token, or an entity tag with its quotes.
@@ -21,10 +21,10 @@ struct Condition {
 
 /// Conditions that must all hold for one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct List {
+struct ConditionList {
     /// `None` for the resource of the request.
     url: Option<String>,
-    conditions: Vec<Condition>,
+    conditions: Vec<IfCondition>,
 }
 
 /// What conditions are compared with. The default describes a missing resource.
@@ -39,7 +39,7 @@ pub struct ResourceState {
 
 /// A parsed `If` header. The default, an absent header, always holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct IfHeader(Vec<List>);
+pub struct IfHeader(Vec<ConditionList>);
 
 impl IfHeader {
     /// Parses the header's value.
@@ -66,7 +66,7 @@ impl IfHeader {
     ) -> Result<bool, E> {
         for list in &self.0 {
             let state = state_of(list.url.as_deref())?;
-            let is_met = |condition: &Condition| {
+            let is_met = |condition: &IfCondition| {
                 let matches = match condition.is_token {
                     true => state.tokens.contains(&condition.text),
                     false => state.etag.as_ref() == Some(&condition.text),
@@ -92,12 +92,12 @@ impl IfHeader {
         self.conditions().any(|condition| !condition.is_token)
     }
 
-    fn conditions(&self) -> impl Iterator<Item = &Condition> {
+    fn conditions(&self) -> impl Iterator<Item = &IfCondition> {
         self.0.iter().flat_map(|list| &list.conditions)
     }
 }
 
-fn lists(text: &str) -> Option<Vec<List>> {
+fn lists(text: &str) -> Option<Vec<ConditionList>> {
     let (mut rest, mut url, mut lists) = (text.trim_start(), None, Vec::new());
     while !rest.is_empty() {
         if let Some(tag) = enclosed(&mut rest, '<', '>') {
@@ -116,12 +116,12 @@ fn lists(text: &str) -> Option<Vec<List>> {
         if lists.len() == CONDITIONS_MAX {
             return None;
         }
-        lists.push(List { url: url.map(str::to_owned), conditions });
+        lists.push(ConditionList { url: url.map(str::to_owned), conditions });
     }
     Some(lists)
 }
 
-fn condition(rest: &mut &str) -> Option<Condition> {
+fn condition(rest: &mut &str) -> Option<IfCondition> {
     let negation = rest.split_at_checked(3).filter(|(word, _)| word.eq_ignore_ascii_case("not"));
     let is_negated = negation.is_some();
     if let Some((_, after)) = negation {
@@ -129,7 +129,7 @@ fn condition(rest: &mut &str) -> Option<Condition> {
     }
     let is_token = rest.starts_with('<');
     let text = if is_token { enclosed(rest, '<', '>') } else { enclosed(rest, '[', ']') }?;
-    Some(Condition { is_negated, is_token, text: text.to_owned() })
+    Some(IfCondition { is_negated, is_token, text: text.to_owned() })
 }
 
 /// Takes the text between two delimiters from the start of `rest`, and any space after it.

@@ -23,7 +23,7 @@ const PREFIX: &str = "dav-";
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// The properties through which clients set a modification time.
-const TIMES: [(&str, &str); 3] = [
+const MTIME_PROPERTIES: [(&str, &str); 3] = [
     (DAV, "getlastmodified"),
     (DAV, "lastmodified"),
     ("urn:schemas-microsoft-com:", "Win32LastModifiedTime"),
@@ -97,7 +97,7 @@ impl Properties {
     /// [`Kind::Denied`] for a protected property, or [`Kind::Conflict`] for a malformed time.
     pub fn apply(&mut self, update: &PropertyUpdate) -> Result<(), Fault> {
         let name = &update.name;
-        let is_time = TIMES.contains(&(name.namespace.as_str(), name.local.as_str()));
+        let is_time = MTIME_PROPERTIES.contains(&(name.namespace.as_str(), name.local.as_str()));
         if is_time && update.element.is_some() {
             let parsed = self.parse_modified(&update.text);
             return parsed.map_err(|fault| Fault { kind: Kind::Conflict, ..fault });

@@ -7,7 +7,7 @@ use roxmltree::{Document, Node};
 use super::invalid;
 use super::xml::{self, DAV, PropertyName};
 
-/// Properties in one request. A listing repeats them for each file.
+/// Maximum number of properties in one request. A listing repeats them for each file.
 const PROPERTIES_MAX: usize = 128;
 
 /// What a PROPFIND asks for.

@@ -9,7 +9,7 @@ use super::{invalid, xml_cost};
 /// Largest XML request body. Clients send under a kilobyte, and an object's properties have 8 KiB.
 pub const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// Elements and text nodes in one document.
+/// Maximum number of elements and text nodes in one document.
 const NODES_MAX: u32 = 2048;
 
 /// Nesting of elements. It bounds the recursion of [`write_element`].

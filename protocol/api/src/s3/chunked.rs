@@ -15,7 +15,7 @@ const LINE_BYTES_MAX: usize = 256;
 
 const TRAILER_BYTES_MAX: usize = 16 << 10;
 
-enum State {
+enum ChunkState {
     Size,
     Data { remaining: u64 },
     DataEnd,
@@ -23,7 +23,7 @@ enum State {
 }
 
 pub(super) struct Chunked {
-    state: State,
+    state: ChunkState,
     /// The incomplete line or trailer.
     pending: Vec<u8>,
     /// Bytes of the declared length that no chunk has announced yet.
@@ -38,7 +38,7 @@ pub(super) struct Chunked {
 impl Chunked {
     pub(super) fn new(length: u64, signer: Option<ChunkSigner>, announced: Option<&str>) -> Self {
         Self {
-            state: State::Size,
+            state: ChunkState::Size,
             pending: Vec::new(),
             unannounced: length,
             signer,
@@ -54,29 +54,29 @@ impl Chunked {
     /// Consumes at least one byte of `input`. Returns the content among them, which may be empty.
     pub(super) fn step(&mut self, input: &mut Bytes) -> Result<Bytes> {
         match self.state {
-            State::Size => {
+            ChunkState::Size => {
                 if let Some(line) = self.line(input)? {
                     self.begin_chunk(&line)?;
                 }
             }
-            State::Data { remaining } => {
+            ChunkState::Data { remaining } => {
                 let count = usize::try_from(remaining).unwrap_or(usize::MAX).min(input.len());
                 let content = input.split_to(count);
                 if let Some((hash, _)) = &mut self.chunk {
                     hash.update(&content);
                 }
                 self.state = match remaining - count as u64 {
-                    0 => State::DataEnd,
-                    remaining => State::Data { remaining },
+                    0 => ChunkState::DataEnd,
+                    remaining => ChunkState::Data { remaining },
                 };
                 return Ok(content);
             }
-            State::DataEnd => match self.line(input)?.as_deref() {
-                Some("") => self.end_chunk(State::Size)?,
+            ChunkState::DataEnd => match self.line(input)?.as_deref() {
+                Some("") => self.end_chunk(ChunkState::Size)?,
                 Some(_) => return Err(malformed("a chunk is longer than its size")),
                 None => {}
             },
-            State::Trailer => {
+            ChunkState::Trailer => {
                 if self.pending.len() + input.len() > TRAILER_BYTES_MAX {
                     return Err(malformed("the trailer is too long"));
                 }
@@ -114,13 +114,13 @@ impl Chunked {
             .ok_or_else(|| malformed("the chunks exceed x-amz-decoded-content-length"))?;
         self.chunk = provided.map(|provided| (Context::new(&SHA256), provided.to_owned()));
         if size == 0 {
-            return self.end_chunk(State::Trailer);
+            return self.end_chunk(ChunkState::Trailer);
         }
-        self.state = State::Data { remaining: size };
+        self.state = ChunkState::Data { remaining: size };
         Ok(())
     }
 
-    fn end_chunk(&mut self, next: State) -> Result<()> {
+    fn end_chunk(&mut self, next: ChunkState) -> Result<()> {
         if let (Some(signer), Some((hash, provided))) = (&mut self.signer, self.chunk.take()) {
             signer.verify_chunk(hash.finish().as_ref(), &provided)?;
         }
@@ -129,7 +129,7 @@ impl Chunked {
     }
 
     pub(super) fn finish(self) -> Result<Trailers> {
-        if !matches!(self.state, State::Trailer) {
+        if !matches!(self.state, ChunkState::Trailer) {
             return Err(malformed("it ends before the last chunk"));
         }
         if self.unannounced > 0 {

@@ -51,7 +51,7 @@ impl Form {
 }
 
 #[derive(Debug)]
-enum State {
+enum FormState {
     /// Before the first boundary.
     Start,
     Headers,
@@ -65,7 +65,7 @@ enum State {
 pub struct FormReader {
     /// CRLF, two dashes and the boundary. Only its first byte is a CR.
     delimiter: Bytes,
-    state: State,
+    state: FormState,
     pending: Vec<u8>,
     consumed: usize,
     form: Form,
@@ -108,7 +108,7 @@ impl FormReader {
         }
         Ok(Self {
             delimiter: format!("\r\n--{boundary}").into(),
-            state: State::Start,
+            state: FormState::Start,
             pending: Vec::new(),
             consumed: 0,
             form: Form::default(),
@@ -142,10 +142,10 @@ impl FormReader {
     fn end_line(&mut self) -> Result<bool> {
         let (content, boundary) = (&self.pending[..self.pending.len() - 2], &self.delimiter[2..]);
         self.state = match &self.state {
-            State::Start if content == boundary => State::Headers,
-            State::Start if content.is_empty() => State::Start,
-            State::Start => return Err(malformed("it does not start with its boundary")),
-            State::Headers => {
+            FormState::Start if content == boundary => FormState::Headers,
+            FormState::Start if content.is_empty() => FormState::Start,
+            FormState::Start => return Err(malformed("it does not start with its boundary")),
+            FormState::Headers => {
                 let Some(headers) = content.strip_suffix(b"\r\n") else { return Ok(false) };
                 let (name, filename) = disposition(text(headers)?)
                     .ok_or_else(|| malformed("a part has no valid Content-Disposition"))?;
@@ -153,9 +153,9 @@ impl FormReader {
                     self.form.filename = filename.rsplit(['/', '\\']).take(1).collect();
                     return Ok(true);
                 }
-                State::Value { name }
+                FormState::Value { name }
             }
-            State::Value { name } => {
+            FormState::Value { name } => {
                 let Some(value) = content.strip_suffix(&self.delimiter[..]) else {
                     return Ok(false);
                 };
@@ -165,7 +165,7 @@ impl FormReader {
                 if self.form.fields.insert(name.clone(), text(value)?.to_owned()).is_some() {
                     return Err(malformed(&format!("field {name:?} appears more than once")));
                 }
-                State::Headers
+                FormState::Headers
             }
         };
         self.pending.clear();

@@ -9,7 +9,7 @@ use protocol_metadata::metadata::s3::RESERVED;
 use super::{Domains, Result, encode_path};
 
 /// Headers that cannot be repeated, besides most that start with `x-amz-`.
-const SINGLE: [&str; 7] = [
+const SINGLE_VALUE_HEADERS: [&str; 7] = [
     "authorization",
     "content-disposition",
     "content-md5",
@@ -20,11 +20,11 @@ const SINGLE: [&str; 7] = [
 ];
 
 /// Prefixes of the `x-amz-` headers whose values are lists.
-const LISTS: [&str; 4] =
+const LIST_HEADER_PREFIXES: [&str; 4] =
     ["x-amz-meta-", "x-amz-grant-", "x-amz-object-attributes", "x-amz-optional-object-attributes"];
 
 /// Prefixes of the headers whose values may be stored, and so must be UTF-8.
-const STORED: [&str; 4] = ["x-amz-", "content-", "cache-control", "expires"];
+const STORED_HEADER_PREFIXES: [&str; 4] = ["x-amz-", "content-", "cache-control", "expires"];
 
 /// A request without its body. Every header and parameter has exactly one value, except `events`
 /// in a `GET`.
@@ -131,11 +131,11 @@ fn join_headers<'a>(
     for (name, value) in lines {
         let name = name.to_ascii_lowercase();
         let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|each| name.starts_with(each));
-        if has_prefix(&STORED) && core::str::from_utf8(value).is_err() {
+        if has_prefix(&STORED_HEADER_PREFIXES) && core::str::from_utf8(value).is_err() {
             return Err(reject!(InvalidArgument, "header {name} is not UTF-8"));
         }
-        let is_single =
-            SINGLE.contains(&name.as_str()) || (has_prefix(&["x-amz-"]) && !has_prefix(&LISTS));
+        let is_single = SINGLE_VALUE_HEADERS.contains(&name.as_str())
+            || (has_prefix(&["x-amz-"]) && !has_prefix(&LIST_HEADER_PREFIXES));
         let value = String::from_utf8_lossy(value.trim_ascii());
         match headers.get_mut(&name) {
             Some(_) if is_single => {

@@ -14,7 +14,8 @@ use super::signature::check_expiry;
 use super::{Form, Rejection, Result, number, parse_date};
 
 /// Fields that need no condition, besides `x-ignore-*`.
-const EXEMPT: [&str; 5] = ["policy", "x-amz-signature", "signature", "awsaccesskeyid", "submit"];
+const EXEMPT_FIELDS: [&str; 5] =
+    ["policy", "x-amz-signature", "signature", "awsaccesskeyid", "submit"];
 
 /// A parsed policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +120,7 @@ impl Policy {
                 _ => sent,
             };
             if !condition.allows(actual) {
-                // The message is logged.
+                // The error message is logged, so it must not contain the customer's key.
                 if field.ends_with("-customer-key") {
                     return Err(reject!(AccessDenied, "the form's policy forbids this {field:?}"));
                 }
@@ -131,7 +132,7 @@ impl Policy {
             }
         }
         let is_allowed = |name: &str| {
-            EXEMPT.contains(&name)
+            EXEMPT_FIELDS.contains(&name)
                 || name.starts_with("x-ignore-")
                 || self.conditions.iter().any(|condition| condition.field == name)
         };

@@ -7,7 +7,7 @@ use protocol_base::WallTime;
 use protocol_base::date::basic_format;
 use protocol_metadata::metadata::policy::{Header, RequestContext};
 
-use super::v4::{ChunkSigner, Scope};
+use super::v4::{ChunkSigner, CredentialScope};
 use super::{Form, Head, Rejection, Result, v2, v4};
 
 /// How far the date of a signed request may be from the peer's clock.
@@ -19,7 +19,7 @@ pub struct Signature {
     pub(super) access_key: String,
     pub(super) provided: String,
     /// `None` for version 2.
-    pub(super) scope: Option<Scope>,
+    pub(super) scope: Option<CredentialScope>,
     /// The strings that a client may have signed for this request.
     pub(super) candidates: Vec<String>,
     /// The names in a version 4 signature's `SignedHeaders`.

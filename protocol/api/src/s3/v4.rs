@@ -22,13 +22,13 @@ const REGION_BYTES_MAX: usize = 255;
 
 /// The time of a signature, and the day, region and service that its key is derived for.
 #[derive(Clone, Debug)]
-pub(super) struct Scope {
+pub(super) struct CredentialScope {
     pub(super) date: WallTime,
     timestamp: String,
     path: String,
 }
 
-impl Scope {
+impl CredentialScope {
     /// Splits `KEY/DAY/REGION/s3/aws4_request` into the access key and its scope. Any region is
     /// valid.
     fn parse(credential: &str, date: WallTime) -> core::result::Result<(&str, Self), &'static str> {
@@ -63,11 +63,12 @@ pub(super) fn of_header(head: &Head, fields: &str, now: WallTime) -> Result<Sign
             "the Authorization header needs exactly Credential, SignedHeaders and Signature",
         ));
     };
-    let credential = Scope::parse(credential, request_date(head, now)?).map_err(malformed)?;
+    let (access_key, scope) =
+        CredentialScope::parse(credential, request_date(head, now)?).map_err(malformed)?;
     let payload = head
         .header("x-amz-content-sha256")
         .ok_or_else(|| reject!(InvalidRequest, "the x-amz-content-sha256 header is required"))?;
-    signature(head, credential, names, provided, &[payload])
+    signature(head, access_key, scope, names, provided, &[payload])
 }
 
 pub(super) fn of_query(head: &Head, provided: &str, now: WallTime) -> Result<Signature> {
@@ -78,7 +79,8 @@ pub(super) fn of_query(head: &Head, provided: &str, now: WallTime) -> Result<Sig
     check_algorithm(required("X-Amz-Algorithm")?)?;
     let date = parse_date(required("X-Amz-Date")?)
         .ok_or_else(|| malformed("X-Amz-Date must have the form 20130524T000000Z"))?;
-    let credential = Scope::parse(required("X-Amz-Credential")?, date).map_err(malformed)?;
+    let (access_key, scope) =
+        CredentialScope::parse(required("X-Amz-Credential")?, date).map_err(malformed)?;
     let lifetime_s = number(required("X-Amz-Expires")?)
         .filter(|seconds| *seconds <= PRESIGNED_SECONDS_MAX)
         .ok_or_else(|| {
@@ -88,16 +90,16 @@ pub(super) fn of_query(head: &Head, provided: &str, now: WallTime) -> Result<Sig
     check_expiry("URL", date.after_millis(lifetime_s * 1000), now)?;
     // Most signers leave the body out, even if the request declares its hash.
     let payloads = [UNSIGNED_PAYLOAD, declared_payload(head)];
-    signature(head, credential, required("X-Amz-SignedHeaders")?, provided, &payloads)
+    signature(head, access_key, scope, required("X-Amz-SignedHeaders")?, provided, &payloads)
 }
 
 /// Returns the access key and scope of a form.
-pub(super) fn of_form(form: &Form) -> Result<(&str, Scope)> {
+pub(super) fn of_form(form: &Form) -> Result<(&str, CredentialScope)> {
     check_algorithm(form.required("x-amz-algorithm")?)?;
     let date = parse_date(form.required("x-amz-date")?).ok_or_else(|| {
         reject!(InvalidArgument, "x-amz-date must have the form 20130524T000000Z")
     })?;
-    Scope::parse(form.required("x-amz-credential")?, date)
+    CredentialScope::parse(form.required("x-amz-credential")?, date)
         .map_err(|reason| reject!(InvalidArgument, "{reason}"))
 }
 
@@ -122,7 +124,8 @@ fn check_algorithm(name: &str) -> Result<()> {
 
 fn signature(
     head: &Head,
-    (access_key, scope): (&str, Scope),
+    access_key: &str,
+    scope: CredentialScope,
     names: &str,
     provided: &str,
     payloads: &[&str],
@@ -195,12 +198,12 @@ fn sha256(bytes: &[u8]) -> String {
 #[derive(Debug)]
 pub struct ChunkSigner {
     key: Box<hmac::Key>,
-    scope: Scope,
+    scope: CredentialScope,
     previous: String,
 }
 
 impl ChunkSigner {
-    pub(super) fn new(scope: &Scope, secret: &str, seed: &str) -> Self {
+    pub(super) fn new(scope: &CredentialScope, secret: &str, seed: &str) -> Self {
         let key = |bytes: &[u8]| Box::new(hmac::Key::new(hmac::HMAC_SHA256, bytes));
         let mut derived = key(format!("AWS4{secret}").as_bytes());
         for part in scope.path.split('/') {

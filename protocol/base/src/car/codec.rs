@@ -113,7 +113,7 @@ fn decode_section(section: &[u8], offset: u64) -> Result<CarItem, CarError> {
     if !cid.cid().matches(block) {
         return Err(CarError::Hash { offset, cid });
     }
-    // A copy, so that a small block does not keep the whole input buffer alive.
+    // Copy the block, so that a small block does not keep the whole input buffer alive.
     Ok(CarItem::Block(cid, Bytes::copy_from_slice(block)))
 }
 

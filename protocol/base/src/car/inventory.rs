@@ -16,9 +16,9 @@ use crate::limits::{CAR_BLOCKS_MAX, CAR_LINKS_MAX};
 pub struct CarRoot {
     /// The CID as the header has it.
     pub cid: VersionedCid,
-    /// Whether it is a file or a directory.
+    /// Whether the root is a file or a directory.
     pub content: Content,
-    /// The size of all its blocks, counting every occurrence.
+    /// The size of all blocks in the root's DAG, counting every occurrence.
     pub dag_bytes: u64,
 }
 
@@ -33,13 +33,13 @@ pub struct CarSummary {
 
 /// A block that the archive contains or links to.
 #[derive(Clone, Debug, Default)]
-struct Record {
-    /// `None` until the block appears.
+struct InventoryBlock {
+    /// The block's length, or `None` until the block appears in the archive.
     len: Option<u32>,
-    /// The range of its links in [`CarInventory::links`].
+    /// The range of the block's links in [`CarInventory::links`].
     links: Range<u32>,
     is_v0: bool,
-    /// The size of its DAG, once that is known to be complete.
+    /// The size of the block's DAG, once that is known to be complete.
     dag_bytes: Option<u64>,
 }
 
@@ -48,9 +48,9 @@ struct Record {
 pub struct CarInventory {
     roots: Vec<VersionedCid>,
     root_contents: BTreeMap<Cid, Option<Content>>,
-    /// Indexes into `records`.
+    /// Each block's index in `records`.
     ids: BTreeMap<Cid, u32>,
-    records: Vec<Record>,
+    records: Vec<InventoryBlock>,
     links: Vec<u32>,
 }
 
@@ -96,7 +96,8 @@ impl CarInventory {
             let content = content.ok_or(CarError::Missing { root: cid, cid })?;
             roots.push(CarRoot { cid, content, dag_bytes: self.measure(cid)? });
         }
-        let is_unreachable = |record: &&Record| record.len.is_some() && record.dag_bytes.is_none();
+        let is_unreachable =
+            |record: &&InventoryBlock| record.len.is_some() && record.dag_bytes.is_none();
         let unreachable_blocks = self.records.iter().filter(is_unreachable).count();
         Ok(CarSummary { roots, unreachable_blocks })
     }
@@ -107,7 +108,7 @@ impl CarInventory {
         }
         let id = bounded(self.records.len(), CAR_BLOCKS_MAX - 1)?;
         self.ids.insert(cid.cid(), id);
-        self.records.push(Record { is_v0: cid.is_v0(), ..Record::default() });
+        self.records.push(InventoryBlock { is_v0: cid.is_v0(), ..InventoryBlock::default() });
         Ok(id)
     }
 

@@ -37,7 +37,7 @@ pub enum CarError {
     Section {
         /// The start of the section.
         offset: u64,
-        /// What is wrong with it.
+        /// What is wrong with the section.
         reason: &'static str,
     },
     /// A block's bytes do not hash to its CID.
@@ -67,7 +67,7 @@ pub enum CarError {
     Block {
         /// The block.
         cid: VersionedCid,
-        /// What is wrong with it.
+        /// What is wrong with the block.
         source: DagError,
     },
     /// The archive exceeds the limits of [`CarInventory`].

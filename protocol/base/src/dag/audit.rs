@@ -264,7 +264,7 @@ impl Audit {
             }),
         };
         let above = self.path.iter().take(parent.unwrap_or(0) + 1).map(|open| open.cid);
-        // The first two are the placeholder above the root, and the root.
+        // The first two elements are the placeholder above the root, and the root.
         above.chain([cid]).skip(2).collect()
     }
 

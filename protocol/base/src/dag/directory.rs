@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::error::{DagError, malformed};
 use super::file::{Block, Root};
-use super::hamt::{self, Path, Shard};
+use super::hamt::{self, HamtPath, Shard};
 use super::pb::{Link, Node, versioned_links};
 use super::unixfs::{NodeKind, UnixFs};
 use crate::cid::{Cid, Codec, VersionedCid};
@@ -23,7 +23,7 @@ const NAME_CHARS_SHOWN: usize = 80;
 /// An entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
-    /// Never empty, `.` or `..`, and never contains `/` or NUL.
+    /// The entry's name. It is never empty, `.` or `..`, and never contains `/` or NUL.
     pub name: String,
     /// Root of the file or directory.
     pub cid: Cid,
@@ -81,9 +81,9 @@ pub fn build(mut entries: Vec<Entry>, out: &mut Vec<Block>) -> Result<Root, DagE
 /// # Errors
 /// [`DagError::NotADirectory`], or another error if the block or a name is invalid.
 pub fn parse_node(block: &Bytes) -> Result<DirNode, DagError> {
-    match Parsed::of(block)? {
-        Parsed::Flat(entries) => Ok(DirNode { entries, shards: Vec::new() }),
-        Parsed::Shard(shard) => {
+    match DirectoryBlock::of(block)? {
+        DirectoryBlock::Flat(entries) => Ok(DirNode { entries, shards: Vec::new() }),
+        DirectoryBlock::Shard(shard) => {
             let entries = shard.entries.into_iter().map(|(_, entry)| entry).collect();
             let shards = shard.shards.into_iter().map(|(_, cid)| cid).collect();
             Ok(DirNode { entries, shards })
@@ -91,12 +91,12 @@ pub fn parse_node(block: &Bytes) -> Result<DirNode, DagError> {
     }
 }
 
-enum Parsed {
+enum DirectoryBlock {
     Flat(Vec<Entry>),
     Shard(Shard),
 }
 
-impl Parsed {
+impl DirectoryBlock {
     fn of(block: &Bytes) -> Result<Self, DagError> {
         let node = Node::decode(block, usize::MAX)?;
         let message = node.data.ok_or(DagError::NotADirectory)?;
@@ -128,14 +128,14 @@ pub struct Listing {
     /// Shards not yet requested. The deepest is taken first, which keeps the list short.
     known: Vec<Cid>,
     /// Shards not yet supplied, with their positions in the HAMT.
-    missing: BTreeMap<Cid, Path>,
+    missing: BTreeMap<Cid, HamtPath>,
 }
 
 impl Listing {
     /// Starts a listing at `root`.
     #[must_use]
     pub fn new(root: Cid) -> Self {
-        Self { known: vec![root], missing: BTreeMap::from([(root, Path::default())]) }
+        Self { known: vec![root], missing: BTreeMap::from([(root, HamtPath::default())]) }
     }
 
     /// Returns the next block to fetch, or `None` until more blocks are supplied.
@@ -153,12 +153,12 @@ impl Listing {
         if cid.codec() == Codec::Raw {
             return Err(DagError::NotADirectory);
         }
-        let shard = match Parsed::of(bytes)? {
-            Parsed::Flat(entries) if path == Path::default() => return Ok(entries),
-            Parsed::Flat(_) => {
+        let shard = match DirectoryBlock::of(bytes)? {
+            DirectoryBlock::Flat(entries) if path == HamtPath::default() => return Ok(entries),
+            DirectoryBlock::Flat(_) => {
                 return Err(malformed("expected a directory shard, found a directory"));
             }
-            Parsed::Shard(shard) => shard,
+            DirectoryBlock::Shard(shard) => shard,
         };
         path.check(&shard)?;
         for (slot, cid) in shard.shards.iter().rev() {
@@ -193,14 +193,14 @@ pub enum LookupStep {
 #[derive(Debug)]
 pub struct Lookup<'a> {
     name: &'a str,
-    path: Path,
+    path: HamtPath,
 }
 
 impl<'a> Lookup<'a> {
     /// Returns a lookup that expects the directory's root block first.
     #[must_use]
     pub fn new(name: &'a str) -> Self {
-        Self { name, path: Path::default() }
+        Self { name, path: HamtPath::default() }
     }
 
     /// Searches the verified root block, or the shard that the previous step returned.
@@ -211,12 +211,12 @@ impl<'a> Lookup<'a> {
         if cid.codec() == Codec::Raw {
             return Err(DagError::NotADirectory);
         }
-        let (entries, shard) = match Parsed::of(block)? {
-            Parsed::Flat(entries) if self.path == Path::default() => (entries, None),
-            Parsed::Flat(_) => {
+        let (entries, shard) = match DirectoryBlock::of(block)? {
+            DirectoryBlock::Flat(entries) if self.path == HamtPath::default() => (entries, None),
+            DirectoryBlock::Flat(_) => {
                 return Err(malformed("expected a directory shard, found a directory"));
             }
-            Parsed::Shard(shard) => {
+            DirectoryBlock::Shard(shard) => {
                 self.path.check(&shard)?;
                 let slot = self.path.slot_for(&shard, self.name);
                 self.path = self.path.below(&shard, slot);

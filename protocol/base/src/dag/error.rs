@@ -38,13 +38,13 @@ pub enum DagError {
     /// An entry name is unsafe: empty, `.`, `..`, or containing `/` or NUL.
     #[error("{name:?} is not a valid directory entry name")]
     NameInvalid {
-        /// Truncated to 80 characters.
+        /// The invalid name, truncated to 80 characters.
         name: String,
     },
     /// A name that occurs twice in one directory.
     #[error("directory has more than one entry named {name:?}")]
     NameTwice {
-        /// Truncated to 80 characters.
+        /// The duplicate name, truncated to 80 characters.
         name: String,
     },
 }

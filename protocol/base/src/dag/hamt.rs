@@ -136,20 +136,20 @@ fn parse_slot(digits: &[u8]) -> Result<u64, DagError> {
 
 /// A shard's position in a HAMT: the hash prefix that all its entries share.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Path {
+pub(super) struct HamtPath {
     bits: u32,
     /// The first `bits` bits of the hash, right-aligned.
     prefix: u64,
 }
 
-impl Path {
-    /// Returns the path to `slot` of a node at this path that passed [`Path::check`].
+impl HamtPath {
+    /// Returns the path to `slot` of a node at this path that passed [`HamtPath::check`].
     pub(super) const fn below(self, shard: &Shard, slot: u64) -> Self {
         let bits = self.bits + shard.slot_bits;
         Self { bits, prefix: self.prefix << shard.slot_bits | slot }
     }
 
-    /// Returns the slot for `name` in a node at this path that passed [`Path::check`].
+    /// Returns the slot for `name` in a node at this path that passed [`HamtPath::check`].
     pub(super) fn slot_for(self, shard: &Shard, name: &str) -> u64 {
         slot_of(hash(name), self.bits, shard.slot_bits)
     }

@@ -15,7 +15,7 @@ use crate::limits::{BLOCK_BYTES_MAX, DAG_DEPTH_MAX};
 /// The range of a file that one leaf holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// Its byte offset in the file.
+    /// The leaf's byte offset in the file.
     pub start: u64,
     pub bytes_len: u32,
     /// The raw block with exactly these bytes. `None` if another tool stored them inline in a node,

@@ -32,7 +32,7 @@ pub struct Link {
 /// A dag-pb node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
-    /// In encoded order.
+    /// The node's links, in encoded order.
     pub links: Vec<Link>,
     /// The payload, which is UnixFS in everything that Shoal stores.
     pub data: Option<Bytes>,
@@ -77,10 +77,10 @@ impl Node {
         }
         let mut node = Self::default();
         let mut last_number = 0;
-        let mut fields = Fields::new(block);
+        let mut fields = ProtobufFields::new(block);
         while let Some((number, value)) = fields.next()? {
             match (number, value) {
-                (NODE_LINKS, Value::Bytes(bytes)) => {
+                (NODE_LINKS, ProtobufValue::Bytes(bytes)) => {
                     if last_number != NODE_LINKS && !node.links.is_empty() {
                         return Err(malformed("links on both sides of the data"));
                     }
@@ -89,7 +89,7 @@ impl Node {
                     }
                     node.links.push(Link::decode(block, bytes)?);
                 }
-                (NODE_DATA, Value::Bytes(bytes)) => {
+                (NODE_DATA, ProtobufValue::Bytes(bytes)) => {
                     set_once(&mut node.data, block.slice_ref(bytes))?;
                 }
                 _ => return Err(malformed("unknown node field")),
@@ -111,12 +111,16 @@ impl Link {
     /// Decodes a link from `bytes`, which is a slice of `block`.
     fn decode(block: &Bytes, bytes: &[u8]) -> Result<Self, DagError> {
         let (mut cid, mut name, mut dag_bytes) = (None, None, None);
-        let mut fields = Fields::new(bytes);
+        let mut fields = ProtobufFields::new(bytes);
         while let Some((number, value)) = fields.next()? {
             match (number, value) {
-                (LINK_HASH, Value::Bytes(hash)) => set_once(&mut cid, Cid::from_bytes(hash)?)?,
-                (LINK_NAME, Value::Bytes(text)) => set_once(&mut name, block.slice_ref(text))?,
-                (LINK_DAG_BYTES, Value::Number(count)) => set_once(&mut dag_bytes, count)?,
+                (LINK_HASH, ProtobufValue::Bytes(hash)) => {
+                    set_once(&mut cid, Cid::from_bytes(hash)?)?
+                }
+                (LINK_NAME, ProtobufValue::Bytes(text)) => {
+                    set_once(&mut name, block.slice_ref(text))?
+                }
+                (LINK_DAG_BYTES, ProtobufValue::Number(count)) => set_once(&mut dag_bytes, count)?,
                 _ => return Err(malformed("unknown link field")),
             }
         }
@@ -137,12 +141,12 @@ pub fn versioned_links(cid: Cid, block: &Bytes) -> Result<Vec<VersionedCid>, Dag
     // Decoding guarantees one hash field per link.
     let links = Node::decode(block, READ_LINKS_MAX)?.links;
     let mut is_v0 = Vec::with_capacity(links.len());
-    let mut fields = Fields::new(block);
+    let mut fields = ProtobufFields::new(block);
     while let Some(field) = fields.next()? {
-        let (NODE_LINKS, Value::Bytes(link)) = field else { continue };
-        let mut link_fields = Fields::new(link);
+        let (NODE_LINKS, ProtobufValue::Bytes(link)) = field else { continue };
+        let mut link_fields = ProtobufFields::new(link);
         while let Some(field) = link_fields.next()? {
-            if let (LINK_HASH, Value::Bytes(hash)) = field {
+            if let (LINK_HASH, ProtobufValue::Bytes(hash)) = field {
                 is_v0.push(hash.len() == VersionedCid::V0_BYTES);
             }
         }
@@ -166,7 +170,7 @@ const WIRE_FIXED_32: u64 = 5;
 
 /// The value of a Protobuf field.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Value<'a> {
+pub(super) enum ProtobufValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
     /// A fixed-width value, which no known field uses.
@@ -175,29 +179,29 @@ pub(super) enum Value<'a> {
 
 /// Iterates over the fields of a Protobuf message.
 #[derive(Debug)]
-pub(super) struct Fields<'a> {
+pub(super) struct ProtobufFields<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Fields<'a> {
+impl<'a> ProtobufFields<'a> {
     pub(super) const fn new(message: &'a [u8]) -> Self {
         Self { rest: message }
     }
 
     /// Returns the next field's number and value, or `None` at the end.
-    pub(super) fn next(&mut self) -> Result<Option<(u64, Value<'a>)>, DagError> {
+    pub(super) fn next(&mut self) -> Result<Option<(u64, ProtobufValue<'a>)>, DagError> {
         if self.rest.is_empty() {
             return Ok(None);
         }
         let key = self.number()?;
         let value = match key & 7 {
-            WIRE_NUMBER => Value::Number(self.number()?),
+            WIRE_NUMBER => ProtobufValue::Number(self.number()?),
             WIRE_BYTES => {
                 let len = usize::try_from(self.number()?).unwrap_or(usize::MAX);
-                Value::Bytes(self.take(len)?)
+                ProtobufValue::Bytes(self.take(len)?)
             }
-            WIRE_FIXED_64 => self.take(8).map(|_| Value::Fixed)?,
-            WIRE_FIXED_32 => self.take(4).map(|_| Value::Fixed)?,
+            WIRE_FIXED_64 => self.take(8).map(|_| ProtobufValue::Fixed)?,
+            WIRE_FIXED_32 => self.take(4).map(|_| ProtobufValue::Fixed)?,
             _ => return Err(malformed("unknown wire type")),
         };
         Ok(Some((key >> 3, value)))

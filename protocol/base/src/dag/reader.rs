@@ -32,15 +32,15 @@ pub struct ByteRange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockRequest {
     pub cid: Cid,
-    /// Its expected size in bytes, or 0 if unknown, as for the root and interior nodes.
+    /// The block's expected size in bytes, or 0 if unknown, as for the root and interior nodes.
     pub bytes_hint: u64,
 }
 
 /// A subtree of the file at a known offset.
 #[derive(Clone, Copy, Debug)]
-struct Part {
+struct FilePart {
     cid: Cid,
-    /// Its declared file bytes; `None` for the root.
+    /// The subtree's declared file bytes; `None` for the root.
     bytes: Option<u64>,
     bytes_hint: u64,
     depth: usize,
@@ -61,10 +61,10 @@ pub struct Reader {
     /// The range still to return. Empty until the size is known.
     left: Range<u64>,
     /// Known and unrequested parts that look like leaves, by offset. `nodes` has the rest.
-    leaves: BTreeMap<u64, Part>,
-    nodes: BTreeMap<u64, Part>,
+    leaves: BTreeMap<u64, FilePart>,
+    nodes: BTreeMap<u64, FilePart>,
     /// Parts requested and not yet supplied.
-    awaited: BTreeMap<u64, Part>,
+    awaited: BTreeMap<u64, FilePart>,
     awaited_by_cid: BTreeMap<Cid, BTreeSet<u64>>,
     /// The awaited parts that cannot be leaves. `awaited_dag_pb` has all that may have links.
     awaited_nodes: BTreeSet<u64>,
@@ -78,7 +78,7 @@ impl Reader {
     /// Starts a read at `root`.
     #[must_use]
     pub fn new(root: Cid, range: ByteRange) -> Self {
-        let part = Part { cid: root, bytes: None, bytes_hint: 0, depth: 0 };
+        let part = FilePart { cid: root, bytes: None, bytes_hint: 0, depth: 0 };
         Self {
             wanted: range,
             size: None,
@@ -181,7 +181,7 @@ impl Reader {
         self.leaves.len() + self.nodes.len()
     }
 
-    fn request(&mut self, start: u64, part: Part) -> BlockRequest {
+    fn request(&mut self, start: u64, part: FilePart) -> BlockRequest {
         self.awaited.insert(start, part);
         if part.cid.codec() == Codec::DagPb {
             self.awaited_dag_pb.insert(start);
@@ -191,7 +191,7 @@ impl Reader {
     }
 
     /// Replaces the part at `start` with its data and children.
-    fn expand(&mut self, start: u64, part: Part, content: &FileNode) -> Result<(), DagError> {
+    fn expand(&mut self, start: u64, part: FilePart, content: &FileNode) -> Result<(), DagError> {
         match part.bytes {
             None => self.learn_size(content.file_bytes)?,
             Some(bytes) if bytes != content.file_bytes => {
@@ -235,7 +235,8 @@ impl Reader {
         if depth > DAG_DEPTH_MAX {
             return Err(malformed("the DAG exceeds the depth limit"));
         }
-        let mut part = Part { cid: child.cid, bytes: Some(child.file_bytes), bytes_hint: 0, depth };
+        let mut part =
+            FilePart { cid: child.cid, bytes: Some(child.file_bytes), bytes_hint: 0, depth };
         let fits_block = child.file_bytes <= u64::from(BLOCK_BYTES_MAX);
         match child.cid.codec() {
             Codec::Raw if !fits_block => return Err(malformed("a leaf larger than any block")),

@@ -6,7 +6,7 @@ use crate::Cid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ContentRoots {
-    /// The root of its DAG.
+    /// The root of the content's DAG.
     pub root: Cid,
     /// The part list of a multipart object, which lies outside the DAG.
     pub manifest: Option<Cid>,

@@ -20,7 +20,7 @@ use crate::limits::{
 /// Which descendants of a block a traversal includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// None.
+    /// Only the block itself, without descendants.
     Block,
     /// The shards of a directory, without the content of its entries.
     Shards,
@@ -31,7 +31,7 @@ pub enum Selection {
         /// The byte after the last.
         end: u64,
     },
-    /// All of them.
+    /// All descendants of the block.
     All,
 }
 
@@ -46,7 +46,7 @@ struct Visit {
 /// A traversal in progress. It cannot continue after an error.
 #[derive(Debug)]
 pub struct Traversal {
-    /// The next visit is last.
+    /// The blocks still to visit. The next visit is last.
     pending: Vec<Visit>,
     /// The path to the latest block. The ancestors of every pending visit are a prefix of it.
     path: Vec<Cid>,

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use super::error::{DagError, malformed};
-use super::pb::{Fields, Value, put_bytes, put_number, set_once};
+use super::pb::{ProtobufFields, ProtobufValue, put_bytes, put_number, set_once};
 use crate::limits::READ_LINKS_MAX;
 
 const KIND: u64 = 1;
@@ -98,24 +98,28 @@ impl UnixFs {
     pub(super) fn decode(message: &Bytes) -> Result<Self, DagError> {
         let mut read = Self::new(NodeKind::Raw);
         let mut kind = None;
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufFields::new(message);
         while let Some((number, value)) = fields.next()? {
             match (number, value) {
-                (KIND, Value::Number(code)) => {
+                (KIND, ProtobufValue::Number(code)) => {
                     let known = NodeKind::ALL.into_iter().find(|kind| kind.code() == code);
                     set_once(&mut kind, known.ok_or(malformed("an unknown kind of node"))?)?;
                 }
-                (DATA, Value::Bytes(data)) => set_once(&mut read.data, message.slice_ref(data))?,
-                (FILE_BYTES, Value::Number(bytes)) => set_once(&mut read.file_bytes, bytes)?,
-                (BLOCK_SIZES, Value::Number(size)) => read.push_block_size(size)?,
-                (BLOCK_SIZES, Value::Bytes(packed)) => {
-                    let mut sizes = Fields::new(packed);
+                (DATA, ProtobufValue::Bytes(data)) => {
+                    set_once(&mut read.data, message.slice_ref(data))?
+                }
+                (FILE_BYTES, ProtobufValue::Number(bytes)) => {
+                    set_once(&mut read.file_bytes, bytes)?
+                }
+                (BLOCK_SIZES, ProtobufValue::Number(size)) => read.push_block_size(size)?,
+                (BLOCK_SIZES, ProtobufValue::Bytes(packed)) => {
+                    let mut sizes = ProtobufFields::new(packed);
                     while !sizes.is_empty() {
                         read.push_block_size(sizes.number()?)?;
                     }
                 }
-                (HASH, Value::Number(code)) => set_once(&mut read.hash, code)?,
-                (FANOUT, Value::Number(slots)) => set_once(&mut read.fanout, slots)?,
+                (HASH, ProtobufValue::Number(code)) => set_once(&mut read.hash, code)?,
+                (FANOUT, ProtobufValue::Number(slots)) => set_once(&mut read.fanout, slots)?,
                 (KIND..=FANOUT, _) => return Err(malformed("a field has the wrong wire type")),
                 _ => {}
             }

@@ -106,7 +106,7 @@ pub enum StorageClass {
 }
 
 impl StorageClass {
-    /// Returns `None` for replicas.
+    /// Returns the erasure code, or `None` for the replicated class.
     #[must_use]
     pub const fn coding(self) -> Option<Coding> {
         match self {

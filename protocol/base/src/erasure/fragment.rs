@@ -20,18 +20,18 @@ const HEADER_BYTES: usize = FIELD_BYTES + 8;
 /// One holder's share of a coded block. Its header is valid, but its content is unverified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fragment {
-    header: Header,
+    header: FragmentHeader,
     bytes: Bytes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Header {
+struct FragmentHeader {
     coding: Coding,
     point: Point,
     block_bytes: u32,
 }
 
-impl Header {
+impl FragmentHeader {
     /// Parses the header of a whole fragment, whose length must fit it.
     fn of(fragment: &[u8]) -> Option<Self> {
         let [VERSION, coding, high, low, a, b, c, d] = *fragment.first_chunk()? else {
@@ -71,7 +71,7 @@ impl Fragment {
     #[must_use]
     pub fn derive(cid: &Cid, block: &[u8], coding: Coding, point: Point) -> Option<Self> {
         let block_bytes = u32::try_from(block.len()).ok().filter(|len| *len <= BLOCK_BYTES_MAX)?;
-        let header = Header { coding, point, block_bytes };
+        let header = FragmentHeader { coding, point, block_bytes };
         let mut bytes = vec![0; HEADER_BYTES + header.value_bytes()];
         let (head, value) = bytes.split_at_mut(HEADER_BYTES);
         evaluate(block, point, value.as_chunks_mut().0);
@@ -83,12 +83,12 @@ impl Fragment {
     /// Returns `None` if the header or the length is invalid. The checksum is not read.
     #[must_use]
     pub fn parse(bytes: Bytes) -> Option<Self> {
-        Some(Self { header: Header::of(&bytes)?, bytes })
+        Some(Self { header: FragmentHeader::of(&bytes)?, bytes })
     }
 
     /// Returns whether `bytes` are a fragment in this coding whose checksum fits them and `digest`.
     pub(crate) fn is_intact(digest: &[u8; 32], coding: Coding, bytes: &[u8]) -> bool {
-        Header::of(bytes).is_some_and(|header| {
+        FragmentHeader::of(bytes).is_some_and(|header| {
             let (head, value) = bytes.split_at(HEADER_BYTES);
             header.coding == coding && head[FIELD_BYTES..] == header.checksum(digest, value)
         })
@@ -129,7 +129,9 @@ fn decode(fragments: &[&Fragment]) -> Option<Bytes> {
     let first = fragments.first()?.header;
     let mut points = Vec::with_capacity(fragments.len());
     for Fragment { header, .. } in fragments {
-        if (Header { point: first.point, ..*header }) != first || points.contains(&header.point) {
+        if (FragmentHeader { point: first.point, ..*header }) != first
+            || points.contains(&header.point)
+        {
             return None;
         }
         points.push(header.point);

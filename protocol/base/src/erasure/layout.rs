@@ -8,7 +8,7 @@ use crate::topology::{ReplicaCount, Zone};
 /// The peers that accept blocks, counted by zone, and the replica count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// Largest first.
+    /// The number of peers in each zone, largest first.
     zone_sizes: Vec<usize>,
     replicas: ReplicaCount,
 }
@@ -17,9 +17,9 @@ pub struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tolerance {
-    /// Any peers, in any zones.
+    /// The number of peers that can be lost, whichever zones they are in.
     pub peers: usize,
-    /// Whole zones.
+    /// The number of whole zones that can be lost.
     pub zones: usize,
 }
 
@@ -46,7 +46,7 @@ pub enum UnmetClass {
 }
 
 impl Layout {
-    /// Takes the zone of each peer that accepts blocks.
+    /// Builds a layout from the zone of each peer that accepts blocks.
     pub fn new<'a>(zones: impl IntoIterator<Item = &'a Zone>, replicas: ReplicaCount) -> Self {
         let mut sizes: BTreeMap<&Zone, usize> = BTreeMap::new();
         zones.into_iter().for_each(|zone| *sizes.entry(zone).or_default() += 1);
@@ -61,7 +61,7 @@ impl Layout {
         self.zone_sizes.iter().sum()
     }
 
-    /// Returns the number of zones that have such a peer.
+    /// Returns the number of zones that have a peer that accepts blocks.
     #[must_use]
     pub const fn zones(&self) -> usize {
         self.zone_sizes.len()
@@ -120,7 +120,8 @@ impl Layout {
         Tolerance { peers, zones: self.zone_sizes.iter().take_while(survives).count() }
     }
 
-    /// Placement takes one peer from each zone in turn, so this is the number of turns.
+    /// Returns the most holders that share one zone. Placement takes one peer from each zone in turn, so this equals
+    /// the number of turns.
     fn most_in_a_zone(&self, holders: usize) -> usize {
         (0..holders).find(|turns| self.filled_by(*turns) >= holders).unwrap_or(holders)
     }

@@ -2,6 +2,8 @@
 //!
 //! A prefix letter selects the kind of key, and its fields follow in lookup order. A block is its
 //! digest and codec byte, an owner is 16 bytes, and numbers are big-endian.
+//!
+//! The table in [`crate::index`] lists every key layout.
 
 use bytes::Bytes;
 

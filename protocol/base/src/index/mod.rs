@@ -1,5 +1,8 @@
 //! The key and value formats of a peer's block index. The store in `node` reads and writes it.
 //!
+//! A *segment* is a file of block records (see [`crate::record`]). An *owner* is an upload, and a *reference* records
+//! that an owner uses a block.
+//!
 //! A key consists of the prefix letter in code font, if any, and the named fields. Each reference
 //! has two keys, so that it can be found by block and by owner.
 //!

@@ -22,7 +22,7 @@ pub enum BlockLocation {
     Small { bytes: u32, checksum: u64 },
     /// In a segment file. `bytes` is the block's length, even if its record is compressed.
     Segment { number: u32, offset: u64, bytes: u32 },
-    /// Its data was found corrupt and discarded. The entry remains because references to it do.
+    /// The block's data was found corrupt and discarded. The entry remains because references to it do.
     Corrupt,
 }
 
@@ -63,8 +63,8 @@ impl BlockLocation {
         value.into()
     }
 
-    /// Returns `None` for a value that this version never writes. To read a record or to write the
-    /// value back, use [`BlockEntry::decode`], which keeps the compressed length.
+    /// Decodes a block location. Returns `None` for a value that this version never writes. To read a record or to
+    /// write the value back, use [`BlockEntry::decode`], which keeps the compressed length.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         let (head, rest) = value.split_first_chunk::<2>()?;
@@ -137,7 +137,7 @@ impl BlockEntry {
         [&head[..], &plain[head.len()..], &compressed_bytes.to_be_bytes()].concat().into()
     }
 
-    /// Returns `None` for a value that this version never writes.
+    /// Decodes a block entry. Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         let location = BlockLocation::decode(value)?;
@@ -211,7 +211,7 @@ impl Totals {
         value.into()
     }
 
-    /// Returns `None` for a value that this version never writes.
+    /// Decodes the store totals. Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         match value.split_first()? {
@@ -230,7 +230,7 @@ pub struct Segment {
     pub indexed: u64,
     /// Bytes of live records.
     pub live: u64,
-    /// Whether compaction has moved its blocks, so that the file can be deleted.
+    /// Whether compaction has moved the segment's blocks, so that the file can be deleted.
     pub doomed: bool,
 }
 
@@ -244,7 +244,7 @@ impl Segment {
         value.into()
     }
 
-    /// Returns `None` for a value that this version never writes.
+    /// Decodes a segment's state. Returns `None` for a value that this version never writes.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         match value.split_first()? {

@@ -6,7 +6,8 @@
 /// Cost of the versions that one command moves or discards, or of the rules that it checks.
 pub const COMMAND_COST_MAX: usize = 8 << 20;
 
-/// Cost of the lookups and small rows that each of those versions needs, whatever its size.
+/// Cost of the lookups and small rows that a command needs for each version that it moves or discards, whatever the
+/// version's size.
 pub const VERSION_COST: usize = 4 << 10;
 
 /// Cost of each byte of a version's name, which is part of several keys and rows.

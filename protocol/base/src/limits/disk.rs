@@ -20,5 +20,5 @@ pub const DISK_GROUP_BYTES_MAX: usize = 8 << 20;
 /// (32 MiB) and the log must still fit, so that the index can resume when space is freed.
 pub const DISK_RESERVE_BYTES_MAX: u64 = 64 << 20;
 
-/// The same reserve on a small device.
+/// Free space below which the index rejects writes, on a small device. See [`DISK_RESERVE_BYTES_MAX`].
 pub const DISK_RESERVE_BYTES_MIN: u64 = 8 << 20;

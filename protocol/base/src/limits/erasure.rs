@@ -4,7 +4,7 @@
 /// summary.
 pub const CODINGS_MAX: usize = 4;
 
-/// The smallest fragment worth storing. A block is coded only if it gives `k` of this size.
+/// The smallest fragment worth storing. A block is coded only if it yields `k` fragments of this size.
 pub const FRAGMENT_BYTES_MIN: u64 = 64 << 10;
 
 /// Content below this size has no block that any class would code.

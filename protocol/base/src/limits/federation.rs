@@ -1,4 +1,7 @@
 //! Limits for catalog exchange and content discovery between clusters.
+//!
+//! The *overlay* is the network that connects peers of different clusters. A *guest* is a peer of another cluster that
+//! this peer serves. `protocol_federation::catalog` explains heads and pulls.
 
 use core::time::Duration;
 
@@ -49,7 +52,7 @@ pub const OVERLAY_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// Largest response to a remote cluster: one block and its framing.
 pub const OVERLAY_RESPONSE_BYTES_MAX: usize = BLOCK_BYTES_MAX as usize + (16 << 10);
 
-/// Entries per request.
+/// Catalog entries that one request from a remote cluster may ask for.
 pub const OVERLAY_IDS_MAX: usize = 1_024;
 const _: () = assert!(OVERLAY_IDS_MAX * 33 + 256 <= OVERLAY_REQUEST_BYTES_MAX);
 

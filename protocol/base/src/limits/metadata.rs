@@ -114,7 +114,7 @@ pub const GRACE_MS_MAX: u64 = 30 * 24 * 3600 * 1000;
 /// Shortest period for which a bucket can keep deleted objects.
 pub const KEEP_DELETED_MS_MIN: u64 = 1000;
 
-/// Longest such period: ten years.
+/// Longest period for which a bucket can keep deleted objects: ten years.
 pub const KEEP_DELETED_MS_MAX: u64 = 3650 * 86_400_000;
 
 /// How long a change is recorded, unless its bucket keeps deleted objects for longer: 30 days.

@@ -1,9 +1,11 @@
 //! Limits of share links.
+//!
+//! A *drop box* is a share link that accepts uploads.
 
-/// Links of one user. Removing the user removes them all in one command.
+/// Share links of one user. Removing the user removes them all in one command.
 pub const USER_SHARES_MAX: u64 = 1_000;
 
-/// Links into one bucket. Removing the bucket removes them all in one command.
+/// Share links into one bucket. Removing the bucket removes them all in one command.
 pub const BUCKET_SHARES_MAX: u64 = 10_000;
 
 /// The longest finite lifetime of a link, in milliseconds: 3,650 days.

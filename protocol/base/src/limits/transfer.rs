@@ -36,8 +36,8 @@ pub const BLOCK_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// slow. The remaining writes continue in the background.
 pub const LATE_REPLICA_WAIT_MIN: Duration = Duration::from_millis(100);
 
-/// The upper limit of that wait, which grows with the upload's duration. Also how long late
-/// replicas may keep an upload's window full.
+/// The longest that an upload waits for replicas beyond the write quorum. The wait grows with the upload's duration.
+/// This is also how long late replicas may keep an upload's window full.
 pub const LATE_COPY_GRACE: Duration = Duration::from_secs(2);
 
 /// Blocks per upload that may be below write quorum. As many again may be waiting for their

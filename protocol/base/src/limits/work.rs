@@ -1,4 +1,6 @@
 //! Limits for the job queue and work stealing.
+//!
+//! `protocol_blocks::work` defines the terms thief, grant, waiter, holder and dead letter.
 
 use core::time::Duration;
 

@@ -55,14 +55,14 @@ impl Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberFacts {
     pub peer: PeerId,
-    /// Its display name.
+    /// The member's display name.
     pub name: String,
     pub zone: Zone,
-    /// The storage that it offers.
+    /// The storage that the member offers.
     pub capacity_bytes: u64,
-    /// Its last known multiaddresses. Those that it gossips take precedence.
+    /// The member's last known multiaddresses. Those that it gossips take precedence.
     pub addresses: Vec<String>,
-    /// Whether it is being drained and accepts no new blocks.
+    /// Whether the member is being drained and accepts no new blocks.
     pub draining: bool,
 }
 
@@ -75,7 +75,7 @@ pub enum Input {
     Gossip {
         /// The authenticated sender.
         from: PeerId,
-        /// Already validated by the decoder.
+        /// The gossiped entries, already validated by the decoder.
         entries: Vec<GossipEntry>,
         /// Whether the sender wants gossip in return.
         answer: bool,
@@ -92,11 +92,11 @@ pub enum Input {
     Unreachable { peer: PeerId },
     /// This peer's own attributes changed.
     Own {
-        /// The storage that it offers.
+        /// The storage that this peer offers.
         capacity_bytes: u64,
         /// The storage in use.
         used_bytes: u64,
-        /// Its listen multiaddresses. Those that fail [`crate::wire::is_address`] or exceed
+        /// This peer's listen multiaddresses. Those that fail [`crate::wire::is_address`] or exceed
         /// [`crate::limits::PEER_ADDRESSES_MAX`] are dropped.
         addresses: Vec<String>,
     },
@@ -104,7 +104,7 @@ pub enum Input {
     /// then on gossip only updates the state of members. Leave notices are ignored, because only a
     /// new list can remove a member.
     Members {
-        /// May omit this peer, which then keeps its own attributes.
+        /// The committed members. The list may omit this peer, which then keeps its own attributes.
         members: Vec<MemberFacts>,
     },
     /// This peer leaves permanently and stops gossiping. Only for clusters without a member list.
@@ -122,7 +122,7 @@ pub enum Output {
     /// Connect to a known peer, then report [`Input::Contact`] or [`Input::Unreachable`].
     Dial {
         peer: PeerId,
-        /// Its advertised addresses.
+        /// The peer's advertised addresses.
         addresses: Vec<String>,
     },
     /// The members, zones or capacities in [`super::Membership::topology`] changed. Never emitted

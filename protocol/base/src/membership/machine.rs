@@ -1,12 +1,12 @@
 //! The failure detector's state machine, which handles gossip and connection events.
 //!
-//! It owns the peer [`Table`]. It sends only over connections that the driver has reported with
+//! It owns the peer [`PeerTable`]. It sends only over connections that the driver has reported with
 //! [`Input::Contact`]. Otherwise it emits [`Output::Dial`] and gossips once the connection exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::interface::{Config, Input, MemberFacts, Output};
-use super::table::{INCARNATION_MAX, Liveness, MergeResult, PeerInfo, Table};
+use super::table::{INCARNATION_MAX, Liveness, MergeResult, PeerInfo, PeerTable};
 use crate::limits::PEER_ADDRESSES_MAX;
 use crate::topology::{Epoch, ReplicaCount, Topology, TopologyPeer};
 use crate::wire::{GossipEntry, GossipState, Notice, WireError, is_address};
@@ -29,7 +29,7 @@ pub struct Membership {
     pub(super) own: PeerId,
     pub(super) config: Config,
     pub(super) prng: Prng,
-    pub(super) table: Table,
+    pub(super) table: PeerTable,
     /// The member list, once known. The table then holds exactly these peers and this one.
     pub(super) listed: Option<BTreeMap<PeerId, MemberFacts>>,
     /// Connected peers that are not in the table yet.
@@ -55,7 +55,7 @@ impl Membership {
         own.validate()?;
         let id = own.peer;
         own.incarnation = own.incarnation.min(INCARNATION_MAX);
-        let mut table = Table::default();
+        let mut table = PeerTable::default();
         table.insert(now, PeerInfo::new(own, Liveness::Alive, now));
         let (unidentified, listed, cursor, last_round) = (BTreeSet::new(), None, None, None);
         let round_at = now;
@@ -178,7 +178,8 @@ impl Membership {
         if from == self.own || !self.may_gossip(from) {
             return;
         }
-        let incarnation_of = |table: &Table| table.records.get(&from).map(|r| r.info.incarnation);
+        let incarnation_of =
+            |table: &PeerTable| table.records.get(&from).map(|r| r.info.incarnation);
         let before = incarnation_of(&self.table);
         let (mut topology, mut outdated) = (false, false);
         for entry in entries {

@@ -24,13 +24,13 @@ pub(super) const INCARNATION_MAX: u64 = 1 << 43;
 /// A peer's liveness, as judged by the local clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Liveness {
-    /// Its heartbeat is rising, or it has just connected.
+    /// The peer's heartbeat is rising, or it has just connected.
     Alive,
-    /// Not heard from recently, or ever. Prefer other peers.
+    /// The peer has not been heard from recently, or ever. Prefer other peers.
     Suspect,
-    /// Not heard from for a long time. It is still a member and is expected to return.
+    /// The peer has not been heard from for a long time. It is still a member and is expected to return.
     Dead,
-    /// It announced its departure and is no longer a member.
+    /// The peer announced its departure and is no longer a member.
     Left,
 }
 
@@ -38,23 +38,23 @@ pub enum Liveness {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerInfo {
     pub id: PeerId,
-    /// Its start time, in Unix milliseconds.
+    /// The peer's start time, in Unix milliseconds.
     pub incarnation: u64,
-    /// Its latest known heartbeat.
+    /// The peer's latest known heartbeat.
     pub heartbeat: u64,
-    /// Its display name.
+    /// The peer's display name.
     pub name: String,
     pub zone: Zone,
-    /// The storage that it offers.
+    /// The storage that the peer offers.
     pub capacity_bytes: u64,
-    /// The storage in use, as it reported a few seconds ago.
+    /// The storage in use, as the peer reported a few seconds ago.
     pub used_bytes: u64,
-    /// Its listen multiaddresses.
+    /// The peer's listen multiaddresses.
     pub addresses: Vec<String>,
     pub liveness: Liveness,
     /// When `liveness` last changed, by the local clock.
     pub since: Instant,
-    /// Whether the member list marks it as draining.
+    /// Whether the member list marks the peer as draining.
     pub draining: bool,
 }
 
@@ -102,15 +102,15 @@ impl PeerInfo {
 
 /// A peer's entry and its local gossip and connection state.
 #[derive(Clone, Debug)]
-pub(super) struct Record {
+pub(super) struct PeerRecord {
     pub(super) info: PeerInfo,
-    /// When its heartbeat last rose, or it last connected.
+    /// When the peer's heartbeat last rose, or it last connected.
     pub(super) heard: Instant,
     /// Messages that have carried the entry since it changed. The least sent go first.
     pub(super) times_sent: u32,
-    /// Whether the driver has a connection to it.
+    /// Whether the driver has a connection to the peer.
     pub(super) connected: bool,
-    /// When it was last dialled.
+    /// When the peer was last dialled.
     pub(super) dialled: Option<Instant>,
 }
 
@@ -127,11 +127,11 @@ pub(super) struct MergeResult {
 
 /// All known peers, including this one.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Table {
-    pub(super) records: BTreeMap<PeerId, Record>,
+pub(super) struct PeerTable {
+    pub(super) records: BTreeMap<PeerId, PeerRecord>,
 }
 
-impl Table {
+impl PeerTable {
     /// Merges a gossiped entry. `firsthand` means that it came from the peer that it describes.
     pub(super) fn merge(
         &mut self,
@@ -182,7 +182,7 @@ impl Table {
         match self.records.entry(info.id) {
             Entry::Occupied(_) => MergeResult::default(),
             Entry::Vacant(place) => {
-                place.insert(Record::new(info, now));
+                place.insert(PeerRecord::new(info, now));
                 MergeResult { changed: true, topology, outdated: false }
             }
         }
@@ -244,7 +244,7 @@ impl Table {
     }
 }
 
-impl Record {
+impl PeerRecord {
     pub(super) const fn new(info: PeerInfo, now: Instant) -> Self {
         Self { info, heard: now, times_sent: 0, connected: false, dialled: None }
     }

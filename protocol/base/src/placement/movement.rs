@@ -12,7 +12,7 @@ pub struct Move {
     pub partition: Partition,
     /// The peer that loses the replica, or `None` if the replica count grew.
     pub from: Option<PeerId>,
-    /// The peer that gains it.
+    /// The peer that gains the replica.
     pub to: PeerId,
 }
 

@@ -4,8 +4,8 @@ use crate::Cid;
 use crate::limits::PARTITIONS;
 
 /// Leading digest bits that select the partition.
-const BITS: u32 = PARTITIONS.trailing_zeros();
-const _: () = assert!(PARTITIONS.is_power_of_two() && BITS >= 1 && BITS <= 32);
+const PARTITION_BITS: u32 = PARTITIONS.trailing_zeros();
+const _: () = assert!(PARTITIONS.is_power_of_two() && PARTITION_BITS >= 1 && PARTITION_BITS <= 32);
 
 /// One of the [`PARTITIONS`] hash ranges that CIDs are divided into.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,7 +17,7 @@ impl Partition {
     #[must_use]
     pub fn of(cid: &Cid) -> Self {
         let [a, b, c, d, ..] = *cid.digest();
-        Self(u32::from_be_bytes([a, b, c, d]) >> (32 - BITS))
+        Self(u32::from_be_bytes([a, b, c, d]) >> (32 - PARTITION_BITS))
     }
 
     /// Returns the partition with this index, or `None` if it is out of range.
@@ -35,7 +35,7 @@ impl Partition {
     /// The partition extends to the next partition's lowest digest.
     #[must_use]
     pub const fn first_digest(self) -> [u8; 4] {
-        (self.0 << (32 - BITS)).to_be_bytes()
+        (self.0 << (32 - PARTITION_BITS)).to_be_bytes()
     }
 
     /// Returns the index, which is below [`PARTITIONS`].

@@ -70,7 +70,7 @@ impl Selection {
 /// The members of a topology, with their zones and weights.
 #[derive(Clone, Debug)]
 pub(super) struct Rendezvous {
-    /// Sorted by id.
+    /// The peers with storage capacity, sorted by id.
     pub(super) members: Vec<Member>,
     /// Number of members in each zone.
     pub(super) zone_sizes: Vec<usize>,

@@ -133,9 +133,9 @@ impl Placement {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub peer: PeerId,
-    /// Partitions assigned to it.
+    /// Partitions assigned to the peer.
     pub copies: u32,
-    /// Its fair share, times 2^16: proportional to capacity, within the zone constraints.
+    /// The peer's fair share, times 2^16: proportional to capacity, within the zone constraints.
     pub fair_copies_q16: u64,
 }
 

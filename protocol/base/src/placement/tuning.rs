@@ -16,7 +16,7 @@ use super::table::{held, put, table_of};
 use crate::limits::PARTITIONS;
 
 /// The log-odds of a peer or zone that must be in every replica set.
-const CERTAIN: i32 = 32 * ONE;
+const CERTAIN_LOG_ODDS: i32 = 32 * ONE;
 
 /// Replicas per peer in the sample of partitions used for balancing. The sampling error of 1.5% is
 /// a small cluster's imbalance before shedding.
@@ -380,8 +380,8 @@ fn copies_moved(row: &[u16], old: &[u16]) -> u64 {
     row.iter().filter(|member| !old.contains(member)).count() as u64
 }
 
-/// Returns the log-odds `part / (whole - part)`, clamped to [`CERTAIN`].
+/// Returns the log-odds `part / (whole - part)`, clamped to [`CERTAIN_LOG_ODDS`].
 fn odds(part: u64, whole: u64) -> i32 {
     let part = part.min(whole);
-    (log2(part.max(1)) - log2((whole - part).max(1))).clamp(-CERTAIN, CERTAIN)
+    (log2(part.max(1)) - log2((whole - part).max(1))).clamp(-CERTAIN_LOG_ODDS, CERTAIN_LOG_ODDS)
 }

@@ -30,10 +30,10 @@ pub enum DecryptError {
     /// The header is not that of an encrypted backup.
     #[error("it is not an encrypted Shoal backup")]
     NotEncrypted,
-    /// A newer build wrote it.
+    /// A newer build wrote the backup.
     #[error("its encryption has version {0}; install a newer version of Shoal")]
     Version(u8),
-    /// It needs a [`Secret`].
+    /// Decrypting the backup needs a [`Secret`].
     #[error("the backup is encrypted; give its key with --backup-key-file")]
     NoSecret,
     /// The secret does not authenticate the header.
@@ -59,7 +59,7 @@ pub struct BackupEncryptor {
     key: DerivedKey,
     /// Output that has not been returned yet.
     header: Vec<u8>,
-    /// Less than one chunk of input.
+    /// Input that is not encrypted yet; less than one chunk.
     pending: Vec<u8>,
     chunks: u128,
 }
@@ -118,7 +118,7 @@ impl BackupEncryptor {
 pub struct BackupDecryptor {
     secret: Option<Secret>,
     data_key: Option<DataKey>,
-    /// `None` until the header has arrived.
+    /// The key that decrypts the chunks, or `None` until the header has arrived.
     key: Option<DerivedKey>,
     pending: Vec<u8>,
     chunks: u64,
@@ -131,7 +131,7 @@ impl fmt::Debug for BackupDecryptor {
 }
 
 impl BackupDecryptor {
-    /// The file's header says which of the keys it needs.
+    /// Returns a decryptor. The backup's header determines which of the two keys is needed.
     #[must_use]
     pub const fn new(secret: Option<Secret>, data_key: Option<DataKey>) -> Self {
         Self { secret, data_key, key: None, pending: Vec::new(), chunks: 0 }

@@ -34,9 +34,9 @@ pub type Seal = [u8; SEAL_BYTES];
 
 /// Encrypts and decrypts a peer's data. Clones share the message counter.
 #[derive(Clone)]
-pub struct Cipher(Arc<Shared>);
+pub struct Cipher(Arc<CipherState>);
 
-struct Shared {
+struct CipherState {
     data_key: DataKey,
     first_number: u128,
     messages: AtomicU64,
@@ -50,10 +50,11 @@ impl fmt::Debug for Cipher {
 }
 
 impl Cipher {
-    /// `first_number` must be drawn at random for each call.
+    /// Returns a cipher that numbers its messages from `first_number`. `first_number` must be drawn at random for each
+    /// call.
     #[must_use]
     pub fn new(data_key: DataKey, first_number: [u8; NUMBER_BYTES]) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(CipherState {
             data_key,
             first_number: u128::from_be_bytes(first_number),
             messages: AtomicU64::new(0),
@@ -138,7 +139,8 @@ impl Cipher {
     }
 }
 
-/// The position is left out, so that compaction can copy a record without encrypting it again.
+/// Returns the associated data that a record's seal authenticates. The record's position is left out, so that
+/// compaction can copy a record without encrypting it again.
 fn record_context(cid: &Cid, original_bytes: Option<u32>) -> Vec<u8> {
     [&b"record\0"[..], &block_key(cid), &original_bytes.unwrap_or(0).to_be_bytes()].concat()
 }

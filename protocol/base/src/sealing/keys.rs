@@ -77,7 +77,7 @@ impl fmt::Debug for Secret {
 pub struct DataKey(pub(super) [u8; KEY_BYTES]);
 
 impl DataKey {
-    /// The bytes must be random.
+    /// Creates a data key from `bytes`, which must be random.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; KEY_BYTES]) -> Self {
         Self(bytes)

@@ -103,7 +103,7 @@ impl TryFrom<String> for Zone {
 pub struct TopologyPeer {
     pub id: PeerId,
     pub zone: Zone,
-    /// The block storage that it offers. A peer with 0 is only a gateway.
+    /// The block storage that the peer offers. A peer with 0 is only a gateway.
     pub capacity_bytes: u64,
 }
 
@@ -123,7 +123,7 @@ pub struct Topology {
     epoch: Epoch,
     replicas: ReplicaCount,
     peers: Vec<TopologyPeer>,
-    /// One per peer in the same order, or empty if placement must compute them.
+    /// One placement weight per peer in the order of `peers`, or empty if placement must compute them.
     weights: Vec<Weight>,
 }
 

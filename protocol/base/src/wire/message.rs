@@ -59,12 +59,12 @@ pub enum Request {
         owner: OwnerId,
         /// Whether the block is the root of the owner's upload.
         root: bool,
-        /// Sent as the frame's body.
+        /// The block's content, sent as the frame's body.
         bytes: Bytes,
     },
     /// Adds an owner's reference to those of the blocks that the receiver already has.
     Claim {
-        /// At most [`crate::limits::HAS_CIDS_MAX`].
+        /// The blocks to reference; at most [`crate::limits::HAS_CIDS_MAX`].
         cids: Vec<Cid>,
         owner: OwnerId,
         /// Whether the blocks are roots of the owner's upload.
@@ -74,7 +74,7 @@ pub enum Request {
     GetBlock { cid: Cid },
     /// Reports which of the blocks the receiver has.
     HasBlocks {
-        /// At most [`crate::limits::HAS_CIDS_MAX`].
+        /// The blocks to look up; at most [`crate::limits::HAS_CIDS_MAX`].
         cids: Vec<Cid>,
     },
     /// Drops an owner's references and frees the blocks that have no others.
@@ -83,7 +83,7 @@ pub enum Request {
     Owners { cid: Cid },
     /// A Raft message, opaque at this layer.
     Meta {
-        /// Sent as the frame's body.
+        /// The encoded message, sent as the frame's body.
         body: Bytes,
     },
     /// An inventory comparison request.
@@ -124,9 +124,9 @@ pub enum BlockOutcome {
 /// The successful response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// To [`Request::PutBlock`].
+    /// The reply to [`Request::PutBlock`].
     Put(BlockOutcome),
-    /// To [`Request::Claim`] and [`Request::HasBlocks`], with one element per CID in order.
+    /// The reply to [`Request::Claim`] and [`Request::HasBlocks`], with one element per CID in order.
     Held {
         /// Whether the receiver has each block.
         held: Vec<bool>,
@@ -134,37 +134,37 @@ pub enum Reply {
         /// from older builds.
         bytes: Vec<u32>,
     },
-    /// To [`Request::GetBlock`], sent as the frame's body. The requester verifies the bytes.
+    /// The reply to [`Request::GetBlock`], sent as the frame's body. The requester verifies the bytes.
     Block(Bytes),
-    /// To [`Request::Release`].
+    /// The reply to [`Request::Release`].
     Released {
         /// Blocks freed.
         blocks: u64,
         /// Bytes freed.
         bytes: u64,
     },
-    /// To [`Request::Owners`]; at most [`crate::limits::OWNERS_MAX`].
+    /// The reply to [`Request::Owners`]; at most [`crate::limits::OWNERS_MAX`].
     Owners(Vec<OwnerId>),
-    /// To [`Request::Meta`].
+    /// The reply to [`Request::Meta`].
     Meta {
-        /// Sent as the frame's body.
+        /// The encoded message, sent as the frame's body.
         body: Bytes,
     },
-    /// To [`Request::Inventory`].
+    /// The reply to [`Request::Inventory`].
     Inventory {
         /// An encoded `protocol_blocks::repair::InventoryResponse`, sent as the frame's body.
         body: Bytes,
     },
-    /// To [`Request::RepairStatus`].
+    /// The reply to [`Request::RepairStatus`].
     RepairStatus {
         /// An encoded `protocol_blocks::repair::RepairStatus`, sent as the frame's body.
         body: Bytes,
     },
-    /// To [`Request::GetBlocks`], in order. The caller verifies the bytes. `None` does not imply
-    /// that the block is absent; [`Request::GetBlock`] returns it or the reason.
+    /// The reply to [`Request::GetBlocks`], in order. The caller verifies the bytes. `None` does not imply that the
+    /// block is absent; [`Request::GetBlock`] returns it or the reason.
     Blocks(Vec<Option<Bytes>>),
-    /// To [`Request::PutBlocks`], in order. `None` means that the block was rejected;
-    /// [`Request::PutBlock`] returns the reason.
+    /// The reply to [`Request::PutBlocks`], in order. `None` means that the block was rejected; [`Request::PutBlock`]
+    /// returns the reason.
     Stored(Vec<Option<BlockOutcome>>),
 }
 
@@ -173,7 +173,7 @@ pub enum Reply {
 pub enum Notice {
     /// Part of the sender's peer table.
     Gossip {
-        /// At most [`crate::limits::GOSSIP_ENTRIES_MAX`].
+        /// The gossiped entries; at most [`crate::limits::GOSSIP_ENTRIES_MAX`].
         entries: Vec<GossipEntry>,
         /// Whether the receiver should gossip in return.
         answer: bool,
@@ -183,9 +183,9 @@ pub enum Notice {
 /// A peer's state in a gossip entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GossipState {
-    /// It has not left. The receiver judges liveness from its heartbeat.
+    /// The peer has not left. The receiver judges liveness from its heartbeat.
     Alive,
-    /// It left the cluster deliberately.
+    /// The peer left the cluster deliberately.
     Left,
 }
 
@@ -193,19 +193,19 @@ pub enum GossipState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GossipEntry {
     pub peer: PeerId,
-    /// Its start time in Unix milliseconds, so that a restart supersedes all earlier entries.
+    /// The peer's start time in Unix milliseconds, so that a restart supersedes all earlier entries.
     pub incarnation: u64,
-    /// A counter that rises while it runs.
+    /// A counter that rises while the peer runs.
     pub heartbeat: u64,
     pub state: GossipState,
-    /// Its display name: at most [`NAME_BYTES_MAX`] bytes, without control characters.
+    /// The peer's display name: at most [`NAME_BYTES_MAX`] bytes, without control characters.
     pub name: String,
     pub zone: Zone,
-    /// The storage that it offers.
+    /// The storage that the peer offers.
     pub capacity_bytes: u64,
     /// The storage in use.
     pub used_bytes: u64,
-    /// Its listen multiaddresses; at most [`PEER_ADDRESSES_MAX`]. See [`is_address`].
+    /// The peer's listen multiaddresses; at most [`PEER_ADDRESSES_MAX`]. See [`is_address`].
     pub addresses: Vec<String>,
 }
 

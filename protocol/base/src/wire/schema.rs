@@ -78,7 +78,7 @@ pub(super) struct PutBlocks {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Stored {
-    /// 0: rejected, 1: stored, 2: already held.
+    /// The outcome for each block. 0: rejected, 1: stored, 2: already held.
     #[prost(uint32, repeated, tag = "1")]
     pub(super) outcomes: Vec<u32>,
 }
@@ -141,7 +141,7 @@ pub(super) struct Reply {
 pub(super) enum Outcome {
     #[prost(message, tag = "2")]
     Fault(Fault),
-    /// 1: stored, 2: already held.
+    /// The outcome of a block write. 1: stored, 2: already held.
     #[prost(uint32, tag = "3")]
     Put(u32),
     #[prost(message, tag = "4")]
@@ -206,7 +206,7 @@ pub(super) struct Owners {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Gossip {
-    /// Each an [`Entry`].
+    /// The gossip entries, each an encoded [`Entry`].
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(super) entries: Vec<Bytes>,
     #[prost(bool, tag = "2")]
@@ -221,7 +221,7 @@ pub(super) struct Entry {
     pub(super) incarnation: u64,
     #[prost(uint64, tag = "3")]
     pub(super) heartbeat: u64,
-    /// 1: alive, 2: left.
+    /// The peer's state. 1: alive, 2: left.
     #[prost(uint32, tag = "4")]
     pub(super) state: u32,
     #[prost(string, tag = "5")]

@@ -13,10 +13,10 @@ use core::time::Duration;
 use protocol_base::Instant;
 use protocol_base::limits::REPAIR_RATE;
 
-use super::foreground::{ClientLatency, LatencyMonitor, Verdict};
+use super::foreground::{ClientLatency, LatencyMonitor, LatencyVerdict};
 
 /// Nanoseconds per second.
-const SECOND: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// While latency is normal, the rate grows by one over this per sample. Growth is slow because tail
 /// latency reveals overload late, so a fast-growing rate would often overshoot.
@@ -27,11 +27,11 @@ const BLOCKS_PER_REQUEST: u64 = 4;
 
 /// How long repair pauses to measure the baseline latency.
 const BASELINE_PAUSE: Duration = Duration::from_secs(3);
-/// Minimum interval between such pauses.
+/// Minimum interval between the pauses in which repair measures the baseline latency.
 const BASELINE_PAUSE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// After this long without a repair, the rate is stale and returns to its floor (RFC 7661, 4.4.3).
-const IDLE: Duration = Duration::from_secs(300);
+const RATE_STALE_AFTER: Duration = Duration::from_secs(300);
 
 /// Limits on the repair rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,8 +77,8 @@ impl BudgetSettings {
 
 /// A token bucket. It counts billionths of a token, so that refills per nanosecond are exact.
 #[derive(Clone, Copy, Debug)]
-struct Bucket {
-    /// Negative when in debt.
+struct RepairTokenBucket {
+    /// The available billionths of a token. Negative when in debt.
     balance: i128,
 }
 
@@ -87,7 +87,7 @@ fn earned(rate: u64, time: Duration) -> i128 {
     i128::from(rate).saturating_mul(i128::try_from(time.as_nanos()).unwrap_or(i128::MAX))
 }
 
-impl Bucket {
+impl RepairTokenBucket {
     /// Adds billionths of a token, up to a capacity of `burst` at `rate`.
     fn add(&mut self, billionths: i128, rate: u64, burst: Duration) {
         // Keep the existing balance if a lower rate has reduced the capacity.
@@ -96,7 +96,8 @@ impl Bucket {
     }
 
     fn pay(&mut self, tokens: u64) {
-        self.balance = self.balance.saturating_sub(i128::from(tokens) * i128::from(SECOND));
+        self.balance =
+            self.balance.saturating_sub(i128::from(tokens) * i128::from(NANOS_PER_SECOND));
     }
 
     /// Returns the time until the debt is paid off.
@@ -113,13 +114,13 @@ pub struct Budget {
     settings: BudgetSettings,
     /// The current rate, in bytes per second.
     rate: u64,
-    bytes: Bucket,
-    requests: Bucket,
+    bytes: RepairTokenBucket,
+    requests: RepairTokenBucket,
     at: Instant,
     monitor: LatencyMonitor,
     /// When a repair last tried to start.
     last_attempt: Instant,
-    /// Whether that repair was urgent.
+    /// Whether the last repair that tried to start was urgent.
     is_urgent: bool,
     /// Whether a repair was throttled since the last latency sample.
     was_throttled: bool,
@@ -141,7 +142,7 @@ impl Budget {
         settings.bytes_per_second_max =
             settings.bytes_per_second_max.max(settings.bytes_per_second_min);
         settings.requests_per_second_max = settings.requests_per_second_max.max(1);
-        let empty = Bucket { balance: 0 };
+        let empty = RepairTokenBucket { balance: 0 };
         Self {
             settings,
             rate: settings.bytes_per_second_min,
@@ -169,17 +170,17 @@ impl Budget {
         let grown =
             |more: u64| if is_used { self.rate.saturating_add(more).min(max) } else { self.rate };
         // One slow request can spoil a sample by chance, so require two in a row.
-        let is_degraded = verdict == Verdict::Degraded;
+        let is_degraded = verdict == LatencyVerdict::Degraded;
         let is_again = core::mem::replace(&mut self.was_degraded, is_degraded) && is_degraded;
         // Urgent repairs may run above `rate`. The latency that they cause must not lower it.
         let urgent = self.settings.bytes_per_second_urgent.clamp(min, self.rate);
         let floor = if self.is_urgent { urgent } else { min };
         self.rate = match verdict {
-            Verdict::Degraded if is_again => (self.rate / 2).max(floor),
-            Verdict::Degraded => self.rate,
-            Verdict::Normal => grown((self.rate / GROWTH_DIVISOR).max(1)),
-            Verdict::NoClients => grown(self.rate),
-            Verdict::Baseline | Verdict::Unknown => self.rate,
+            LatencyVerdict::Degraded if is_again => (self.rate / 2).max(floor),
+            LatencyVerdict::Degraded => self.rate,
+            LatencyVerdict::Normal => grown((self.rate / GROWTH_DIVISOR).max(1)),
+            LatencyVerdict::NoClients => grown(self.rate),
+            LatencyVerdict::Baseline | LatencyVerdict::Unknown => self.rate,
         };
         if self.monitor.needs_baseline() && self.next_pause <= now {
             self.paused_until = now.after(BASELINE_PAUSE);
@@ -208,7 +209,7 @@ impl Budget {
         is_urgent: bool,
     ) -> Result<(), Instant> {
         self.refill(now);
-        if now.since(core::mem::replace(&mut self.last_attempt, now)) >= IDLE {
+        if now.since(core::mem::replace(&mut self.last_attempt, now)) >= RATE_STALE_AFTER {
             self.rate = self.settings.bytes_per_second_min;
             self.bytes.balance = self.bytes.balance.min(0);
             self.requests.balance = self.requests.balance.min(0);
@@ -230,7 +231,7 @@ impl Budget {
     pub fn settle(&mut self, now: Instant, charged: u64, moved: u64) {
         self.refill(now);
         self.bytes.pay(moved.saturating_sub(charged));
-        let back = i128::from(charged.saturating_sub(moved)) * i128::from(SECOND);
+        let back = i128::from(charged.saturating_sub(moved)) * i128::from(NANOS_PER_SECOND);
         self.bytes.add(back, self.bytes_per_second(), self.settings.burst);
     }
 

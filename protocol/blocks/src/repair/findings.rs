@@ -34,7 +34,7 @@ pub struct Repair {
 
 /// A row on which this peer and some others differ.
 #[derive(Clone, Debug)]
-struct Difference {
+struct RowDifference {
     row: Row,
     is_here: bool,
     /// The peers that lack the row if `is_here`, otherwise the peers that have it.
@@ -44,7 +44,7 @@ struct Difference {
 /// The combined results of comparisons with several peers.
 #[derive(Clone, Debug)]
 pub struct Findings {
-    rows: BTreeMap<(RowKey, bool), Difference>,
+    rows: BTreeMap<(RowKey, bool), RowDifference>,
     rows_max: usize,
     /// Rows from this key onwards were dropped because of the limit.
     cut: Option<RowKey>,
@@ -78,7 +78,7 @@ impl Findings {
             return;
         }
         let is_here = side == Side::There;
-        let fresh = || Difference { row, is_here, peers: Vec::new() };
+        let fresh = || RowDifference { row, is_here, peers: Vec::new() };
         let finding = self.rows.entry((row.key(), row.root)).or_insert_with(fresh);
         if finding.is_here != is_here {
             // The local row changed between two comparisons. Trust the later one.
@@ -107,7 +107,8 @@ impl Findings {
         self.uncommitted.extend(owners.into_iter().take(room));
     }
 
-    /// Returns those owners. Their missing rows may only be on their way.
+    /// Returns the owners whose uploads have yet to be committed. Their missing rows may be writes that are still in
+    /// flight.
     #[must_use]
     pub const fn uncommitted(&self) -> &BTreeSet<OwnerId> {
         &self.uncommitted
@@ -136,7 +137,7 @@ impl Findings {
         &self,
         view: &View<'_>,
         before: Option<&Placement>,
-        finding: &Difference,
+        finding: &RowDifference,
     ) -> Vec<Repair> {
         let partition = finding.row.partition();
         if view.desired.steward(partition) != Some(view.own) {
@@ -186,7 +187,7 @@ impl Findings {
     /// only rows that no online assigned peer has. Cost: O(rows · replicas).
     #[must_use]
     pub fn hand_overs(&self, view: &View<'_>) -> Vec<Repair> {
-        let hand_over = |finding: &Difference| {
+        let hand_over = |finding: &RowDifference| {
             let partition = finding.row.partition();
             let lacks_row =
                 |peer: PeerId| self.compared.contains(&peer) && finding.peers.contains(&peer);

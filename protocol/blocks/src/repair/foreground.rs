@@ -15,7 +15,7 @@ use protocol_base::Instant;
 
 /// A window closes once it has this many requests of one type.
 const WINDOW_REQUESTS: u64 = 32;
-/// A window also closes after this long.
+/// A latency window closes after this long, even with fewer than [`WINDOW_REQUESTS`] requests.
 const WINDOW: Duration = Duration::from_secs(1);
 /// A peer that has served no client request for this long is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
@@ -25,9 +25,9 @@ const IDLE_WINDOW: Duration = Duration::from_millis(200);
 const WINDOW_REQUESTS_MIN: u64 = 4;
 
 /// Baseline samples are pooled in periods of this length.
-const MINUTE: Duration = Duration::from_secs(60);
-/// Number of periods kept.
-const MINUTES: u32 = 10;
+const BASELINE_PERIOD: Duration = Duration::from_secs(60);
+/// Number of baseline periods kept.
+const BASELINE_PERIODS: u32 = 10;
 /// A baseline period stays open until it has this many requests. With fewer, the best period would
 /// just be one that happened to miss the outliers.
 const BASELINE_REQUESTS_MIN: u64 = 512;
@@ -41,7 +41,7 @@ const NOISE_TENTHS_MS: u64 = 10;
 pub struct Tally {
     /// Requests completed.
     pub requests: u64,
-    /// Sum of their [squared latencies](square_of).
+    /// Sum of the completed requests' [squared latencies](square_of).
     pub squares: u64,
 }
 
@@ -77,7 +77,7 @@ pub struct ClientLatency {
 
 /// The classification of one latency window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum LatencyVerdict {
     /// There were too few client requests.
     NoClients,
     /// No repair ran, so the window was added to the baseline.
@@ -92,7 +92,7 @@ pub(super) enum Verdict {
 
 /// The latency history of one type of request.
 #[derive(Clone, Debug, Default)]
-struct RequestKind {
+struct LatencyHistory {
     /// The cumulative counters at the last update.
     reported: Tally,
     /// The current window.
@@ -103,7 +103,7 @@ struct RequestKind {
     needs_baseline: bool,
 }
 
-impl RequestKind {
+impl LatencyHistory {
     fn take(&mut self, reported: Tally) {
         self.open.add(Tally {
             requests: reported.requests.saturating_sub(self.reported.requests),
@@ -113,25 +113,26 @@ impl RequestKind {
     }
 
     /// Classifies the current window and starts the next.
-    fn close_window(&mut self, now: Instant, is_baseline: bool) -> Option<Verdict> {
+    fn close_window(&mut self, now: Instant, is_baseline: bool) -> Option<LatencyVerdict> {
         let window = core::mem::take(&mut self.open);
         self.needs_baseline = false;
         if window.requests < WINDOW_REQUESTS_MIN {
             return None;
         }
-        let is_old = |(at, _): &(Instant, Tally)| now.since(*at) > MINUTE * MINUTES;
+        let is_old =
+            |(at, _): &(Instant, Tally)| now.since(*at) > BASELINE_PERIOD * BASELINE_PERIODS;
         while self.baseline.front().is_some_and(is_old) {
             self.baseline.pop_front();
         }
         if is_baseline {
             let is_open = |(at, minute): &&mut (Instant, Tally)| {
-                now.since(*at) < MINUTE || minute.requests < BASELINE_REQUESTS_MIN
+                now.since(*at) < BASELINE_PERIOD || minute.requests < BASELINE_REQUESTS_MIN
             };
             match self.baseline.back_mut().filter(is_open) {
                 Some((_, minute)) => minute.add(window),
                 None => self.baseline.push_back((now, window)),
             }
-            return Some(Verdict::Baseline);
+            return Some(LatencyVerdict::Baseline);
         }
         let minutes = || self.baseline.iter().map(|(_, minute)| minute);
         let is_complete = |minute: &&Tally| minute.requests >= BASELINE_REQUESTS_MIN;
@@ -139,17 +140,21 @@ impl RequestKind {
         self.needs_baseline = least.is_none();
         // With few clients, or just after the first pause, no period is complete.
         let Some(least) = least.or_else(|| minutes().map(|minute| minute.mean()).min()) else {
-            return Some(Verdict::Unknown);
+            return Some(LatencyVerdict::Unknown);
         };
         let threshold = (least / 5).saturating_mul(7).saturating_add(NOISE_TENTHS_MS);
-        Some(if window.mean() > threshold { Verdict::Degraded } else { Verdict::Normal })
+        Some(if window.mean() > threshold {
+            LatencyVerdict::Degraded
+        } else {
+            LatencyVerdict::Normal
+        })
     }
 }
 
 /// Compares client latency with its baseline.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LatencyMonitor {
-    kinds: [RequestKind; 3],
+    kinds: [LatencyHistory; 3],
     since: Instant,
     /// When a client request was last seen.
     active_at: Instant,
@@ -175,7 +180,7 @@ impl LatencyMonitor {
     }
 
     /// Updates the counters, and returns a verdict if that closes a window.
-    pub(super) fn sample(&mut self, now: Instant, seen: &ClientLatency) -> Option<Verdict> {
+    pub(super) fn sample(&mut self, now: Instant, seen: &ClientLatency) -> Option<LatencyVerdict> {
         let ClientLatency { fetched, read, written } = *seen;
         for (kind, reported) in self.kinds.iter_mut().zip([fetched, read, written]) {
             if reported.requests != kind.reported.requests {
@@ -194,13 +199,13 @@ impl LatencyMonitor {
         let verdicts = self.kinds.iter_mut().filter_map(|kind| kind.close_window(now, is_baseline));
         // Use the worst verdict, because fast requests of one type do not make up for slow ones of
         // another.
-        let worst = |verdict: &Verdict| match verdict {
-            Verdict::NoClients => 0,
-            Verdict::Baseline => 1,
-            Verdict::Normal => 2,
-            Verdict::Unknown => 3,
-            Verdict::Degraded => 4,
+        let worst = |verdict: &LatencyVerdict| match verdict {
+            LatencyVerdict::NoClients => 0,
+            LatencyVerdict::Baseline => 1,
+            LatencyVerdict::Normal => 2,
+            LatencyVerdict::Unknown => 3,
+            LatencyVerdict::Degraded => 4,
         };
-        Some(verdicts.max_by_key(worst).unwrap_or(Verdict::NoClients))
+        Some(verdicts.max_by_key(worst).unwrap_or(LatencyVerdict::NoClients))
     }
 }

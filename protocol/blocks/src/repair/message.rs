@@ -40,7 +40,7 @@ pub enum InventoryRequest {
     Groups {
         /// Determines the partitions to compare.
         scope: Scope,
-        /// At most [`INVENTORY_GROUPS_ASKED_MAX`].
+        /// The requested partition groups; at most [`INVENTORY_GROUPS_ASKED_MAX`].
         groups: Vec<u16>,
     },
     /// Compares the digests of specific partitions. The response is [`InventoryResponse::Differing`].
@@ -54,7 +54,7 @@ pub enum InventoryRequest {
     Rows {
         /// The requester's epoch.
         epoch: Epoch,
-        /// At most [`INVENTORY_PARTITIONS_MAX`].
+        /// The partitions to read; at most [`INVENTORY_PARTITIONS_MAX`].
         partitions: Vec<Partition>,
         /// Start after this row.
         after: Option<RowKey>,
@@ -81,7 +81,7 @@ pub enum InventoryResponse {
 /// A page of rows in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// At most [`INVENTORY_ROWS_MAX`].
+    /// The rows of this page; at most [`INVENTORY_ROWS_MAX`].
     pub rows: Vec<Row>,
     /// Whether no more rows follow.
     pub is_last: bool,
@@ -152,12 +152,16 @@ impl InventoryRequest {
     /// # Errors
     /// Any [`RepairFormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RepairFormatError> {
-        let (mut from, kind) = Reader::begin(bytes)?;
+        let (mut from, kind) = InventoryReader::begin(bytes)?;
         let request = match kind {
             1 => Self::All { scope: from.scope()?, sum: from.u128("sum")? },
             2 => Self::Groups {
                 scope: from.scope()?,
-                groups: from.ascending("groups", INVENTORY_GROUPS_ASKED_MAX, Reader::group)?,
+                groups: from.ascending(
+                    "groups",
+                    INVENTORY_GROUPS_ASKED_MAX,
+                    InventoryReader::group,
+                )?,
             },
             3 => Self::Check { epoch: from.epoch()?, sums: from.sums()? },
             4 => Self::Rows {
@@ -228,11 +232,15 @@ impl InventoryResponse {
     /// # Errors
     /// Any [`RepairFormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RepairFormatError> {
-        let (mut from, kind) = Reader::begin(bytes)?;
+        let (mut from, kind) = InventoryReader::begin(bytes)?;
         let answer = match kind {
             1 => Self::Equal,
             2 => Self::Epoch(from.epoch()?),
-            3 => Self::Groups(from.digests("groups", INVENTORY_GROUPS as usize, Reader::group)?),
+            3 => Self::Groups(from.digests(
+                "groups",
+                INVENTORY_GROUPS as usize,
+                InventoryReader::group,
+            )?),
             4 => Self::Partitions(from.sums()?),
             5 => Self::Differing(from.partitions()?),
             6 => Self::Rows(from.page()?),
@@ -293,11 +301,11 @@ fn put_page(out: &mut Vec<u8>, page: &Page) {
 }
 
 /// Reads fields from the front of a message.
-struct Reader<'a>(&'a [u8]);
+struct InventoryReader<'a>(&'a [u8]);
 
 type Read<T> = Result<T, RepairFormatError>;
 
-impl<'a> Reader<'a> {
+impl<'a> InventoryReader<'a> {
     fn begin(bytes: &'a [u8]) -> Read<(Self, u8)> {
         if bytes.len() > INVENTORY_MESSAGE_BYTES_MAX {
             return Err(RepairFormatError::TooLong { bytes: bytes.len() });

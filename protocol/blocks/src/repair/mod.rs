@@ -1,6 +1,10 @@
 //! Anti-entropy repair: finds under-replicated blocks, and decides the order and rate at which they
 //! are restored.
 //!
+//! A *partition* is a hash range of CIDs. An *owner* is an upload that references blocks. A peer's *inventory* has one
+//! *row* for each reference to a block that the peer stores. A *surplus* partition is one that a peer stores but is no
+//! longer assigned.
+//!
 //! Each partition has a *repair coordinator*, its first online replica. [`Rounds`] schedules its
 //! *surveys*, which proceed as follows:
 //!

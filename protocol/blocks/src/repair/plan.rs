@@ -64,7 +64,7 @@ pub struct PlanUpdate {
 /// The waiting and started repairs of one peer.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Keyed by target.
+    /// The repairs that have not started, keyed by target.
     waiting: BTreeMap<PeerId, BTreeMap<Rank, Repair>>,
     ranks: BTreeMap<RepairId, Rank>,
     /// Started repairs, each with the time its difference was first seen.

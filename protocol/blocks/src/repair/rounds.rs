@@ -16,20 +16,20 @@ const SETTLE_DELAY: Duration = Duration::from_secs(60);
 
 /// Minimum pause between rounds.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// The pause is also at least this multiple of the last scan's duration, so that scanning a large
-/// store never takes more than a fifth of the time.
+/// The pause between rounds is at least this multiple of the last scan's duration, so that scanning a large store never
+/// takes more than a fifth of the time.
 const PAUSE_SCANS: u32 = 4;
 
 /// Initial backoff after an incomplete round or a failed repair. It doubles each time.
 const RETRY_MIN: Duration = Duration::from_secs(2);
-/// Maximum backoff.
+/// Maximum backoff after an incomplete round or a failed repair.
 const RETRY_MAX: Duration = Duration::from_secs(64);
 
 /// Minimum time that another peer gets for its part of a round. The timeout bounds how long a slow
 /// peer delays the repair of others.
 const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(10);
-/// The timeout is also at least this multiple of the local scan's duration, because the other peer
-/// may have to scan too.
+/// A peer's timeout in a round is at least this multiple of the local scan's duration, because the other peer may have
+/// to scan too.
 const PEER_TIMEOUT_SCANS: u32 = 4;
 
 /// The per-peer timeout of a round; see [`Rounds::patience`].

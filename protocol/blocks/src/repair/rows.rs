@@ -47,13 +47,13 @@ pub enum RowStep {
 
 /// One side's buffered rows and read position.
 #[derive(Clone, Debug, Default)]
-struct Stream {
+struct RowStream {
     rows: VecDeque<Row>,
     after: Option<RowKey>,
     is_last: bool,
 }
 
-impl Stream {
+impl RowStream {
     /// Appends a page. Returns false if it is not a valid continuation.
     fn take(&mut self, partitions: &[Partition], page: Page) -> bool {
         let first = page.rows.first().map(Row::key);
@@ -81,8 +81,8 @@ impl Stream {
 pub struct RowComparison {
     epoch: Epoch,
     partitions: Vec<Partition>,
-    here: Stream,
-    there: Stream,
+    here: RowStream,
+    there: RowStream,
 }
 
 impl RowComparison {
@@ -91,7 +91,7 @@ impl RowComparison {
     #[must_use]
     pub fn new(epoch: Epoch, mut partitions: Vec<Partition>) -> Self {
         partitions.truncate(INVENTORY_PARTITIONS_MAX);
-        Self { epoch, partitions, here: Stream::default(), there: Stream::default() }
+        Self { epoch, partitions, here: RowStream::default(), there: RowStream::default() }
     }
 
     /// Compares the buffered rows, appends at most two pages of differences to `out`, and returns
@@ -147,7 +147,7 @@ impl RowComparison {
     }
 
     /// Returns a stream's unfinished partitions and its cursor.
-    fn rest(&self, stream: &Stream) -> (Vec<Partition>, Option<RowKey>) {
+    fn rest(&self, stream: &RowStream) -> (Vec<Partition>, Option<RowKey>) {
         let current = stream.after.map(|after| Partition::of(&after.cid));
         let is_left = |partition: &&Partition| current.is_none_or(|current| current <= **partition);
         (self.partitions.iter().filter(is_left).copied().collect(), stream.after)

@@ -17,16 +17,16 @@ use utoipa::ToSchema;
 use super::plan::Plan;
 
 /// The window over which the repair rate is averaged.
-const WINDOW: Duration = Duration::from_secs(60);
+const RATE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Number of buckets in the window.
-const BUCKETS: u32 = 12;
+const RATE_BUCKETS: u32 = 12;
 
 /// Size limit of an encoded status, which holds a few numbers and one count per replica.
 const STATUS_BYTES_MAX: usize = 1 << 10;
 
 /// The name of this format in error messages.
-const WHAT: &str = "repair status";
+const FORMAT_NAME: &str = "repair status";
 
 /// Repair progress; the response to `GET repair`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -102,7 +102,7 @@ impl RepairStatus {
     /// # Errors
     /// As [`protocol_base::format::encode`]. A status that a peer produced always fits.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        encode(WHAT, self, STATUS_BYTES_MAX)
+        encode(FORMAT_NAME, self, STATUS_BYTES_MAX)
     }
 
     /// Decodes a status.
@@ -110,7 +110,7 @@ impl RepairStatus {
     /// # Errors
     /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode(WHAT, bytes, STATUS_BYTES_MAX)
+        decode(FORMAT_NAME, bytes, STATUS_BYTES_MAX)
     }
 
     /// Combines the statuses of two peers that coordinate different partitions.
@@ -212,7 +212,7 @@ impl Meter {
             Some((last, sum)) if *last >= bucket => *sum = sum.saturating_add(bytes),
             Some(_) | None => self.buckets.push_back((bucket, bytes)),
         }
-        while self.buckets.len() > BUCKETS as usize {
+        while self.buckets.len() > RATE_BUCKETS as usize {
             self.buckets.pop_front();
         }
     }
@@ -221,17 +221,17 @@ impl Meter {
     #[must_use]
     pub fn bytes_per_second(&self, now: Instant) -> u64 {
         let bucket = bucket_of(now);
-        let first = (bucket + 1).saturating_sub(u64::from(BUCKETS));
+        let first = (bucket + 1).saturating_sub(u64::from(RATE_BUCKETS));
         let mut recent = self.buckets.iter().filter(|(bucket, _)| *bucket >= first).peekable();
         let Some((oldest, _)) = recent.peek() else { return 0 };
         let buckets = (bucket + 1).saturating_sub(*oldest);
         let bytes = recent.fold(0u64, |sum, (_, bytes)| sum.saturating_add(*bytes));
-        bytes / buckets.saturating_mul((WINDOW / BUCKETS).as_secs()).max(1)
+        bytes / buckets.saturating_mul((RATE_WINDOW / RATE_BUCKETS).as_secs()).max(1)
     }
 }
 
 fn bucket_of(now: Instant) -> u64 {
-    let bucket = u64::try_from((WINDOW / BUCKETS).as_nanos()).unwrap_or(u64::MAX);
+    let bucket = u64::try_from((RATE_WINDOW / RATE_BUCKETS).as_nanos()).unwrap_or(u64::MAX);
     now.as_nanos() / bucket
 }
 

@@ -88,7 +88,7 @@ pub enum KeepReason {
 /// count. The caller must check the epoch and stamp again at the moment of deletion.
 ///
 /// # Errors
-/// The reason to [`KeepReason`] the partition.
+/// A [`KeepReason`] that says why this peer must keep the partition.
 pub fn may_drop(
     view: &View<'_>,
     now: Instant,

@@ -29,7 +29,7 @@ pub struct SurveyPosition {
 pub struct SurveyBatch {
     /// The position of the first partition.
     pub first: SurveyPosition,
-    /// Sorted; at most [`INVENTORY_PARTITIONS_MAX`].
+    /// The batch's partitions, sorted; at most [`INVENTORY_PARTITIONS_MAX`].
     pub partitions: Vec<Partition>,
     /// For each peer, the sorted partitions in which it differs from the coordinator.
     pub differing: BTreeMap<PeerId, Vec<Partition>>,

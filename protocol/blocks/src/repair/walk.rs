@@ -41,7 +41,7 @@ impl DagBlock {
 pub struct DagWalk {
     /// Each block with the size that its parent declares.
     pending: Vec<(DagBlock, Option<u64>)>,
-    /// Shared subtrees would otherwise take exponential time.
+    /// The interior nodes already seen, which the walk skips. Shared subtrees would otherwise take exponential time.
     seen_nodes: BTreeSet<DagBlock>,
 }
 

@@ -16,10 +16,10 @@ pub struct ZoneIndex(pub u16);
 pub struct Candidate {
     pub peer: PeerId,
     pub zone: ZoneIndex,
-    /// Whether the failure detector considers it alive. Other peers are a last resort.
+    /// Whether the failure detector considers the peer alive. Other peers are a last resort.
     pub usable: bool,
-    /// Whether the current placement assigns the block to it. Other peers may still hold a replica
-    /// from an earlier placement or a fallback write.
+    /// Whether the current placement assigns the block to the peer. Other peers may still hold a replica from an
+    /// earlier placement or a fallback write.
     pub belongs: bool,
 }
 

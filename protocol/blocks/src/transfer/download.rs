@@ -15,7 +15,7 @@ use protocol_base::limits::{
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
 use super::candidate::Candidate;
-use super::fetch::{Fetch, Step};
+use super::fetch::{Fetch, FetchStep};
 use super::latency::LatencyTracker;
 
 /// Download settings.
@@ -45,7 +45,7 @@ pub enum DownloadInput {
     /// Responds to [`DownloadOutput::Locate`] or [`DownloadOutput::LocateStray`].
     Holders {
         cid: Cid,
-        /// Best first. If empty, the download asks again in a later pass.
+        /// The peers that may hold the block, best first. If empty, the download asks again in a later pass.
         candidates: Vec<Candidate>,
     },
     /// A block arrived and matched its CID. The caller may also respond to
@@ -60,7 +60,7 @@ pub enum DownloadInput {
     Failed {
         cid: Cid,
         peer: PeerId,
-        /// [`Kind::Busy`] is retried after a pause.
+        /// The kind of error. [`Kind::Busy`] is retried after a pause.
         kind: Kind,
     },
     /// A peer disconnected, or the failure detector declared it dead.
@@ -105,7 +105,7 @@ pub enum DownloadOutput {
     },
     /// The next bytes of the range.
     Deliver {
-        /// Never empty.
+        /// The data to deliver; never empty.
         bytes: Bytes,
     },
     /// Overwrite a corrupt replica with the verified block.
@@ -220,7 +220,7 @@ impl Download {
         if self.is_over {
             return;
         }
-        let mut call = Context { now, pace, out };
+        let mut call = DownloadContext { now, pace, out };
         match input {
             DownloadInput::Start => {}
             DownloadInput::Holders { cid, candidates } => {
@@ -262,7 +262,7 @@ impl Download {
         &mut self,
         cid: Cid,
         peer: PeerId,
-        call: &mut Context<'_>,
+        call: &mut DownloadContext<'_>,
         note: impl FnOnce(&mut Fetch, &mut LatencyTracker),
     ) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
@@ -274,7 +274,7 @@ impl Download {
         self.drive(cid, call);
     }
 
-    fn fail_get(&mut self, cid: Cid, peer: PeerId, kind: Kind, call: &mut Context<'_>) {
+    fn fail_get(&mut self, cid: Cid, peer: PeerId, kind: Kind, call: &mut DownloadContext<'_>) {
         let now = call.now;
         self.answer(cid, peer, call, |fetch, pace| match fetch.failed(now, peer, kind) {
             Some(until) => pace.mark_busy(peer, until),
@@ -283,7 +283,7 @@ impl Download {
         });
     }
 
-    fn receive(&mut self, cid: Cid, peer: PeerId, bytes: Bytes, call: &mut Context<'_>) {
+    fn receive(&mut self, cid: Cid, peer: PeerId, bytes: Bytes, call: &mut DownloadContext<'_>) {
         // Another replica may already have supplied the block.
         let Some(fetch) = self.fetches.remove(&cid) else { return };
         let now = call.now;
@@ -314,7 +314,7 @@ impl Download {
         }
     }
 
-    fn tick(&mut self, call: &mut Context<'_>) {
+    fn tick(&mut self, call: &mut DownloadContext<'_>) {
         let (timeout, now) = (self.config.request_timeout, call.now);
         for fetch in self.fetches.values_mut() {
             fetch.expire(now, timeout, |peer| call.pace.record_lag(now, peer, timeout));
@@ -342,16 +342,16 @@ impl Download {
     }
 
     /// Takes the next step for one block.
-    fn drive(&mut self, cid: Cid, call: &mut Context<'_>) {
+    fn drive(&mut self, cid: Cid, call: &mut DownloadContext<'_>) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
         let open: Vec<PeerId> = fetch.open().collect();
         match fetch.step(call.now, cid, self.config.local, call.pace, &mut self.prng) {
-            Step::Wait => {}
-            Step::Ask(peer) => {
+            FetchStep::Wait => {}
+            FetchStep::Ask(peer) => {
                 call.pace.asked(peer, fetch.bytes_expected, false);
                 call.out.push(DownloadOutput::Get { cid, peer, is_hedge: false });
             }
-            Step::Locate => {
+            FetchStep::Locate => {
                 // The next pass may use the same peers, and one response must not count for two
                 // requests.
                 for peer in open {
@@ -361,8 +361,10 @@ impl Download {
                 fetch.forget();
                 call.out.push(DownloadOutput::Locate { cid });
             }
-            Step::LocateStray(asked) => call.out.push(DownloadOutput::LocateStray { cid, asked }),
-            Step::GiveUp(fault) => {
+            FetchStep::LocateStray(asked) => {
+                call.out.push(DownloadOutput::LocateStray { cid, asked })
+            }
+            FetchStep::GiveUp(fault) => {
                 self.failed_block = Some(cid);
                 self.fail(fault, call);
             }
@@ -370,7 +372,7 @@ impl Download {
     }
 
     /// Emits the size once known, the bytes that are next in order, and finally `Done`.
-    fn deliver(&mut self, call: &mut Context<'_>) {
+    fn deliver(&mut self, call: &mut DownloadContext<'_>) {
         if self.is_over {
             return;
         }
@@ -391,7 +393,7 @@ impl Download {
     }
 
     /// Starts fetching the blocks that fit in the window.
-    fn fetch_ahead(&mut self, call: &mut Context<'_>) {
+    fn fetch_ahead(&mut self, call: &mut DownloadContext<'_>) {
         while !self.is_over {
             let Some(wanted) = self.next.take().or_else(|| self.reader.next_wanted()) else {
                 return;
@@ -427,12 +429,12 @@ impl Download {
             && self.bytes_held().saturating_add(bytes) <= u64::from(self.config.window_bytes)
     }
 
-    fn fail(&mut self, fault: Fault, call: &mut Context<'_>) {
+    fn fail(&mut self, fault: Fault, call: &mut DownloadContext<'_>) {
         self.stop(call);
         call.out.push(DownloadOutput::FailedDownload { fault });
     }
 
-    fn stop(&mut self, call: &mut Context<'_>) {
+    fn stop(&mut self, call: &mut DownloadContext<'_>) {
         self.is_over = true;
         for (cid, fetch) in core::mem::take(&mut self.fetches) {
             for peer in fetch.open() {
@@ -444,7 +446,7 @@ impl Download {
 }
 
 /// The arguments of one [`Download::handle`] call.
-struct Context<'a> {
+struct DownloadContext<'a> {
     now: Instant,
     pace: &'a mut LatencyTracker,
     out: &'a mut Vec<DownloadOutput>,

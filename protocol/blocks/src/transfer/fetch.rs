@@ -18,7 +18,7 @@ const HEDGES_MAX: u8 = 3;
 
 /// The state of one candidate in the current pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ReadState {
     Untried,
     Asked {
         since: Instant,
@@ -37,19 +37,19 @@ enum State {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Slot {
+struct ReadSlot {
     candidate: Candidate,
-    state: State,
+    state: ReadState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum FetchStage {
     /// Waiting for the caller to supply candidates.
     Locating,
     Asking,
     /// Every candidate failed. Waiting for the caller to supply other holders.
     LocatingStray,
-    /// Like [`Stage::Asking`], including those other holders.
+    /// Like [`FetchStage::Asking`], including the stray holders: peers outside the candidate list that have the block.
     AskingStray,
     /// The pass failed, and the next starts at `until`.
     Pausing {
@@ -59,7 +59,7 @@ enum Stage {
 
 /// The next action for a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum FetchStep {
     /// Wait for an input or a deadline.
     Wait,
     Ask(PeerId),
@@ -77,16 +77,16 @@ pub(super) struct Fetch {
     pub order: u64,
     /// The expected size, which each request adds to its peer's load.
     pub bytes_expected: u64,
-    /// The bytes that it will deliver, over all its occurrences.
+    /// The bytes that the block will deliver, over all its occurrences.
     pub bytes_reserved: u64,
-    /// Occurrences in the object that are waiting for it.
+    /// Occurrences in the object that are waiting for the block.
     pub occurrences: usize,
     is_root: bool,
-    stage: Stage,
+    stage: FetchStage,
     rounds: u8,
     busy_answers: u8,
     hedges: u8,
-    slots: Vec<Slot>,
+    slots: Vec<ReadSlot>,
     corrupt: Vec<PeerId>,
 }
 
@@ -99,7 +99,7 @@ impl Fetch {
             bytes_reserved: bytes_expected,
             occurrences: 1,
             is_root,
-            stage: Stage::Locating,
+            stage: FetchStage::Locating,
             rounds: 0,
             busy_answers: 0,
             hedges: 0,
@@ -118,12 +118,12 @@ impl Fetch {
     /// candidates were requested.
     pub(super) fn locate(&mut self, candidates: Vec<Candidate>) {
         match self.stage {
-            Stage::Locating => {
-                self.stage = Stage::Asking;
+            FetchStage::Locating => {
+                self.stage = FetchStage::Asking;
                 self.rounds += 1;
             }
-            Stage::LocatingStray => self.stage = Stage::AskingStray,
-            Stage::Asking | Stage::AskingStray | Stage::Pausing { .. } => return,
+            FetchStage::LocatingStray => self.stage = FetchStage::AskingStray,
+            FetchStage::Asking | FetchStage::AskingStray | FetchStage::Pausing { .. } => return,
         }
         self.busy_answers = 0;
         for candidate in distinct(candidates) {
@@ -132,8 +132,8 @@ impl Fetch {
             }
             // Reading a corrupt replica again would return the same bytes.
             let is_corrupt = self.corrupt.contains(&candidate.peer);
-            let state = if is_corrupt { State::Corrupt } else { State::Untried };
-            self.slots.push(Slot { candidate, state });
+            let state = if is_corrupt { ReadState::Corrupt } else { ReadState::Untried };
+            self.slots.push(ReadSlot { candidate, state });
         }
     }
 
@@ -146,7 +146,7 @@ impl Fetch {
     /// Discards the pass without counting it, and waits for candidates again.
     pub(super) fn restart(&mut self) {
         self.forget();
-        self.stage = Stage::Locating;
+        self.stage = FetchStage::Locating;
         self.rounds = self.rounds.saturating_sub(1);
     }
 
@@ -167,13 +167,13 @@ impl Fetch {
 
     /// Records that `peer` lacks the block. Returns whether another request is still pending.
     pub(super) fn missing(&mut self, peer: PeerId) -> bool {
-        self.answer(peer, State::Missing);
+        self.answer(peer, ReadState::Missing);
         self.asked().next().is_some()
     }
 
     /// Records that the replica on `peer` is corrupt.
     pub(super) fn corrupted(&mut self, peer: PeerId) {
-        self.answer(peer, State::Corrupt);
+        self.answer(peer, ReadState::Corrupt);
         if !self.corrupt.contains(&peer) {
             self.corrupt.push(peer);
         }
@@ -184,14 +184,14 @@ impl Fetch {
         if kind == Kind::Busy && self.busy_answers < BUSY_RETRIES_MAX {
             let until = now.after(BUSY_PAUSE * 2u32.pow(u32::from(self.busy_answers)));
             self.busy_answers += 1;
-            self.answer(peer, State::Busy { until });
+            self.answer(peer, ReadState::Busy { until });
             return Some(until);
         }
-        self.answer(peer, State::Failed(kind));
+        self.answer(peer, ReadState::Failed(kind));
         None
     }
 
-    fn answer(&mut self, peer: PeerId, state: State) {
+    fn answer(&mut self, peer: PeerId, state: ReadState) {
         if let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) {
             slot.state = state;
         }
@@ -205,10 +205,10 @@ impl Fetch {
         mut late: impl FnMut(PeerId),
     ) {
         for slot in &mut self.slots {
-            if let State::Asked { since } = slot.state
+            if let ReadState::Asked { since } = slot.state
                 && since.after(timeout) <= now
             {
-                slot.state = State::Overdue { since };
+                slot.state = ReadState::Overdue { since };
                 late(slot.candidate.peer);
             }
         }
@@ -228,7 +228,7 @@ impl Fetch {
         }
         let peer = self.choose(now, local, pace, prng, Eligibility::Preferred)?;
         self.hedges += 1;
-        self.answer(peer, State::Asked { since: now });
+        self.answer(peer, ReadState::Asked { since: now });
         Some(peer)
     }
 
@@ -244,7 +244,7 @@ impl Fetch {
 
     /// Returns the earliest request time of each live, untried candidate.
     fn spares_from(&self, pace: &LatencyTracker) -> impl Iterator<Item = Instant> {
-        let spare = |slot: &&Slot| slot.state == State::Untried && slot.candidate.usable;
+        let spare = |slot: &&ReadSlot| slot.state == ReadState::Untried && slot.candidate.usable;
         self.slots.iter().filter(spare).map(|slot| pace.backoff_until(slot.candidate.peer))
     }
 
@@ -256,18 +256,18 @@ impl Fetch {
         local: Option<PeerId>,
         pace: &LatencyTracker,
         prng: &mut Prng,
-    ) -> Step {
+    ) -> FetchStep {
         match self.stage {
-            Stage::Locating | Stage::LocatingStray => return Step::Wait,
-            Stage::Pausing { until } if until > now => return Step::Wait,
-            Stage::Pausing { .. } => {
-                self.stage = Stage::Locating;
-                return Step::Locate;
+            FetchStage::Locating | FetchStage::LocatingStray => return FetchStep::Wait,
+            FetchStage::Pausing { until } if until > now => return FetchStep::Wait,
+            FetchStage::Pausing { .. } => {
+                self.stage = FetchStage::Locating;
+                return FetchStep::Locate;
             }
-            Stage::Asking | Stage::AskingStray => {}
+            FetchStage::Asking | FetchStage::AskingStray => {}
         }
         if self.asked().next().is_some() {
-            return Step::Wait;
+            return FetchStep::Wait;
         }
         for eligibility in [Eligibility::Preferred, Eligibility::RetryBusy, Eligibility::LastResort]
         {
@@ -275,26 +275,28 @@ impl Fetch {
             if eligibility == Eligibility::LastResort
                 && self.return_at(pace).is_some_and(|at| at > now)
             {
-                return Step::Wait;
+                return FetchStep::Wait;
             }
             if let Some(peer) = self.choose(now, local, pace, prng, eligibility) {
-                self.answer(peer, State::Asked { since: now });
-                return Step::Ask(peer);
+                self.answer(peer, ReadState::Asked { since: now });
+                return FetchStep::Ask(peer);
             }
         }
         // A full candidate list may have omitted a holder.
-        if self.stage == Stage::Asking && self.slots.len() == CANDIDATES_MAX {
-            self.stage = Stage::LocatingStray;
-            return Step::LocateStray(self.slots.iter().map(|slot| slot.candidate.peer).collect());
+        if self.stage == FetchStage::Asking && self.slots.len() == CANDIDATES_MAX {
+            self.stage = FetchStage::LocatingStray;
+            return FetchStep::LocateStray(
+                self.slots.iter().map(|slot| slot.candidate.peer).collect(),
+            );
         }
         // If every candidate lacks the root, the object does not exist. Any other block must exist
         // and may be in the middle of a move, so it is retried.
         if self.rounds >= HOLDER_ROUNDS_MAX || (self.is_root && self.all_missing()) {
-            return Step::GiveUp(self.fault(cid));
+            return FetchStep::GiveUp(self.fault(cid));
         }
         let pause = HOLDER_ROUND_PAUSE * 2u32.pow(u32::from(self.rounds.saturating_sub(1)));
-        self.stage = Stage::Pausing { until: now.after(pause) };
-        Step::Wait
+        self.stage = FetchStage::Pausing { until: now.after(pause) };
+        FetchStep::Wait
     }
 
     /// Returns when [`Fetch::step`] or [`Fetch::expire`] next has work to do.
@@ -304,9 +306,9 @@ impl Fetch {
         pace: &LatencyTracker,
     ) -> Option<Instant> {
         match self.stage {
-            Stage::Locating | Stage::LocatingStray => None,
-            Stage::Pausing { until } => Some(until),
-            Stage::Asking | Stage::AskingStray => match self.asked().min() {
+            FetchStage::Locating | FetchStage::LocatingStray => None,
+            FetchStage::Pausing { until } => Some(until),
+            FetchStage::Asking | FetchStage::AskingStray => match self.asked().min() {
                 Some(since) => {
                     Some(since.after(timeout)).into_iter().chain(self.hedge_at(pace)).min()
                 }
@@ -317,19 +319,19 @@ impl Fetch {
 
     /// Returns when the first busy candidate may be retried, whichever block it was busy for.
     fn return_at(&self, pace: &LatencyTracker) -> Option<Instant> {
-        self.slots.iter().filter_map(Slot::busy_until).chain(self.spares_from(pace)).min()
+        self.slots.iter().filter_map(ReadSlot::busy_until).chain(self.spares_from(pace)).min()
     }
 
     /// Returns the send time of each request that has not timed out.
     fn asked(&self) -> impl Iterator<Item = Instant> + '_ {
         self.slots.iter().filter_map(|slot| match slot.state {
-            State::Asked { since } => Some(since),
-            State::Untried
-            | State::Overdue { .. }
-            | State::Busy { .. }
-            | State::Missing
-            | State::Corrupt
-            | State::Failed(_) => None,
+            ReadState::Asked { since } => Some(since),
+            ReadState::Untried
+            | ReadState::Overdue { .. }
+            | ReadState::Busy { .. }
+            | ReadState::Missing
+            | ReadState::Corrupt
+            | ReadState::Failed(_) => None,
         })
     }
 
@@ -341,14 +343,14 @@ impl Fetch {
         prng: &mut Prng,
         eligibility: Eligibility,
     ) -> Option<PeerId> {
-        let fits = |slot: &&Slot| {
+        let fits = |slot: &&ReadSlot| {
             let (peer, usable) = (slot.candidate.peer, slot.candidate.usable);
             match eligibility {
                 Eligibility::Preferred => {
-                    slot.state == State::Untried && usable && pace.backoff_until(peer) <= now
+                    slot.state == ReadState::Untried && usable && pace.backoff_until(peer) <= now
                 }
                 Eligibility::RetryBusy => slot.busy_until().is_some_and(|until| until <= now),
-                Eligibility::LastResort => slot.state == State::Untried,
+                Eligibility::LastResort => slot.state == ReadState::Untried,
             }
         };
         let fitting = || self.slots.iter().filter(fits).map(|slot| slot.candidate);
@@ -371,7 +373,7 @@ impl Fetch {
     }
 
     fn all_missing(&self) -> bool {
-        !self.slots.is_empty() && self.slots.iter().all(|slot| slot.state == State::Missing)
+        !self.slots.is_empty() && self.slots.iter().all(|slot| slot.state == ReadState::Missing)
     }
 
     /// Returns the user-facing error for a block that no replica supplied.
@@ -379,10 +381,10 @@ impl Fetch {
         let (mut missing, mut corrupt, mut late, mut failed) = (0usize, 0usize, 0usize, 0usize);
         for slot in &self.slots {
             match slot.state {
-                State::Missing => missing += 1,
-                State::Corrupt => corrupt += 1,
-                State::Overdue { .. } | State::Asked { .. } => late += 1,
-                State::Failed(_) | State::Busy { .. } | State::Untried => failed += 1,
+                ReadState::Missing => missing += 1,
+                ReadState::Corrupt => corrupt += 1,
+                ReadState::Overdue { .. } | ReadState::Asked { .. } => late += 1,
+                ReadState::Failed(_) | ReadState::Busy { .. } | ReadState::Untried => failed += 1,
             }
         }
         let known = self.slots.len();
@@ -412,27 +414,27 @@ enum Eligibility {
     LastResort,
 }
 
-impl Slot {
+impl ReadSlot {
     const fn open_since(&self) -> Option<Instant> {
         match self.state {
-            State::Asked { since } | State::Overdue { since } => Some(since),
-            State::Untried
-            | State::Busy { .. }
-            | State::Missing
-            | State::Corrupt
-            | State::Failed(_) => None,
+            ReadState::Asked { since } | ReadState::Overdue { since } => Some(since),
+            ReadState::Untried
+            | ReadState::Busy { .. }
+            | ReadState::Missing
+            | ReadState::Corrupt
+            | ReadState::Failed(_) => None,
         }
     }
 
     const fn busy_until(&self) -> Option<Instant> {
         match self.state {
-            State::Busy { until } => Some(until),
-            State::Untried
-            | State::Asked { .. }
-            | State::Overdue { .. }
-            | State::Missing
-            | State::Corrupt
-            | State::Failed(_) => None,
+            ReadState::Busy { until } => Some(until),
+            ReadState::Untried
+            | ReadState::Asked { .. }
+            | ReadState::Overdue { .. }
+            | ReadState::Missing
+            | ReadState::Corrupt
+            | ReadState::Failed(_) => None,
         }
     }
 }

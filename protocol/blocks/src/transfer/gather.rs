@@ -26,12 +26,12 @@ pub struct Gather {
     /// The load that one request adds to its peer.
     request_bytes: u64,
     untried: Vec<Candidate>,
-    open: BTreeMap<PeerId, OpenRequest>,
+    open: BTreeMap<PeerId, FragmentRequest>,
     busy_responses: u8,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct OpenRequest {
+struct FragmentRequest {
     candidate: Candidate,
     since: Instant,
     /// Whether another request was sent in its place.
@@ -51,7 +51,7 @@ pub enum GatherStep {
 }
 
 impl Gather {
-    /// Takes the possible holders, best first.
+    /// Starts collecting a block's fragments from its possible holders, best first.
     #[must_use]
     pub fn new(coding: Coding, local: PeerId, candidates: Vec<Candidate>) -> Self {
         Self {
@@ -74,7 +74,8 @@ impl Gather {
 
     /// Returns the next step, and records a request as sent.
     pub fn step(&mut self, now: Instant, pace: &mut LatencyTracker, prng: &mut Prng) -> GatherStep {
-        // A block in another form must not wait for the slowest peer to say so.
+        // Give up as soon as too few candidates remain. If the block is stored in another class, the read must not wait
+        // for the slowest peer to report that it has no fragment.
         if self.open.len() + self.untried.len() < self.wanted && !self.may_extend {
             return GatherStep::Exhausted;
         }
@@ -84,7 +85,8 @@ impl Gather {
         let usable = self.untried.iter().filter(|candidate| candidate.usable);
         let spare_from = usable.map(|candidate| pace.backoff_until(candidate.peer)).min();
         let due = if is_short {
-            // Only a block that exists in this coding is worth waiting for an offline peer.
+            // Wait for an offline peer only if a fragment has arrived, which shows that the block exists in this
+            // coding.
             spare_from.or((self.has_received && !self.untried.is_empty()).then_some(now))
         } else {
             let slow_at = oldest.map(|(since, _)| since.after(pace.hedge_after()));
@@ -101,7 +103,8 @@ impl Gather {
         }
         let candidate = self.untried.remove(self.choose(now, pace, prng));
         pace.asked(candidate.peer, self.request_bytes, !is_short);
-        self.open.insert(candidate.peer, OpenRequest { candidate, since: now, is_hedged: false });
+        self.open
+            .insert(candidate.peer, FragmentRequest { candidate, since: now, is_hedged: false });
         GatherStep::Request(candidate.peer)
     }
 
@@ -147,7 +150,7 @@ impl Gather {
         }
     }
 
-    fn end(&mut self, peer: PeerId, pace: &mut LatencyTracker) -> Option<OpenRequest> {
+    fn end(&mut self, peer: PeerId, pace: &mut LatencyTracker) -> Option<FragmentRequest> {
         self.open.remove(&peer).inspect(|_| pace.closed(peer, self.request_bytes))
     }
 

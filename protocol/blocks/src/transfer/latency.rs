@@ -32,18 +32,18 @@ const QUEUED_WINDOWS_MAX: u64 = 4;
 
 /// The estimates for one remote or local replica holder.
 #[derive(Clone, Copy, Debug, Default)]
-struct Holder {
-    /// Moving average of its response time; 0 before the first response.
+struct HolderEstimate {
+    /// Moving average of the holder's response time; 0 before the first response.
     latency_micros: u64,
     /// When the average was last updated.
     learned: Instant,
     /// Bytes requested and not yet received.
     bytes_in_flight: u64,
-    /// End of its backoff after a `busy` response.
+    /// End of the holder's backoff after a `busy` response.
     backoff_until: Instant,
 }
 
-impl Holder {
+impl HolderEstimate {
     /// Returns the decayed latency estimate, in microseconds.
     fn latency_at(&self, now: Instant) -> u64 {
         if self.latency_micros == 0 {
@@ -59,7 +59,7 @@ impl Holder {
 /// The replica latency estimates and hedge budget that a peer's downloads share.
 #[derive(Clone, Debug)]
 pub struct LatencyTracker {
-    holders: BTreeMap<PeerId, Holder>,
+    holders: BTreeMap<PeerId, HolderEstimate>,
     samples: VecDeque<u64>,
     hedge_after: Duration,
     /// Whether the median latency exceeds the longest hedge delay. Hedging would then only add

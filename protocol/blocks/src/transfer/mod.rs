@@ -3,6 +3,9 @@
 //!
 //! They know nothing about placement: the caller supplies each block's candidate peers and performs
 //! the I/O. It also keeps an upload's block data until `BlockDone`.
+//!
+//! A *hedge* repeats a slow request at another peer. A *pass* is one attempt to read a block from each of its
+//! candidates. A *stray* holder has the block but is not in its candidate list.
 
 mod candidate;
 mod download;

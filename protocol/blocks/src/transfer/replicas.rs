@@ -25,16 +25,16 @@ pub(super) type AvoidedPeers = BTreeMap<PeerId, Instant>;
 
 /// The reason that a write to a peer failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
+enum PutFailure {
     Refused(Kind),
     TimedOut,
 }
 
 /// A busy peer is alive and should recover soon, so its replica is worth waiting for.
-const BUSY: Cause = Cause::Refused(Kind::Busy);
+const BUSY: PutFailure = PutFailure::Refused(Kind::Busy);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum PutState {
     Untried,
     Pending {
         since: Instant,
@@ -42,15 +42,15 @@ enum State {
     Stored,
     /// `retry_at` is the earliest retry, or `None` if the peer must not be retried.
     Failed {
-        cause: Cause,
+        cause: PutFailure,
         retry_at: Option<Instant>,
     },
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Slot {
+struct PutSlot {
     candidate: Candidate,
-    state: State,
+    state: PutState,
     attempts: u8,
     /// Whether a put is unanswered. A response still counts after the timeout.
     outstanding: bool,
@@ -62,7 +62,7 @@ pub(super) struct BlockReplicas {
     pub bytes_len: u32,
     /// When the block became durable and started waiting only for its remaining replicas.
     pub late_since: Option<Instant>,
-    slots: Vec<Slot>,
+    slots: Vec<PutSlot>,
     /// Duplicate acknowledgements, which count only under [`Bug::CountTwice`].
     duplicate_acks: usize,
 }
@@ -70,8 +70,12 @@ pub(super) struct BlockReplicas {
 impl BlockReplicas {
     /// Returns the state of a block with no puts sent. `candidates` are distinct peers, best first.
     pub(super) fn new(bytes_len: u32, candidates: Vec<Candidate>) -> Self {
-        let slot =
-            |candidate| Slot { candidate, state: State::Untried, attempts: 0, outstanding: false };
+        let slot = |candidate| PutSlot {
+            candidate,
+            state: PutState::Untried,
+            attempts: 0,
+            outstanding: false,
+        };
         Self {
             bytes_len,
             late_since: None,
@@ -86,10 +90,10 @@ impl BlockReplicas {
             return false;
         };
         slot.outstanding = false;
-        if slot.state == State::Stored {
+        if slot.state == PutState::Stored {
             self.duplicate_acks += 1;
         }
-        slot.state = State::Stored;
+        slot.state = PutState::Stored;
         true
     }
 
@@ -103,7 +107,7 @@ impl BlockReplicas {
             return false;
         }
         // A failed duplicate put does not undo an earlier success.
-        if slot.state == State::Stored {
+        if slot.state == PutState::Stored {
             return true;
         }
         let may_retry = match kind {
@@ -118,8 +122,8 @@ impl BlockReplicas {
             | Kind::Full => false,
         };
         let pause = PUT_RETRY_PAUSE * 4u32.pow(u32::from(slot.attempts.saturating_sub(1)));
-        slot.state = State::Failed {
-            cause: Cause::Refused(kind),
+        slot.state = PutState::Failed {
+            cause: PutFailure::Refused(kind),
             retry_at: may_retry.then(|| now.after(pause)),
         };
         true
@@ -136,11 +140,13 @@ impl BlockReplicas {
     /// Fails the puts that have timed out, and appends their peers to `overdue`.
     pub(super) fn expire(&mut self, now: Instant, timeout: Duration, overdue: &mut Vec<PeerId>) {
         for slot in &mut self.slots {
-            let State::Pending { since } = slot.state else { continue };
+            let PutState::Pending { since } = slot.state else { continue };
             if since.after(timeout) <= now {
                 let may_retry = slot.attempts < PUT_ATTEMPTS_MAX;
-                slot.state =
-                    State::Failed { cause: Cause::TimedOut, retry_at: may_retry.then_some(now) };
+                slot.state = PutState::Failed {
+                    cause: PutFailure::TimedOut,
+                    retry_at: may_retry.then_some(now),
+                };
                 overdue.push(slot.candidate.peer);
             }
         }
@@ -149,7 +155,7 @@ impl BlockReplicas {
     /// Stops retrying busy peers, for a block that is stalling the upload.
     pub(super) fn give_up_busy(&mut self) {
         for slot in &mut self.slots {
-            if let State::Failed { cause: BUSY, retry_at } = &mut slot.state {
+            if let PutState::Failed { cause: BUSY, retry_at } = &mut slot.state {
                 *retry_at = None;
             }
         }
@@ -182,7 +188,7 @@ impl BlockReplicas {
             }
             let Some(index) = self.next_target(now, avoided, last_resort) else { return };
             let slot = &mut self.slots[index];
-            slot.state = State::Pending { since: now };
+            slot.state = PutState::Pending { since: now };
             slot.attempts += 1;
             slot.outstanding = true;
             targets.push(slot.candidate.peer);
@@ -201,11 +207,11 @@ impl BlockReplicas {
         let covered: BTreeSet<ZoneIndex> = self
             .slots
             .iter()
-            .filter(|slot| matches!(slot.state, State::Stored | State::Pending { .. }))
+            .filter(|slot| matches!(slot.state, PutState::Stored | PutState::Pending { .. }))
             .map(|slot| slot.candidate.zone)
             .collect();
-        let first = |fits: &dyn Fn(&Slot) -> bool| {
-            let elsewhere = |slot: &Slot| fits(slot) && !covered.contains(&slot.candidate.zone);
+        let first = |fits: &dyn Fn(&PutSlot) -> bool| {
+            let elsewhere = |slot: &PutSlot| fits(slot) && !covered.contains(&slot.candidate.zone);
             self.slots.iter().position(elsewhere).or_else(|| self.slots.iter().position(fits))
         };
         let eligible = first(&|slot| slot.is_eligible(now, avoided))
@@ -213,13 +219,13 @@ impl BlockReplicas {
         if !last_resort {
             return eligible;
         }
-        eligible.or_else(|| first(&|slot| slot.state == State::Untried)).or_else(|| {
+        eligible.or_else(|| first(&|slot| slot.state == PutState::Untried)).or_else(|| {
             first(&|slot| match slot.state {
-                State::Failed { retry_at: Some(at), .. } => at <= now,
-                State::Failed { retry_at: None, .. }
-                | State::Untried
-                | State::Pending { .. }
-                | State::Stored => false,
+                PutState::Failed { retry_at: Some(at), .. } => at <= now,
+                PutState::Failed { retry_at: None, .. }
+                | PutState::Untried
+                | PutState::Pending { .. }
+                | PutState::Stored => false,
             })
         })
     }
@@ -245,20 +251,20 @@ impl BlockReplicas {
         for slot in &self.slots {
             let zone = slot.candidate.zone;
             match slot.state {
-                State::Stored => {
+                PutState::Stored => {
                     zones_stored.insert(zone);
                     zones_left.insert(zone);
                 }
-                State::Pending { .. } => {
+                PutState::Pending { .. } => {
                     zones_left.insert(zone);
                 }
-                State::Untried if slot.is_eligible(now, avoided) => {
+                PutState::Untried if slot.is_eligible(now, avoided) => {
                     zones_left.insert(zone);
                 }
-                State::Failed { .. } if slot.busy_until().is_some() => {
+                PutState::Failed { .. } if slot.busy_until().is_some() => {
                     zones_left.insert(zone);
                 }
-                State::Untried | State::Failed { .. } => {}
+                PutState::Untried | PutState::Failed { .. } => {}
             }
         }
         zones_stored.len() >= quorum.min(zones_left.len())
@@ -273,8 +279,8 @@ impl BlockReplicas {
     /// Returns whether the write quorum can no longer be reached.
     pub(super) fn is_quorum_impossible(&self, rule: &WritePolicy) -> bool {
         let possible = self.slots.iter().filter(|slot| match slot.state {
-            State::Untried | State::Pending { .. } | State::Stored => true,
-            State::Failed { retry_at, .. } => retry_at.is_some(),
+            PutState::Untried | PutState::Pending { .. } | PutState::Stored => true,
+            PutState::Failed { retry_at, .. } => retry_at.is_some(),
         });
         possible.count() < rule.replicas.write_quorum()
     }
@@ -283,10 +289,10 @@ impl BlockReplicas {
     pub(super) fn next_deadline(&self, rule: &WritePolicy) -> Option<Instant> {
         let live = self.counted(rule) + self.pending_count();
         let waits_to_retry = live < rule.replicas.write_quorum();
-        let deadline = |slot: &Slot| match slot.state {
-            State::Pending { since } => Some(since.after(rule.request_timeout)),
-            State::Failed { retry_at, .. } if waits_to_retry => retry_at,
-            State::Failed { .. } | State::Untried | State::Stored => None,
+        let deadline = |slot: &PutSlot| match slot.state {
+            PutState::Pending { since } => Some(since.after(rule.request_timeout)),
+            PutState::Failed { retry_at, .. } if waits_to_retry => retry_at,
+            PutState::Failed { .. } | PutState::Untried | PutState::Stored => None,
         };
         // Busy peers are not retried while enough other puts are pending.
         let waits_for_busy = live < rule.replicas.get() || self.pending_count() == 0;
@@ -296,7 +302,7 @@ impl BlockReplicas {
 
     /// Returns the retry time of each busy peer.
     fn busy_until(&self) -> impl Iterator<Item = Instant> {
-        self.slots.iter().filter_map(Slot::busy_until)
+        self.slots.iter().filter_map(PutSlot::busy_until)
     }
 
     /// Returns the number of peers that hold the block.
@@ -306,7 +312,7 @@ impl BlockReplicas {
 
     /// Returns the peers that hold the block.
     pub(super) fn stored_peers(&self) -> impl Iterator<Item = PeerId> + '_ {
-        let stored = self.slots.iter().filter(|slot| slot.state == State::Stored);
+        let stored = self.slots.iter().filter(|slot| slot.state == PutState::Stored);
         stored.map(|slot| slot.candidate.peer)
     }
 
@@ -320,18 +326,18 @@ impl BlockReplicas {
     /// block. Without this second put, a caller that matches responses to requests would hide the
     /// bug.
     fn repeat(&mut self) -> Option<PeerId> {
-        let has_failed = |slot: &Slot| matches!(slot.state, State::Failed { .. });
+        let has_failed = |slot: &PutSlot| matches!(slot.state, PutState::Failed { .. });
         if !self.slots.iter().any(has_failed) {
             return None;
         }
-        let is_idle = |slot: &&mut Slot| slot.state == State::Stored && !slot.outstanding;
+        let is_idle = |slot: &&mut PutSlot| slot.state == PutState::Stored && !slot.outstanding;
         let slot = self.slots.iter_mut().find(is_idle)?;
         slot.outstanding = true;
         Some(slot.candidate.peer)
     }
 
     fn pending_count(&self) -> usize {
-        self.slots.iter().filter(|slot| matches!(slot.state, State::Pending { .. })).count()
+        self.slots.iter().filter(|slot| matches!(slot.state, PutState::Pending { .. })).count()
     }
 
     /// Returns the peers with an unanswered put, even if it has timed out.
@@ -341,21 +347,20 @@ impl BlockReplicas {
 
     /// Returns the user-facing error for a block that missed its write quorum.
     pub(super) fn fault(&self, cid: Cid, rule: &WritePolicy) -> Fault {
-        let count = |wanted: Cause| {
-            let has =
-                |slot: &&Slot| matches!(slot.state, State::Failed { cause, .. } if cause == wanted);
+        let count = |wanted: PutFailure| {
+            let has = |slot: &&PutSlot| matches!(slot.state, PutState::Failed { cause, .. } if cause == wanted);
             self.slots.iter().filter(has).count()
         };
         let quorum = rule.replicas.write_quorum();
-        let full = count(Cause::Refused(Kind::Full));
+        let full = count(PutFailure::Refused(Kind::Full));
         let mut responses = vec![format!("{} stored it", self.stored_count())];
         for kind in Kind::ALL {
-            let refused = count(Cause::Refused(kind));
+            let refused = count(PutFailure::Refused(kind));
             if refused > 0 {
                 responses.push(format!("{refused} returned {kind}"));
             }
         }
-        let timed_out = count(Cause::TimedOut);
+        let timed_out = count(PutFailure::TimedOut);
         if timed_out > 0 {
             responses.push(format!("{timed_out} timed out"));
         }
@@ -377,18 +382,21 @@ impl BlockReplicas {
     }
 }
 
-impl Slot {
+impl PutSlot {
     /// Returns when to retry this peer, if it was busy and has attempts left.
     fn busy_until(&self) -> Option<Instant> {
         match self.state {
-            State::Failed { cause: BUSY, retry_at } => retry_at,
-            State::Failed { .. } | State::Untried | State::Pending { .. } | State::Stored => None,
+            PutState::Failed { cause: BUSY, retry_at } => retry_at,
+            PutState::Failed { .. }
+            | PutState::Untried
+            | PutState::Pending { .. }
+            | PutState::Stored => None,
         }
     }
 
     /// Returns whether this peer is untried, alive and not being avoided.
     fn is_eligible(&self, now: Instant, avoided: &AvoidedPeers) -> bool {
-        self.state == State::Untried
+        self.state == PutState::Untried
             && self.candidate.usable
             && avoided.get(&self.candidate.peer).is_none_or(|until| *until <= now)
     }

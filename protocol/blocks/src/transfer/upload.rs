@@ -62,14 +62,14 @@ pub enum UploadInput {
     /// `peer` has synced the block to disk.
     Stored {
         cid: Cid,
-        /// Ignored unless it is one of the block's candidates.
+        /// The peer that stored the block. Ignored unless it is one of the block's candidates.
         peer: PeerId,
     },
     /// A put to `peer` failed.
     Failed {
         cid: Cid,
         peer: PeerId,
-        /// [`Kind::Full`] is reported to the user if no other peer is left.
+        /// The kind of error. [`Kind::Full`] is reported to the user if no other peer is left.
         kind: Kind,
     },
     /// A peer disconnected, or the failure detector declared it dead.
@@ -93,7 +93,7 @@ pub enum UploadOutput {
     /// The block has its write quorum and needs no more puts, so its data can be dropped.
     BlockDone {
         cid: Cid,
-        /// Number of peers that hold it.
+        /// Number of peers that hold the block.
         copies: usize,
     },
     /// The upload leaves this block under-replicated, and the caller must arrange the missing
@@ -101,7 +101,7 @@ pub enum UploadOutput {
     CopiesLack {
         cid: Cid,
         bytes_len: u32,
-        /// The peers that hold it.
+        /// The peers that hold the block.
         stored: Vec<PeerId>,
     },
     /// Every block has its write quorum. Emitted once, after [`UploadInput::End`].
@@ -119,7 +119,7 @@ pub enum UploadOutput {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum UploadPhase {
     /// Accepting blocks.
     Open,
     /// All blocks were added, and some are below quorum.
@@ -140,7 +140,7 @@ enum Phase {
 pub struct Upload {
     config: UploadConfig,
     rule: WritePolicy,
-    phase: Phase,
+    phase: UploadPhase,
     blocks: BTreeMap<Cid, BlockReplicas>,
     recent: RecentBlocks,
     avoided: AvoidedPeers,
@@ -158,7 +158,7 @@ impl Upload {
         Self {
             config,
             rule,
-            phase: Phase::Open,
+            phase: UploadPhase::Open,
             blocks: BTreeMap::new(),
             recent: RecentBlocks::default(),
             avoided: BTreeMap::new(),
@@ -176,7 +176,7 @@ impl Upload {
     /// Returns whether there is room for another block. This changes only in [`Upload::handle`].
     #[must_use]
     pub fn wants_more(&self) -> bool {
-        self.phase == Phase::Open
+        self.phase == UploadPhase::Open
             && self.has_room(self.below_quorum())
             && self.has_room(self.late())
     }
@@ -191,7 +191,7 @@ impl Upload {
     /// Returns whether the upload has emitted its last output.
     #[must_use]
     pub fn is_over(&self) -> bool {
-        self.phase == Phase::Over
+        self.phase == UploadPhase::Over
     }
 
     /// Returns when [`UploadInput::Tick`] is due.
@@ -200,8 +200,11 @@ impl Upload {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         let acknowledge_at = match self.phase {
-            Phase::Durable { since } => Some(since.after(self.config.late_copy_grace)),
-            Phase::Open | Phase::Ended | Phase::Acknowledged | Phase::Over => None,
+            UploadPhase::Durable { since } => Some(since.after(self.config.late_copy_grace)),
+            UploadPhase::Open
+            | UploadPhase::Ended
+            | UploadPhase::Acknowledged
+            | UploadPhase::Over => None,
         };
         let stall_at = self.next_stall().map(|(at, _)| at);
         let blocks = self.blocks.values().filter_map(|copies| copies.next_deadline(&self.rule));
@@ -210,7 +213,7 @@ impl Upload {
 
     /// Handles one input and appends the resulting actions to `out`.
     pub fn handle(&mut self, now: Instant, input: UploadInput, out: &mut Vec<UploadOutput>) {
-        if self.phase == Phase::Over {
+        if self.phase == UploadPhase::Over {
             return;
         }
         match input {
@@ -232,8 +235,8 @@ impl Upload {
             UploadInput::PeerLost(peer) => self.lose(now, peer, out),
             UploadInput::Tick => self.tick(now, out),
             UploadInput::End => {
-                if self.phase == Phase::Open {
-                    self.phase = Phase::Ended;
+                if self.phase == UploadPhase::Open {
+                    self.phase = UploadPhase::Ended;
                 }
             }
             UploadInput::Abandon => self.stop(out),
@@ -244,7 +247,7 @@ impl Upload {
     /// Ends a durable upload without its remaining replicas, which are reported as
     /// [`UploadOutput::CopiesLack`]. Does nothing before [`UploadOutput::Durable`].
     pub fn give_up_late_replicas(&mut self, now: Instant, out: &mut Vec<UploadOutput>) {
-        if matches!(self.phase, Phase::Durable { .. } | Phase::Acknowledged) {
+        if matches!(self.phase, UploadPhase::Durable { .. } | UploadPhase::Acknowledged) {
             while let Some(cid) = self.blocks.keys().next().copied() {
                 self.finish(cid, out);
             }
@@ -261,13 +264,13 @@ impl Upload {
         out: &mut Vec<UploadOutput>,
     ) {
         match self.phase {
-            Phase::Open => {}
+            UploadPhase::Open => {}
             // A block added now would not be covered by the acknowledgement.
-            Phase::Ended | Phase::Durable { .. } => {
+            UploadPhase::Ended | UploadPhase::Durable { .. } => {
                 let detail = format!("block {cid} arrived after its upload ended");
                 return self.fail(Fault::new(Kind::Internal, detail), out);
             }
-            Phase::Acknowledged | Phase::Over => return,
+            UploadPhase::Acknowledged | UploadPhase::Over => return,
         }
         if self.blocks.contains_key(&cid) {
             return;
@@ -372,7 +375,7 @@ impl Upload {
     fn next_stall(&self) -> Option<(Instant, Cid)> {
         // After the last block nothing is stalled, and the acknowledgement has its own grace
         // period.
-        if self.phase != Phase::Open || self.has_room(self.late()) {
+        if self.phase != UploadPhase::Open || self.has_room(self.late()) {
             return None;
         }
         let late = self.blocks.iter().filter_map(|(cid, copies)| Some((copies.late_since?, *cid)));
@@ -380,32 +383,32 @@ impl Upload {
     }
 
     fn advance_phase(&mut self, now: Instant, out: &mut Vec<UploadOutput>) {
-        if self.phase == Phase::Ended && self.below_quorum().next().is_none() {
-            self.phase = Phase::Durable { since: now };
+        if self.phase == UploadPhase::Ended && self.below_quorum().next().is_none() {
+            self.phase = UploadPhase::Durable { since: now };
             out.push(UploadOutput::Durable);
         }
         let complete = self.blocks.is_empty();
-        if let Phase::Durable { since } = self.phase
+        if let UploadPhase::Durable { since } = self.phase
             && (complete || since.after(self.config.late_copy_grace) <= now)
         {
-            self.phase = Phase::Acknowledged;
+            self.phase = UploadPhase::Acknowledged;
             out.push(UploadOutput::Acknowledge);
         }
-        if self.phase == Phase::Acknowledged && complete {
-            self.phase = Phase::Over;
+        if self.phase == UploadPhase::Acknowledged && complete {
+            self.phase = UploadPhase::Over;
             out.push(UploadOutput::Complete);
         }
     }
 
     fn fail(&mut self, fault: Fault, out: &mut Vec<UploadOutput>) {
-        if self.phase != Phase::Over {
+        if self.phase != UploadPhase::Over {
             self.stop(out);
             out.push(UploadOutput::FailedUpload { fault });
         }
     }
 
     fn stop(&mut self, out: &mut Vec<UploadOutput>) {
-        self.phase = Phase::Over;
+        self.phase = UploadPhase::Over;
         for (cid, copies) in core::mem::take(&mut self.blocks) {
             out.extend(copies.outstanding().map(|peer| UploadOutput::Cancel { cid, peer }));
         }

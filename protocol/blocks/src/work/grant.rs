@@ -17,8 +17,8 @@ use super::job::{Job, JobId};
 use super::message::{Done, LeaseId, LeasedJob, Message};
 use super::queue::Queue;
 use super::ready::Fraction;
-use super::steal::{GrantId, RequestKind};
-use super::table::State;
+use super::steal::{GrantId, WorkRequestKind};
+use super::table::OwnJobState;
 use super::waiters::Waiter;
 
 /// Minimum average jobs per waiter. A share costs a grant, a report and a new wait request, so
@@ -28,11 +28,11 @@ pub(super) const SHARE_JOBS_MIN: u64 = 8;
 /// Work to divide among waiters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Surplus {
-    /// Number of peers that it is meant for, including this one.
+    /// Number of peers that the work is meant for, including this one.
     pub reach: u64,
     /// Number of jobs that may move.
     pub jobs: u64,
-    /// Their total weight.
+    /// Total weight of the jobs that may move.
     pub bytes: u64,
 }
 
@@ -90,7 +90,8 @@ impl Queue {
     pub(super) fn give(
         &mut self,
         now: Instant,
-        (to, ask): (PeerId, u64),
+        to: PeerId,
+        ask: u64,
         part: Fraction,
         fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
@@ -117,7 +118,7 @@ impl Queue {
     }
 
     fn compare_with(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
-        let ask = self.thief.ask(now, Some(peer), RequestKind::Compare);
+        let ask = self.thief.ask(now, Some(peer), WorkRequestKind::Compare);
         let message = Message::Compare { ask, bytes: self.ready.bytes() };
         out.push(Output::Send { to: peer, message });
     }
@@ -128,7 +129,8 @@ impl Queue {
         &mut self,
         now: Instant,
         with: PeerId,
-        (ask, their_bytes): (u64, u64),
+        ask: u64,
+        their_bytes: u64,
         fit: AffinityFn<'_>,
         out: &mut Vec<Output>,
     ) {
@@ -138,13 +140,7 @@ impl Queue {
             // Moving an average job for a smaller difference would reverse the imbalance, and the
             // job would come back.
             if half >= own / (self.ready.len() as u64).max(1) {
-                self.give(
-                    now,
-                    (with, ask),
-                    Fraction { numerator: half, denominator: own },
-                    fit,
-                    out,
-                );
+                self.give(now, with, ask, Fraction { numerator: half, denominator: own }, fit, out);
             }
         } else if has_more_work(their_bytes, own) && self.policy.comparisons > 0 {
             self.compare_with(now, with, out);
@@ -195,7 +191,8 @@ impl Queue {
                     self.table.remove(id);
                     out.push(Output::Store(Change::Remove(id)));
                 } else {
-                    self.table.set(id, State::Granted { token, to, until: now.after(WORK_LEASE) });
+                    self.table
+                        .set(id, OwnJobState::Granted { token, to, until: now.after(WORK_LEASE) });
                 }
                 lent.push(LeasedJob { job, token, lease_ms });
             } else if id.origin == to {
@@ -242,9 +239,13 @@ impl Queue {
         }
         for lease in held {
             let until = now.after(WORK_LEASE);
-            let is_lent = |state: &State| matches!(state, State::Granted { token, .. } if *token == lease.token);
+            let is_lent = |state: &OwnJobState| {
+                // Only the current lease of a job can be renewed.
+                matches!(state, OwnJobState::Granted { token, .. } if *token == lease.token)
+            };
             if self.table.get(lease.job).is_some_and(|entry| is_lent(&entry.state)) {
-                self.table.set(lease.job, State::Granted { token: lease.token, to: from, until });
+                self.table
+                    .set(lease.job, OwnJobState::Granted { token: lease.token, to: from, until });
             } else {
                 lost.push(lease);
             }

@@ -106,7 +106,7 @@ pub enum Input {
     Message { from: PeerId, message: Message },
     /// Replaces the list of live members that may be asked for work.
     Peers {
-        /// Excludes this peer.
+        /// The live members, excluding this peer.
         peers: Vec<PeerId>,
     },
     /// A peer went offline or restarted. Its leases end now and their jobs become ready again.
@@ -173,7 +173,7 @@ pub enum Output {
     /// A job failed permanently.
     Died {
         job: JobId,
-        /// Why its last attempt failed.
+        /// Why the job's last attempt failed.
         reason: String,
     },
     /// Send a message. Delivery is not required.

@@ -32,7 +32,7 @@ const JOB_OVERHEAD_BYTES: u64 = 16 << 10;
 pub struct JobId {
     /// The peer whose queue owns the job.
     pub origin: PeerId,
-    /// Unique within the origin's queue.
+    /// The job's number, unique within the origin's queue.
     pub number: u64,
 }
 
@@ -248,7 +248,7 @@ pub enum RowState {
     Waiting,
     /// Failed permanently.
     Dead {
-        /// Why its last attempt failed; at most [`WORK_REASON_BYTES_MAX`] bytes.
+        /// Why the job's last attempt failed; at most [`WORK_REASON_BYTES_MAX`] bytes.
         reason: String,
     },
 }

@@ -19,7 +19,7 @@ const SMOOTHING_JOBS: u64 = 8;
 pub struct Load {
     /// Ready jobs that another peer could run.
     pub jobs: u32,
-    /// Their total weight in bytes.
+    /// Total weight, in bytes, of the ready jobs that another peer could run.
     pub bytes: u64,
     /// Throughput; 0 if unknown.
     pub bytes_per_s: u64,

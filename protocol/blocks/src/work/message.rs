@@ -31,7 +31,7 @@ pub struct LeaseId {
 #[serde(rename = "Lent")]
 pub struct LeasedJob {
     pub job: Job,
-    /// Higher than the token of every earlier lease of this job.
+    /// The lease's fencing token, higher than the token of every earlier lease of this job.
     pub token: u64,
     /// Time until the lease expires unless renewed; at most [`WORK_LEASE`].
     pub lease_ms: u32,
@@ -84,7 +84,7 @@ pub enum Message {
         ask: u64,
         /// Sequence number among the grants for this request, from 0; below [`WORK_WAITER_GRANTS_MAX`].
         number: u32,
-        /// At most [`WORK_GRANT_JOBS_MAX`].
+        /// The leased jobs; at most [`WORK_GRANT_JOBS_MAX`].
         jobs: Vec<LeasedJob>,
         /// Number of peers that the jobs are meant for, starting at the receiver in id order. The
         /// receiver shares them with its waiters in that range.

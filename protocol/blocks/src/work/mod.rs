@@ -5,6 +5,10 @@
 //! store it. Idle peers request work and busy peers compare loads. Jobs are never pushed to a peer
 //! that did not request them.
 //!
+//! A *grant* is the message that leases jobs to a thief. A *waiter* is an idle peer that has registered for a share of
+//! future work. A job's *holder* is the peer that has its input, and its *weight* is its estimated cost in bytes. A
+//! *dead letter* is a job that failed permanently.
+//!
 //! Jobs must be idempotent. A token decides whose report counts, but cannot prevent a job from
 //! running twice. The caller runs the jobs and supplies all knowledge of placement.
 //!

@@ -16,7 +16,7 @@ use super::interface::{Change, Output};
 use super::job::{Job, JobId, JobSpec, Priority, Row, RowState, truncate_reason};
 use super::message::{Done, LeaseId, Outcome};
 use super::queue::Queue;
-use super::table::{Entry, State};
+use super::table::{OwnJob, OwnJobState};
 
 impl Queue {
     pub(super) fn enqueue(
@@ -41,7 +41,7 @@ impl Queue {
         out.push(Output::Store(Change::Add(Row { job: job.clone(), state: RowState::Waiting })));
         out.push(Output::Accepted { tag, job: id });
         self.wait(&job);
-        self.table.insert(job, State::Ready);
+        self.table.insert(job, OwnJobState::Ready);
     }
 
     /// Adds a local job to the ready set, reserving it for its holder if that is another live peer.
@@ -118,10 +118,10 @@ impl Queue {
     pub(super) fn is_live(&self, lease: LeaseId) -> bool {
         let Some(entry) = self.table.get(lease.job) else { return false };
         match entry.state {
-            State::Running { token } | State::Granted { token, .. } => {
+            OwnJobState::Running { token } | OwnJobState::Granted { token, .. } => {
                 token == lease.token || self.bugs.has(Bug::JobLeaseUnchecked)
             }
-            State::Ready | State::Pausing { .. } | State::Dead { .. } => {
+            OwnJobState::Ready | OwnJobState::Pausing { .. } | OwnJobState::Dead { .. } => {
                 self.bugs.has(Bug::JobLeaseUnchecked)
             }
         }
@@ -140,7 +140,7 @@ impl Queue {
         }
         let has_room = self.table.dead() < WORK_DEAD_MAX;
         if is_last && has_room {
-            self.table.set(id, State::Dead { reason: reason.clone() });
+            self.table.set(id, OwnJobState::Dead { reason: reason.clone() });
             out.push(Output::Died { job: id, reason });
         } else if is_last && job.spec.kind.is_found_again() {
             self.table.remove(id);
@@ -152,7 +152,7 @@ impl Queue {
             let millis = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
             // Add up to 50% jitter, so that jobs that failed together do not retry together.
             let jitter = Duration::from_millis(self.prng.below(millis / 2 + 1));
-            self.table.set(id, State::Pausing { until: now.after(pause + jitter) });
+            self.table.set(id, OwnJobState::Pausing { until: now.after(pause + jitter) });
         }
         if let Some(entry) = self.table.get(id) {
             out.push(Output::Store(Change::Update(entry.row())));
@@ -161,8 +161,9 @@ impl Queue {
 
     /// Raises a ready job's priority to `priority`, if that is more urgent.
     fn raise_priority(&mut self, id: JobId, priority: Priority, out: &mut Vec<Output>) {
-        let is_later =
-            |entry: &&Entry| entry.state == State::Ready && priority < entry.job.spec.priority;
+        let is_later = |entry: &&OwnJob| {
+            entry.state == OwnJobState::Ready && priority < entry.job.spec.priority
+        };
         let Some(before) = self.table.get(id).filter(is_later).map(|entry| entry.job.clone())
         else {
             return;
@@ -193,12 +194,14 @@ impl Queue {
     pub(super) fn make_ready(&mut self, id: JobId) {
         let Some(entry) = self.table.get(id) else { return };
         match entry.state {
-            State::Pausing { .. } | State::Running { .. } | State::Granted { .. } => {
+            OwnJobState::Pausing { .. }
+            | OwnJobState::Running { .. }
+            | OwnJobState::Granted { .. } => {
                 let job = entry.job.clone();
                 self.wait(&job);
-                self.table.set(id, State::Ready);
+                self.table.set(id, OwnJobState::Ready);
             }
-            State::Ready | State::Dead { .. } => {}
+            OwnJobState::Ready | OwnJobState::Dead { .. } => {}
         }
     }
 
@@ -206,21 +209,21 @@ impl Queue {
         if let Some(entry) = self.table.remove(id) {
             self.ready.remove(&entry.job);
             out.push(Output::Store(Change::Remove(id)));
-            if let State::Running { token } = entry.state {
+            if let OwnJobState::Running { token } = entry.state {
                 out.push(Output::Abandon { lease: LeaseId { job: id, token } });
             }
         }
     }
 
     pub(super) fn revive(&mut self, id: JobId, out: &mut Vec<Output>) {
-        let is_dead = |state: &State| matches!(state, State::Dead { .. });
+        let is_dead = |state: &OwnJobState| matches!(state, OwnJobState::Dead { .. });
         if !self.table.get(id).is_some_and(|entry| is_dead(&entry.state)) {
             return;
         }
         if let Some(job) = self.table.get_mut_job(id) {
             job.attempts = 0;
         }
-        self.table.set(id, State::Ready);
+        self.table.set(id, OwnJobState::Ready);
         if let Some(entry) = self.table.get(id) {
             let (job, row) = (entry.job.clone(), entry.row());
             self.wait(&job);

@@ -23,7 +23,7 @@ use super::slots::Slots;
 use super::steal::{FreeSlots, GrantId, Thief};
 use super::stolen::StolenJobs;
 use super::summary::StealStats;
-use super::table::{JobTable, State};
+use super::table::{JobTable, OwnJobState};
 use super::waiters::Waiters;
 
 /// How long new jobs accumulate before waiters get their shares. Dividing a whole burst gives
@@ -59,7 +59,7 @@ pub struct Queue {
     pub(super) waiters: Waiters,
     /// Whether there are jobs that waiters have not been offered.
     pub(super) has_new_jobs: bool,
-    /// When to offer them.
+    /// When to offer the new jobs to waiters.
     serve_at: Option<Instant>,
     comparisons: Comparisons,
     pub(super) hints: Hints,
@@ -93,9 +93,9 @@ impl Queue {
                         Some(holder) => ready.insert_reserved(holder, &row.job),
                         None => ready.insert(&row.job),
                     }
-                    table.insert(row.job, State::Ready);
+                    table.insert(row.job, OwnJobState::Ready);
                 }
-                RowState::Dead { reason } => table.insert(row.job, State::Dead { reason }),
+                RowState::Dead { reason } => table.insert(row.job, OwnJobState::Dead { reason }),
             }
         }
         Self {
@@ -331,7 +331,7 @@ impl Queue {
             let token = self.allocate_number(out);
             let Some(entry) = self.table.get(id) else { return };
             let job = entry.job.clone();
-            self.table.set(id, State::Running { token });
+            self.table.set(id, OwnJobState::Running { token });
             (job, token)
         } else {
             self.taken.start(id);
@@ -389,10 +389,10 @@ impl Queue {
                 self.thief.on_load(now, from, ask, load, is_idle, out);
             }
             Message::Compare { ask, bytes } => {
-                self.on_compare(now, from, (ask, bytes), fit, out);
+                self.on_compare(now, from, ask, bytes, fit, out);
             }
             Message::Steal { ask } => {
-                if !self.give(now, (from, ask), Fraction::HALF, fit, out) {
+                if !self.give(now, from, ask, Fraction::HALF, fit, out) {
                     self.grant(from, GrantId { ask, number: 0 }, Vec::new(), 1, out);
                 }
             }
@@ -401,7 +401,7 @@ impl Queue {
                 let is_known = thief == from || self.thief.knows(thief);
                 if thief != self.own
                     && is_known
-                    && !self.give(now, (thief, ask), Fraction::HALF, fit, out)
+                    && !self.give(now, thief, ask, Fraction::HALF, fit, out)
                 {
                     self.thief.pass_on(ask, thief, more, out);
                 }

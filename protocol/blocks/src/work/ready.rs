@@ -80,7 +80,7 @@ struct Waiting {
     weight: u64,
     /// The peer that receives the job's block.
     target: Option<PeerId>,
-    /// The size of that block, if the job may run in a batch.
+    /// The size of the job's block, if the job may run in a batch.
     batch_bytes: Option<u64>,
 }
 
@@ -239,12 +239,12 @@ impl Ready {
         part: Fraction,
         suits: impl Fn(JobId) -> Affinity,
     ) -> Vec<JobId> {
-        let mut classes: [Vec<Candidate>; 2] = [Vec::new(), Vec::new()];
+        let mut classes: [Vec<GrantCandidate>; 2] = [Vec::new(), Vec::new()];
         let mut seen_bytes = 0u64;
         for (key, &Waiting { weight: bytes, .. }) in self.jobs.iter().take(SCAN_JOBS_MAX) {
             seen_bytes = seen_bytes.saturating_add(bytes);
             let rank = (key.is_background, key.priority);
-            let candidate = Candidate { id: key.id, rank, bytes };
+            let candidate = GrantCandidate { id: key.id, rank, bytes };
             match suits(key.id) {
                 Affinity::Well => classes[0].push(candidate),
                 Affinity::Enough => classes[1].push(candidate),
@@ -269,20 +269,20 @@ impl Ready {
 
 /// A job that may be granted.
 #[derive(Clone, Copy, Debug)]
-struct Candidate {
+struct GrantCandidate {
     id: JobId,
     /// The part of the execution order that takes precedence over age.
     rank: (bool, Priority),
     bytes: u64,
 }
 
-fn total_of(candidates: &[Candidate]) -> i128 {
+fn total_of(candidates: &[GrantCandidate]) -> i128 {
     candidates.iter().map(|candidate| i128::from(candidate.bytes)).sum()
 }
 
 /// Selects about `quota` bytes from `class` and returns the unused quota. It takes the same
 /// fraction of each priority, exhausting one origin before moving to the next.
-fn divide(class: &[Candidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
+fn divide(class: &[GrantCandidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
     let total = total_of(class);
     if total == 0 {
         return quota;
@@ -292,7 +292,7 @@ fn divide(class: &[Candidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
     let (mut owed, mut given) = (0i128, 0i128);
     for equals in class.chunk_by(|one, next| one.rank == next.rank) {
         owed += total_of(equals) * wanted / total;
-        let mut queues: BTreeMap<PeerId, Vec<Candidate>> = BTreeMap::new();
+        let mut queues: BTreeMap<PeerId, Vec<GrantCandidate>> = BTreeMap::new();
         for candidate in equals {
             queues.entry(candidate.id.origin).or_default().push(*candidate);
         }
@@ -306,7 +306,7 @@ fn divide(class: &[Candidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 {
 }
 
 /// Selects about `wanted` bytes, evenly spaced over `candidates`. Returns the bytes selected.
-fn spread(candidates: &[Candidate], wanted: i128, chosen: &mut Vec<JobId>) -> i128 {
+fn spread(candidates: &[GrantCandidate], wanted: i128, chosen: &mut Vec<JobId>) -> i128 {
     let total = total_of(candidates);
     let wanted = wanted.clamp(0, total);
     // `owed` is scaled by `total`. A job is selected if that brings `owed` closer to zero.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use protocol_base::PeerId;
 
 #[derive(Debug)]
-struct Slot {
+struct ExecutionSlot {
     is_background: bool,
     /// The peer that receives the blocks.
     target: Option<PeerId>,
@@ -17,7 +17,7 @@ struct Slot {
 /// The occupied slots, by a number that is never reused.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
-    occupied: BTreeMap<u64, Slot>,
+    occupied: BTreeMap<u64, ExecutionSlot>,
     last_number: u64,
 }
 
@@ -30,7 +30,7 @@ impl Slots {
 
     /// Adds a job to a slot.
     pub(super) fn enter(&mut self, number: u64, is_background: bool, target: Option<PeerId>) {
-        let empty = Slot { is_background, target, started: 0, running: 0 };
+        let empty = ExecutionSlot { is_background, target, started: 0, running: 0 };
         let slot = self.occupied.entry(number).or_insert(empty);
         slot.started += 1;
         slot.running += 1;

@@ -22,7 +22,7 @@ const DOUBLINGS_MAX: u32 = 16;
 
 /// The state of the search for work.
 #[derive(Debug)]
-enum Phase {
+enum StealPhase {
     /// The peer had work at the last check.
     Busy,
     /// Waiting for a grant from a peer that announced work.
@@ -31,7 +31,7 @@ enum Phase {
     Pausing { search: Option<u64>, until: Instant },
 }
 
-impl Phase {
+impl StealPhase {
     /// Search as soon as the peer is idle.
     const SEARCH: Self = Self::Pausing { search: None, until: Instant::ZERO };
 }
@@ -55,7 +55,7 @@ pub(super) struct GrantId {
 /// The kind of an open request, in eviction order. A request with a single response has probably
 /// been answered or lost by the time it is evicted, whereas a waiter has no other way to get work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum RequestKind {
+pub(super) enum WorkRequestKind {
     /// A load comparison. At most one is open per peer.
     Compare,
     /// A search or steal request, for work now.
@@ -66,11 +66,11 @@ pub(super) enum RequestKind {
 
 /// A request that may still receive a grant.
 #[derive(Clone, Copy, Debug)]
-struct OpenRequest {
+struct OpenWorkRequest {
     /// The peer that may respond, or `None` for any known peer.
     peer: Option<PeerId>,
     until: Instant,
-    purpose: RequestKind,
+    purpose: WorkRequestKind,
     /// Bit set of the grant numbers received.
     answered: u32,
 }
@@ -83,8 +83,8 @@ pub(super) struct Thief {
     own: PeerId,
     /// The other live peers, sorted by id.
     peers: Vec<PeerId>,
-    requests: BTreeMap<u64, OpenRequest>,
-    phase: Phase,
+    requests: BTreeMap<u64, OpenWorkRequest>,
+    phase: StealPhase,
     /// Consecutive pauses without finding work, including the current one. At least
     /// [`DOUBLINGS_MAX`] while this peer is a waiter.
     misses: u32,
@@ -100,7 +100,7 @@ impl Thief {
             prng,
             peers: Vec::new(),
             requests: BTreeMap::new(),
-            phase: Phase::SEARCH,
+            phase: StealPhase::SEARCH,
             misses: 0,
             hint: None,
         }
@@ -113,9 +113,9 @@ impl Thief {
         peers.sort_unstable();
         peers.retain(|peer| *peer != self.own);
         let is_new = |peer: &PeerId| self.peers.binary_search(peer).is_err();
-        if peers.iter().any(is_new) && matches!(self.phase, Phase::Pausing { .. }) {
+        if peers.iter().any(is_new) && matches!(self.phase, StealPhase::Pausing { .. }) {
             self.misses = 0;
-            self.phase = Phase::SEARCH;
+            self.phase = StealPhase::SEARCH;
         }
         self.peers = peers;
     }
@@ -127,7 +127,7 @@ impl Thief {
 
     /// Advances the search, given what this peer could start now.
     pub(super) fn poll(&mut self, now: Instant, free_slots: FreeSlots, out: &mut Vec<Output>) {
-        let is_asking = matches!(&self.phase, Phase::Stealing { .. });
+        let is_asking = matches!(&self.phase, StealPhase::Stealing { .. });
         let is_idle = free_slots == FreeSlots::Any;
         if free_slots != FreeSlots::None
             && !is_asking
@@ -138,21 +138,21 @@ impl Thief {
         }
         match &self.phase {
             // Pause first: peers that got equal shares run out of work at about the same time.
-            Phase::Busy if is_idle => self.pause(now, None),
-            Phase::Pausing { until, .. } if *until <= now && is_idle => self.search(now, out),
-            Phase::Pausing { .. } if !is_idle => {
-                self.phase = Phase::Busy;
+            StealPhase::Busy if is_idle => self.pause(now, None),
+            StealPhase::Pausing { until, .. } if *until <= now && is_idle => self.search(now, out),
+            StealPhase::Pausing { .. } if !is_idle => {
+                self.phase = StealPhase::Busy;
                 self.misses = 0;
             }
-            Phase::Stealing { until, .. } if *until <= now => self.pause(now, None),
-            Phase::Busy | Phase::Pausing { .. } | Phase::Stealing { .. } => {}
+            StealPhase::Stealing { until, .. } if *until <= now => self.pause(now, None),
+            StealPhase::Busy | StealPhase::Pausing { .. } | StealPhase::Stealing { .. } => {}
         }
     }
 
     pub(super) const fn next_deadline(&self) -> Option<Instant> {
         match &self.phase {
-            Phase::Busy => None,
-            Phase::Stealing { until, .. } | Phase::Pausing { until, .. } => Some(*until),
+            StealPhase::Busy => None,
+            StealPhase::Stealing { until, .. } | StealPhase::Pausing { until, .. } => Some(*until),
         }
     }
 
@@ -164,7 +164,7 @@ impl Thief {
             self.wait(now, out);
             None
         } else if asked > 0 {
-            let ask = self.ask(now, None, RequestKind::Search);
+            let ask = self.ask(now, None, WorkRequestKind::Search);
             self.pass_on(ask, self.own, asked.min(WORK_SEEK_PEERS_MAX), out);
             Some(ask)
         } else {
@@ -190,9 +190,14 @@ impl Thief {
     }
 
     /// Opens a request that `peer`, or any known peer if `None`, may respond to. Returns its id.
-    pub(super) fn ask(&mut self, now: Instant, peer: Option<PeerId>, purpose: RequestKind) -> u64 {
-        let is_again = |ask: &OpenRequest| {
-            purpose == RequestKind::Compare && ask.purpose == purpose && ask.peer == peer
+    pub(super) fn ask(
+        &mut self,
+        now: Instant,
+        peer: Option<PeerId>,
+        purpose: WorkRequestKind,
+    ) -> u64 {
+        let is_again = |ask: &OpenWorkRequest| {
+            purpose == WorkRequestKind::Compare && ask.purpose == purpose && ask.peer == peer
         };
         self.requests.retain(|_, ask| ask.until > now && !is_again(ask));
         while self.requests.len() >= WORK_REQUESTS_MAX {
@@ -202,7 +207,7 @@ impl Thief {
         }
         let id = self.prng.next_u64();
         let until = now.after(2 * WORK_WAIT);
-        self.requests.insert(id, OpenRequest { peer, until, purpose, answered: 0 });
+        self.requests.insert(id, OpenWorkRequest { peer, until, purpose, answered: 0 });
         id
     }
 
@@ -220,7 +225,7 @@ impl Thief {
             return;
         }
         let is_ours = self.requests.get(&ask).is_some_and(|open| open.peer == Some(from));
-        if is_ours && is_idle && matches!(self.phase, Phase::Pausing { .. }) {
+        if is_ours && is_idle && matches!(self.phase, StealPhase::Pausing { .. }) {
             self.steal(now, from, out);
         } else if !is_ours && self.knows(from) {
             // Follow the hint when a slot is free.
@@ -229,9 +234,9 @@ impl Thief {
     }
 
     fn steal(&mut self, now: Instant, peer: PeerId, out: &mut Vec<Output>) {
-        let ask = self.ask(now, Some(peer), RequestKind::Search);
+        let ask = self.ask(now, Some(peer), WorkRequestKind::Search);
         out.push(Output::Send { to: peer, message: Message::Steal { ask } });
-        self.phase = Phase::Stealing { ask, until: now.after(self.policy.patience) };
+        self.phase = StealPhase::Stealing { ask, until: now.after(self.policy.patience) };
     }
 
     /// Records a grant. Returns whether it has jobs, matches an open request and is not a
@@ -252,13 +257,13 @@ impl Thief {
             return false;
         }
         open.answered |= if is_empty { 0 } else { bit };
-        if open.purpose != RequestKind::Wait {
+        if open.purpose != WorkRequestKind::Wait {
             self.requests.remove(&ask);
         }
         let awaited = match &self.phase {
-            Phase::Stealing { ask, .. } => Some(*ask),
-            Phase::Pausing { search, .. } => *search,
-            Phase::Busy => None,
+            StealPhase::Stealing { ask, .. } => Some(*ask),
+            StealPhase::Pausing { search, .. } => *search,
+            StealPhase::Busy => None,
         };
         if is_empty {
             // An empty grant does not close a wait request, because work may arrive later.
@@ -269,7 +274,7 @@ impl Thief {
         }
         self.misses = 0;
         if awaited == Some(ask) {
-            self.phase = Phase::Busy;
+            self.phase = StealPhase::Busy;
         }
         true
     }
@@ -303,7 +308,7 @@ impl Thief {
         let distances = (0..usize::BITS).map(|bit| 1usize << bit);
         for distance in distances.take_while(|distance| *distance <= count) {
             if let Some(peer) = self.before(distance) {
-                let ask = self.ask(now, Some(peer), RequestKind::Wait);
+                let ask = self.ask(now, Some(peer), WorkRequestKind::Wait);
                 out.push(Output::Send { to: peer, message: Message::Wait { ask } });
             }
         }
@@ -315,6 +320,6 @@ impl Thief {
         self.misses = self.misses.saturating_add(1);
         // Jitter keeps peers that became idle together from searching in lockstep.
         let until = now.after(self.prng.about(pause.min(self.policy.pause_max)));
-        self.phase = Phase::Pausing { search, until };
+        self.phase = StealPhase::Pausing { search, until };
     }
 }

@@ -10,7 +10,7 @@ use protocol_base::{PeerId, WallTime};
 use super::job::{Job, JobId, JobKind};
 use super::message::LeasedJob;
 use super::queue::Queue;
-use super::table::State;
+use super::table::OwnJobState;
 
 /// A count of jobs and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Tally {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
     pub job: Job,
-    /// Why its last attempt failed.
+    /// Why the job's last attempt failed.
     pub reason: String,
 }
 
@@ -106,11 +106,11 @@ impl Queue {
         };
         for entry in self.table.iter() {
             match entry.state {
-                State::Ready => summary.ready += 1,
-                State::Pausing { .. } => summary.pausing += 1,
-                State::Running { .. } => summary.running += 1,
-                State::Granted { .. } => summary.granted += 1,
-                State::Dead { .. } => {
+                OwnJobState::Ready => summary.ready += 1,
+                OwnJobState::Pausing { .. } => summary.pausing += 1,
+                OwnJobState::Running { .. } => summary.running += 1,
+                OwnJobState::Granted { .. } => summary.granted += 1,
+                OwnJobState::Dead { .. } => {
                     summary.dead += 1;
                     continue;
                 }
@@ -126,19 +126,19 @@ impl Queue {
     /// Returns whether one of this peer's jobs has failed permanently.
     #[must_use]
     pub fn is_dead_letter(&self, job: JobId) -> bool {
-        self.table.get(job).is_some_and(|entry| matches!(entry.state, State::Dead { .. }))
+        self.table.get(job).is_some_and(|entry| matches!(entry.state, OwnJobState::Dead { .. }))
     }
 
     /// Returns the dead letters in id order. Cost: O(jobs).
     pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetter> + '_ {
         self.table.iter().filter_map(|entry| match &entry.state {
-            State::Dead { reason } => {
+            OwnJobState::Dead { reason } => {
                 Some(DeadLetter { job: entry.job.clone(), reason: reason.clone() })
             }
-            State::Ready
-            | State::Pausing { .. }
-            | State::Running { .. }
-            | State::Granted { .. } => None,
+            OwnJobState::Ready
+            | OwnJobState::Pausing { .. }
+            | OwnJobState::Running { .. }
+            | OwnJobState::Granted { .. } => None,
         })
     }
 }

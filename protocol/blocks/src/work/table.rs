@@ -9,7 +9,7 @@ use protocol_base::{Instant, PeerId};
 use super::job::{Job, JobId, JobKind, JobSpec, Row, RowState, Subject};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum OwnJobState {
     /// Waiting to be started or granted.
     Ready,
     /// Backing off after a failed attempt.
@@ -23,19 +23,19 @@ pub(super) enum State {
 }
 
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct OwnJob {
     pub job: Job,
-    pub state: State,
+    pub state: OwnJobState,
 }
 
-impl Entry {
+impl OwnJob {
     pub(super) fn row(&self) -> Row {
         let state = match &self.state {
-            State::Dead { reason } => RowState::Dead { reason: reason.clone() },
-            State::Ready
-            | State::Pausing { .. }
-            | State::Running { .. }
-            | State::Granted { .. } => RowState::Waiting,
+            OwnJobState::Dead { reason } => RowState::Dead { reason: reason.clone() },
+            OwnJobState::Ready
+            | OwnJobState::Pausing { .. }
+            | OwnJobState::Running { .. }
+            | OwnJobState::Granted { .. } => RowState::Waiting,
         };
         Row { job: self.job.clone(), state }
     }
@@ -44,7 +44,7 @@ impl Entry {
 /// The jobs that originate at this peer.
 #[derive(Debug, Default)]
 pub(super) struct JobTable {
-    entries: BTreeMap<JobId, Entry>,
+    entries: BTreeMap<JobId, OwnJob>,
     /// When backoffs and leases expire.
     deadlines: BTreeSet<(Instant, JobId)>,
     /// Index by kind and subject, for deduplication.
@@ -53,22 +53,22 @@ pub(super) struct JobTable {
 }
 
 impl JobTable {
-    pub(super) fn insert(&mut self, job: Job, state: State) {
+    pub(super) fn insert(&mut self, job: Job, state: OwnJobState) {
         self.track_state(job.id, &state);
         self.subjects.insert((job.spec.kind, job.spec.subject, job.id));
-        let before = self.entries.insert(job.id, Entry { job, state });
+        let before = self.entries.insert(job.id, OwnJob { job, state });
         assert!(before.is_none(), "job numbers must be unique");
     }
 
     /// Sets a job's state. Does nothing if the job is unknown.
-    pub(super) fn set(&mut self, id: JobId, state: State) {
+    pub(super) fn set(&mut self, id: JobId, state: OwnJobState) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let before = core::mem::replace(&mut entry.state, state.clone());
         self.untrack_state(id, &before);
         self.track_state(id, &state);
     }
 
-    pub(super) fn remove(&mut self, id: JobId) -> Option<Entry> {
+    pub(super) fn remove(&mut self, id: JobId) -> Option<OwnJob> {
         let entry = self.entries.remove(&id)?;
         self.untrack_state(id, &entry.state);
         self.subjects.remove(&(entry.job.spec.kind, entry.job.spec.subject, id));
@@ -80,7 +80,7 @@ impl JobTable {
         &self,
         kind: JobKind,
         subject: Subject,
-    ) -> impl Iterator<Item = &Entry> + use<'_> {
+    ) -> impl Iterator<Item = &OwnJob> + use<'_> {
         let id = |byte, number| JobId { origin: PeerId::from_public_key([byte; 32]), number };
         let first = (kind, subject, id(0, 0));
         let last = (kind, subject, id(u8::MAX, u64::MAX));
@@ -90,9 +90,10 @@ impl JobTable {
 
     /// Returns the job that `spec` duplicates, if any. Dead letters match only if the kind is
     /// rediscoverable.
-    pub(super) fn find_duplicate(&self, spec: &JobSpec) -> Option<&Entry> {
+    pub(super) fn find_duplicate(&self, spec: &JobSpec) -> Option<&OwnJob> {
         let may_be_dead = spec.kind.is_found_again();
-        let counts = |entry: &&Entry| may_be_dead || !matches!(entry.state, State::Dead { .. });
+        let counts =
+            |entry: &&OwnJob| may_be_dead || !matches!(entry.state, OwnJobState::Dead { .. });
         let mut with_subject = self.with_subject(spec.kind, spec.subject).filter(counts);
         with_subject.find(|entry| entry.job.spec.payload == spec.payload)
     }
@@ -100,31 +101,31 @@ impl JobTable {
     /// Returns the dead letters with this kind and subject.
     pub(super) fn dead_letters(&self, kind: JobKind, subject: Subject) -> Vec<JobId> {
         let dead = self.with_subject(kind, subject);
-        let dead = dead.filter(|entry| matches!(entry.state, State::Dead { .. }));
+        let dead = dead.filter(|entry| matches!(entry.state, OwnJobState::Dead { .. }));
         dead.map(|entry| entry.job.id).collect()
     }
 
-    fn track_state(&mut self, id: JobId, state: &State) {
+    fn track_state(&mut self, id: JobId, state: &OwnJobState) {
         match state {
-            State::Pausing { until } | State::Granted { until, .. } => {
+            OwnJobState::Pausing { until } | OwnJobState::Granted { until, .. } => {
                 self.deadlines.insert((*until, id));
             }
-            State::Dead { .. } => self.dead += 1,
-            State::Ready | State::Running { .. } => {}
+            OwnJobState::Dead { .. } => self.dead += 1,
+            OwnJobState::Ready | OwnJobState::Running { .. } => {}
         }
     }
 
-    fn untrack_state(&mut self, id: JobId, state: &State) {
+    fn untrack_state(&mut self, id: JobId, state: &OwnJobState) {
         match state {
-            State::Pausing { until } | State::Granted { until, .. } => {
+            OwnJobState::Pausing { until } | OwnJobState::Granted { until, .. } => {
                 self.deadlines.remove(&(*until, id));
             }
-            State::Dead { .. } => self.dead -= 1,
-            State::Ready | State::Running { .. } => {}
+            OwnJobState::Dead { .. } => self.dead -= 1,
+            OwnJobState::Ready | OwnJobState::Running { .. } => {}
         }
     }
 
-    pub(super) fn get(&self, id: JobId) -> Option<&Entry> {
+    pub(super) fn get(&self, id: JobId) -> Option<&OwnJob> {
         self.entries.get(&id)
     }
 
@@ -132,7 +133,7 @@ impl JobTable {
         self.entries.get_mut(&id).map(|entry| &mut entry.job)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &OwnJob> {
         self.entries.values()
     }
 
@@ -156,8 +157,7 @@ impl JobTable {
 
     /// Returns the jobs leased to `peer`. Cost: O(jobs).
     pub(super) fn lent_to(&self, peer: PeerId) -> Vec<JobId> {
-        let is_lent =
-            |entry: &&Entry| matches!(&entry.state, State::Granted { to, .. } if *to == peer);
+        let is_lent = |entry: &&OwnJob| matches!(&entry.state, OwnJobState::Granted { to, .. } if *to == peer);
         self.iter().filter(is_lent).map(|entry| entry.job.id).collect()
     }
 }

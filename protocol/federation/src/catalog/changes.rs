@@ -49,7 +49,7 @@ pub enum RemainingEntries {
         /// The tally of the remaining entries.
         tally: Tally,
     },
-    /// Not stated; the follower must use set reconciliation.
+    /// The publisher does not list the remaining entries; the follower must use set reconciliation.
     Unsaid,
 }
 

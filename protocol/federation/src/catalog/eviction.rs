@@ -16,16 +16,16 @@ pub(super) struct StoredCatalog {
     pub(super) cluster: ClusterId,
     /// Entries stored, or to be stored.
     pub(super) entries: u64,
-    /// When a local user last used it.
+    /// When a local user last used the catalog.
     pub(super) used_at: Option<WallTime>,
-    /// When it was first stored.
+    /// When the catalog was first stored.
     pub(super) since: Option<WallTime>,
-    /// Whether no head has arrived from its cluster for a while.
+    /// Whether no head has arrived from the catalog's cluster for a while.
     pub(super) is_silent: bool,
 }
 
 impl StoredCatalog {
-    /// Returns the time since it was last used or first stored.
+    /// Returns the time since the catalog was last used or first stored.
     fn idle(&self, now: WallTime) -> Duration {
         now.since(self.used_at.max(self.since).unwrap_or_default())
     }

@@ -44,7 +44,7 @@ pub struct Head {
     pub entries: u64,
     /// Number of peers in the cluster.
     pub peers: u32,
-    /// Multiaddresses of some of those peers, each ending in `/p2p/<peer id>`.
+    /// Multiaddresses of some of the cluster's peers, each ending in `/p2p/<peer id>`.
     pub contacts: Vec<String>,
     /// When the head was issued, by the signer's clock.
     pub issued: WallTime,

@@ -37,7 +37,9 @@ impl Heads {
         let latest: BTreeMap<_, _> = heads.map(entry).collect();
         // Order by issue time, so that recent heads are adjacent. This cannot fail, because the ids
         // are unique.
-        let items = latest.iter().map(|(cluster, (order, _))| (order.1, item_id(*cluster, *order)));
+        let items = latest.iter().map(|(cluster, ((version, issued), _))| {
+            (*issued, item_id(*cluster, *version, *issued))
+        });
         let items = Items::of(items).unwrap_or_default();
         Self { limits, items, latest }
     }
@@ -92,7 +94,7 @@ impl Heads {
 }
 
 /// Builds a head's set item: the cluster id (16 bytes), version and time (8 each, big-endian).
-fn item_id(cluster: ClusterId, (version, issued): HeadOrder) -> EntryId {
+fn item_id(cluster: ClusterId, version: u64, issued: u64) -> EntryId {
     let mut name = [0; 32];
     let parts = [&cluster.as_bytes()[..], &version.to_be_bytes(), &issued.to_be_bytes()];
     let bytes = parts.into_iter().flatten();

@@ -30,7 +30,7 @@ pub enum OverlayRequest {
     /// Requests entries of the responder's catalog.
     Entries {
         cluster: ClusterId,
-        /// At most [`OVERLAY_IDS_MAX`].
+        /// The ids of the requested entries; at most [`OVERLAY_IDS_MAX`].
         ids: Vec<EntryId>,
     },
     /// Requests a block of a public object.
@@ -49,7 +49,8 @@ pub enum OverlayRequest {
     },
     /// Requests the latest heads of specific clusters.
     HeadsOf {
-        /// Fewer than [`HEADS_PER_RESPONSE_MAX`], because the responder adds its own head.
+        /// The clusters whose heads are requested. There are fewer than [`HEADS_PER_RESPONSE_MAX`], because the
+        /// responder adds its own head.
         clusters: Vec<ClusterId>,
     },
     /// Requests the changes to the responder's catalog since the requester's last complete pull.
@@ -57,7 +58,7 @@ pub enum OverlayRequest {
         cluster: ClusterId,
         /// The sequence of the requester's last entry, or 0 if it has none.
         after: u64,
-        /// The tally of its entries up to `after`, or `None` if an earlier request checked them.
+        /// The tally of the requester's entries up to `after`, or `None` if an earlier request checked them.
         has: Option<Tally>,
     },
     /// Requests part of the responder's catalog summary (see [`crate::search::Summary`]).

@@ -3,6 +3,9 @@
 //! A cluster gossips a small [`Head`] that announces its catalog's version. Other peers track heads
 //! in a [`CatalogRegistry`] and pull only the [`Entry`] values that changed. [`protocol_metadata::metadata`] decides what
 //! is public.
+//!
+//! The *overlay* is the network that connects peers of different clusters. A head's *contacts* are the addresses of
+//! some of its cluster's peers. A *pull* brings the local copy of one remote catalog up to date.
 
 mod changes;
 mod entry;

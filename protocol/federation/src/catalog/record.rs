@@ -14,7 +14,7 @@ use super::CatalogVersion;
 const ROW_BYTES_MAX: usize = CATALOG_HEAD_BYTES_MAX + 96;
 
 /// The name of this format in error messages.
-const WHAT: &str = "a catalog registry record";
+const FORMAT_NAME: &str = "a catalog registry record";
 
 /// The stored state of a remote cluster. Its encoding is frozen (see [`protocol_base::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub struct ClusterRecord {
     pub current_at: Option<WallTime>,
     /// When entries were first stored.
     pub since: Option<WallTime>,
-    /// When a local user last used them.
+    /// When a local user last used the stored entries.
     pub used_at: Option<WallTime>,
 }
 
@@ -51,7 +51,7 @@ impl ClusterRecord {
     /// # Errors
     /// [`FormatError::TooLong`] if the head exceeds its size limit.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        encode(WHAT, self, ROW_BYTES_MAX)
+        encode(FORMAT_NAME, self, ROW_BYTES_MAX)
     }
 
     /// Decodes a record in either format.
@@ -59,8 +59,9 @@ impl ClusterRecord {
     /// # Errors
     /// [`FormatError`] if the bytes match neither.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode(WHAT, bytes, ROW_BYTES_MAX).or_else(|error| {
-            let before: LegacyRecord = decode(WHAT, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
+        decode(FORMAT_NAME, bytes, ROW_BYTES_MAX).or_else(|error| {
+            let before: LegacyRecord =
+                decode(FORMAT_NAME, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
             let LegacyRecord { head, standing, held, current_at } = before;
             // Past use is unknown, so treat the catalog as first stored when it was last current.
             Ok(Self { head, standing, held, current_at, since: current_at, used_at: None })
@@ -75,7 +76,7 @@ mod tests {
     use protocol_base::format::encode;
     use protocol_base::limits::CATALOG_HEAD_BYTES_MAX;
 
-    use super::{ClusterRecord, LegacyRecord, ROW_BYTES_MAX, WHAT};
+    use super::{ClusterRecord, FORMAT_NAME, LegacyRecord, ROW_BYTES_MAX};
     use crate::catalog::CatalogVersion;
 
     #[test]
@@ -93,7 +94,8 @@ mod tests {
         assert_eq!(bytes[..], [&b"\x01\x04head"[..], &[1, 1, 2, 3, 1, 4, 1, 5, 1, 6]].concat());
         assert_eq!(ClusterRecord::decode(&bytes).unwrap(), kept);
         let ClusterRecord { head, standing, held, current_at, .. } = kept.clone();
-        let before = encode(WHAT, &LegacyRecord { head, standing, held, current_at }, 99).unwrap();
+        let before =
+            encode(FORMAT_NAME, &LegacyRecord { head, standing, held, current_at }, 99).unwrap();
         let expected = ClusterRecord { since: time(4), used_at: None, ..kept };
         assert_eq!(ClusterRecord::decode(&before).unwrap(), expected);
         assert!(ClusterRecord::decode(&before[..before.len() - 1]).is_err());

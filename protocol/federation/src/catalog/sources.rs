@@ -15,13 +15,13 @@ const MISSING_PENALTY: u32 = 5;
 const TIMEOUT_PENALTY: u32 = 1;
 
 /// A block that takes longer counts as slow. This is 1 MiB at about 0.5 MB/s.
-const SLOW: Duration = Duration::from_secs(2);
+const SLOW_RESPONSE: Duration = Duration::from_secs(2);
 
 /// Pause after a timeout. It is multiplied by the attempt number, up to four.
-const PAUSE: Duration = Duration::from_millis(250);
+const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The longest pause that a busy source may request.
-const BUSY_MAX: Duration = Duration::from_secs(2);
+const BUSY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The result of a block request to one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ impl Sources {
             SourceOutcome::Right(took) => {
                 // Success clears earlier penalties. A slow source is used only when the others are
                 // no better.
-                let now = if took > SLOW { TIMEOUT_PENALTY } else { 0 };
+                let now = if took > SLOW_RESPONSE { TIMEOUT_PENALTY } else { 0 };
                 let one = self
                     .0
                     .iter_mut()
@@ -109,8 +109,8 @@ impl Sources {
             SourceOutcome::Wrong => (CORRUPT_PENALTY, Duration::ZERO),
             SourceOutcome::Missing => (MISSING_PENALTY, Duration::ZERO),
             // Penalise `busy` too, or a source that never delivers would keep its turn.
-            SourceOutcome::Busy(pause) => (TIMEOUT_PENALTY, pause.min(BUSY_MAX)),
-            SourceOutcome::Not => (TIMEOUT_PENALTY, PAUSE * attempt.min(4)),
+            SourceOutcome::Busy(pause) => (TIMEOUT_PENALTY, pause.min(BUSY_PAUSE_MAX)),
+            SourceOutcome::Not => (TIMEOUT_PENALTY, PAUSE_AFTER_TIMEOUT * attempt.min(4)),
         };
         if let Some((_, penalty)) = self.0.iter_mut().find(|(one, _)| one == contact) {
             *penalty = penalty.saturating_add(weight);
@@ -125,7 +125,7 @@ mod tests {
 
     use protocol_base::limits::CONTENT_SOURCES_MAX;
 
-    use super::{BUSY_MAX, PAUSE, SLOW, SourceOutcome, Sources};
+    use super::{BUSY_PAUSE_MAX, PAUSE_AFTER_TIMEOUT, SLOW_RESPONSE, SourceOutcome, Sources};
 
     const RIGHT: SourceOutcome = SourceOutcome::Right(Duration::ZERO);
 
@@ -146,11 +146,11 @@ mod tests {
             [next(&mut all), next(&mut all), next(&mut all), next(&mut all)],
             ["a", "b", "c", "a"]
         );
-        assert_eq!(all.note("b", SourceOutcome::Not, 1), PAUSE);
+        assert_eq!(all.note("b", SourceOutcome::Not, 1), PAUSE_AFTER_TIMEOUT);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["c", "a", "c"]);
         // A missing block costs more than a few timeouts.
         assert_eq!(all.note("a", SourceOutcome::Missing, 1), Duration::ZERO);
-        assert_eq!(all.note("c", SourceOutcome::Not, 9), PAUSE * 4);
+        assert_eq!(all.note("c", SourceOutcome::Not, 9), PAUSE_AFTER_TIMEOUT * 4);
         all.note("c", SourceOutcome::Not, 2);
         assert_eq!([next(&mut all), next(&mut all)], ["b", "b"]);
         // A successful response clears the penalty.
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn slow_source_is_used_only_when_all_are_slow() {
         let mut all = sources(&["a", "b", "c"]);
-        let slowly = SourceOutcome::Right(SLOW * 2);
+        let slowly = SourceOutcome::Right(SLOW_RESPONSE * 2);
         all.note("a", slowly, 1);
         assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "c", "b"]);
         all.note("b", slowly, 1);
@@ -204,7 +204,7 @@ mod tests {
         let mut all = sources(&["a"]);
         let second = Duration::from_secs(1);
         assert_eq!(all.note("a", SourceOutcome::Busy(second), 1), second);
-        assert_eq!(all.note("a", SourceOutcome::Busy(second * 3_600), 1), BUSY_MAX);
+        assert_eq!(all.note("a", SourceOutcome::Busy(second * 3_600), 1), BUSY_PAUSE_MAX);
         assert_eq!(next(&mut all), "a");
         // A busy source is skipped while others are available.
         all.add("b".to_owned());

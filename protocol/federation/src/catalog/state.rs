@@ -17,13 +17,13 @@ use super::{CatalogVersion, ClusterRecord, Head, PublicKey};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Reach")]
 pub enum Reachability {
-    /// Its last pull succeeded, or none was needed.
+    /// The cluster's last pull succeeded, or none was needed.
     Reached,
-    /// Its last pull failed, or no head has arrived for a while.
+    /// The cluster's last pull failed, or no head has arrived for a while.
     Unreached,
-    /// Its catalog does not fit, so its entries are not copied.
+    /// The cluster's catalog does not fit, so its entries are not copied.
     TooLarge,
-    /// It is temporarily banned for sending invalid data.
+    /// The cluster is temporarily banned for sending invalid data.
     CutOff,
 }
 
@@ -31,20 +31,20 @@ pub enum Reachability {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
     pub cluster: ClusterId,
-    /// The key that signs its entries.
+    /// The key that signs the cluster's entries.
     pub key: PublicKey,
-    /// Its display name.
+    /// The cluster's display name.
     pub name: DisplayName,
-    /// Its number of peers.
+    /// The cluster's number of peers.
     pub peers: u32,
-    /// The entry count that its head declares.
+    /// The entry count that the cluster's head declares.
     pub entries: u64,
-    /// Number of its entries stored here.
+    /// Number of the cluster's entries stored here.
     pub held: u64,
     /// When the stored entries were last known to be complete and current, if ever.
     pub current_at: Option<WallTime>,
     pub reach: Reachability,
-    /// Addresses of some of its peers.
+    /// Addresses of some of the cluster's peers.
     pub contacts: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct ClusterState {
     pub(super) head: Head,
     pub(super) signed: Bytes,
     pub(super) heard: Instant,
-    /// When this peer last forwarded one of its heads.
+    /// When this peer last forwarded one of the cluster's heads.
     pub(super) forwarded_at: Instant,
     /// The highest version forwarded.
     pub(super) forwarded_version: Option<CatalogVersion>,
@@ -118,12 +118,7 @@ impl ClusterState {
     }
 
     /// Records a newer head and reschedules the next pull.
-    pub(super) fn update_head(
-        &mut self,
-        (now, wall): (Instant, WallTime),
-        head: Head,
-        signed: Bytes,
-    ) {
+    pub(super) fn update_head(&mut self, now: Instant, wall: WallTime, head: Head, signed: Bytes) {
         if self.standing >= Some(head.standing) {
             // Use the issue time, so that a delayed head does not make the entries look fresher.
             self.current_at = self.current_at.max(Some(wall.min(head.issued)));
@@ -138,7 +133,7 @@ impl ClusterState {
         if may_ask && self.failures > 0 {
             self.next = self.next.min(now.after(CATALOG_RETRY_HEARD));
         } else if may_ask && self.head.standing != head.standing {
-            // Its wait starts when it became outdated.
+            // A catalog's wait for a pull starts when the catalog became outdated.
             self.next = if self.is_behind() { self.next.min(now) } else { now };
         }
         self.next = self.next.max(self.throttled_until);

@@ -12,7 +12,7 @@ use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 /// A parsed query: a conjunction of clauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// In the order typed. An empty list matches everything.
+    /// The clauses, in the order typed. An empty list matches everything.
     pub clauses: Vec<Clause>,
     /// The original text.
     pub text: String,
@@ -31,14 +31,14 @@ pub struct Clause {
 pub enum Condition {
     /// A word, possibly misspelt, in the name, tags or content type.
     Word(String),
-    /// A word in those fields starts with this text.
+    /// A word in the name, tags or content type starts with this text.
     Prefix(String),
-    /// These exact words occur in those fields, in this order.
+    /// These exact words occur in the name, tags or content type, in this order.
     Phrase(String),
     /// The object has this tag.
     Tag {
         name: String,
-        /// `None` matches any value.
+        /// The tag's required value. `None` matches any value.
         value: Option<String>,
     },
     /// The content type. A main type such as `image` matches all of `image/*`.
@@ -71,10 +71,10 @@ impl fmt::Display for QueryError {
 impl core::error::Error for QueryError {}
 
 /// The error for a term that consists only of punctuation.
-const NO_WORD: &str = "a search term must contain a letter or digit";
+const NO_WORD_ERROR: &str = "a search term must contain a letter or digit";
 
 /// The available filters, for error messages.
-const FIELDS: &str = "tag, type, size, owner, bucket, cluster";
+const FILTER_NAMES: &str = "tag, type, size, owner, bucket, cluster";
 
 impl Query {
     /// Parses a query. Cost: O(bytes).
@@ -86,7 +86,7 @@ impl Query {
             let detail = format!("a query can have at most {SEARCH_QUERY_BYTES_MAX} bytes");
             return Err(QueryError { at: 0, detail });
         }
-        let mut reader = Reader { rest: text, at: 0 };
+        let mut reader = QueryParser { rest: text, at: 0 };
         let mut clauses = Vec::new();
         while let Some((at, clause)) = reader.clause()? {
             if clauses.len() == SEARCH_CLAUSES_MAX {
@@ -103,7 +103,7 @@ impl Query {
     /// can match.
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
-        let mut reader = Reader { rest: &self.text, at: 0 };
+        let mut reader = QueryParser { rest: &self.text, at: 0 };
         let mut shared = String::new();
         loop {
             let before = reader.rest;
@@ -126,13 +126,13 @@ impl Query {
     }
 }
 
-struct Reader<'a> {
+struct QueryParser<'a> {
     rest: &'a str,
     /// The offset of `rest`, in characters.
     at: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> QueryParser<'a> {
     fn error<T>(at: usize, detail: impl Into<String>) -> Result<T, QueryError> {
         Err(QueryError { at, detail: detail.into() })
     }
@@ -169,7 +169,7 @@ impl<'a> Reader<'a> {
             return if is_text {
                 Ok(Condition::Phrase(phrase.to_owned()))
             } else {
-                Self::error(at, NO_WORD)
+                Self::error(at, NO_WORD_ERROR)
             };
         }
         let name_bytes = self.rest.find(|c: char| c == ':' || c == '"' || c.is_whitespace());
@@ -184,7 +184,7 @@ impl<'a> Reader<'a> {
         match word.strip_suffix('*') {
             _ if word.is_empty() => Self::error(at, "expected a word or a quoted phrase"),
             Some("") => Self::error(at, "expected letters before the *"),
-            _ if !has_word(word) => Self::error(at, NO_WORD),
+            _ if !has_word(word) => Self::error(at, NO_WORD_ERROR),
             Some(prefix) => Ok(Condition::Prefix(prefix.to_owned())),
             None => Ok(Condition::Word(word.to_owned())),
         }
@@ -236,7 +236,7 @@ impl<'a> Reader<'a> {
             "cluster" => Condition::Cluster(text),
             _ => {
                 let detail = format!(
-                    "unknown filter {field:?}; use one of {FIELDS}, or quote the text to search for it"
+                    "unknown filter {field:?}; use one of {FILTER_NAMES}, or quote the text to search for it"
                 );
                 return Self::error(start, detail);
             }

@@ -19,10 +19,10 @@ const ONE_ERROR_CHARS: usize = 4;
 /// Minimum length of a word that may have two typos.
 const TWO_ERRORS_CHARS: usize = 8;
 
-/// From this length only one typo is allowed. Fuzzy matching gets expensive for long words, and
-/// users usually paste them.
+/// From this word length only one typo is allowed. Fuzzy matching gets expensive for long words, and users usually
+/// paste them.
 const LONG_CHARS: usize = 17;
-/// From this length no typo is allowed.
+/// From this word length no typo is allowed.
 const LONGEST_CHARS: usize = 25;
 
 /// Returns how many typos are allowed in a word.

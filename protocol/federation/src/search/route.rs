@@ -15,9 +15,9 @@ pub(super) const fn route_max(clusters: usize) -> usize {
 }
 
 /// A cluster that may be queried.
-struct Candidate {
+struct ClusterCandidate {
     at: usize,
-    /// Its hits that score above the last of the top hits. `equal` counts those that tie with it.
+    /// The cluster's hits that score above the last of the top hits. `equal` counts those that tie with it.
     above: usize,
     equal: usize,
     first: f32,
@@ -38,12 +38,13 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
     let candidate = |(at, Estimate { best, .. }): (usize, &Estimate)| {
         let above = best.iter().filter(|score| **score > last).count();
         let equal = best.iter().filter(|score| **score == last).count();
-        Some(Candidate { at, above, equal, first: *best.first()? })
+        Some(ClusterCandidate { at, above, equal, first: *best.first()? })
     };
-    let mut left: Vec<Candidate> = estimates.iter().enumerate().filter_map(candidate).collect();
+    let mut left: Vec<ClusterCandidate> =
+        estimates.iter().enumerate().filter_map(candidate).collect();
     let mut chosen = Vec::new();
     while chosen.len() < at_most {
-        let worth = |one: &Candidate| one.above + one.equal.min(open);
+        let worth = |one: &ClusterCandidate| one.above + one.equal.min(open);
         // Break ties by the best score, so that near misses come next in case an estimate is wrong.
         let most = (0..left.len()).max_by(|a, b| {
             let (a, b) = (&left[*a], &left[*b]);
@@ -51,7 +52,7 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
             order.then(b.at.cmp(&a.at))
         });
         let Some(most) = most else { break };
-        let Candidate { at, equal, .. } = left.swap_remove(most);
+        let ClusterCandidate { at, equal, .. } = left.swap_remove(most);
         open = open.saturating_sub(equal);
         chosen.push(at);
     }

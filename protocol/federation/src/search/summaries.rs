@@ -23,7 +23,7 @@ const PENALTY_DECAY: Duration = Duration::from_secs(300);
 const PENALTY_MAX: u32 = 3;
 
 /// How long an unused summary is protected from eviction.
-const KEPT_FOR: Duration = Duration::from_secs(3_600);
+const EVICTABLE_AFTER: Duration = Duration::from_secs(3_600);
 
 /// A response within this time does not count as a delay. It allows for an intercontinental round
 /// trip.
@@ -80,7 +80,7 @@ struct CachedSummary {
     summary: Arc<Summary>,
     penalty: Penalty,
     delay: DelayBudget,
-    /// When its cluster last returned a hit, or else when it was first cached.
+    /// When the summary's cluster last returned a hit, or else when the summary was first cached.
     last_useful: Instant,
 }
 
@@ -115,14 +115,15 @@ impl Summaries {
     }
 
     /// Returns the summaries to evict so that `bytes` fit for `cluster`, or `None` if that is
-    /// impossible. Those unused for [`KEPT_FOR`] can be evicted, or clusters that arrived first
+    /// impossible. Those unused for [`EVICTABLE_AFTER`] can be evicted, or clusters that arrived first
     /// would lock out all others.
     fn room(&self, cluster: ClusterId, bytes: usize, now: Instant) -> Option<Vec<ClusterId>> {
         // Reservations may exceed the limit, because their evictions have not happened yet.
         let lacking = (self.taken(cluster) + bytes).saturating_sub(self.bytes_max);
         let idle = |cached: &CachedSummary| now.since(cached.last_useful);
         let others = self.kept.iter().filter(|(other, _)| **other != cluster);
-        let mut others: Vec<_> = others.filter(|(_, cached)| idle(cached) >= KEPT_FOR).collect();
+        let mut others: Vec<_> =
+            others.filter(|(_, cached)| idle(cached) >= EVICTABLE_AFTER).collect();
         others.sort_by_key(|(_, cached)| core::cmp::Reverse(idle(cached)));
         let (mut evicted, mut freed) = (Vec::new(), 0);
         for (other, cached) in others {
@@ -237,7 +238,9 @@ mod tests {
     use protocol_base::limits::REMOTE_SEARCH_TIMEOUT;
     use protocol_base::{ClusterId, Instant};
 
-    use super::{FREE_DELAY, KEPT_FOR, MEMORY_FACTOR, PENALTY_DECAY, PENALTY_MAX, Summaries};
+    use super::{
+        EVICTABLE_AFTER, FREE_DELAY, MEMORY_FACTOR, PENALTY_DECAY, PENALTY_MAX, Summaries,
+    };
     use crate::search::{Summary, SummaryBuilder};
 
     fn cluster(number: u8) -> ClusterId {
@@ -316,7 +319,7 @@ mod tests {
         }
         let bytes = one.memory() / MEMORY_FACTOR;
         assert!(!summaries.expect(cluster(99), bytes, now));
-        now = now.after(KEPT_FOR);
+        now = now.after(EVICTABLE_AFTER);
         // All but one are still useful.
         (0..most).filter(|number| *number != 2).for_each(|number| {
             summaries.judge(cluster(number), 1, true, now);

@@ -16,7 +16,7 @@ use super::{Clause, Condition, Query};
 /// The Levenshtein automaton builder for one typo. It takes milliseconds to create.
 static ONE_ERROR: LazyLock<LevenshteinAutomatonBuilder> =
     LazyLock::new(|| LevenshteinAutomatonBuilder::new(1, true));
-/// The same for two typos.
+/// The Levenshtein automaton builder for two typos.
 static TWO_ERRORS: LazyLock<LevenshteinAutomatonBuilder> =
     LazyLock::new(|| LevenshteinAutomatonBuilder::new(2, true));
 
@@ -26,7 +26,7 @@ pub struct SummaryQuery {
     pub(super) parts: Vec<QueryTerm>,
     /// Whether no remote object can match.
     pub(super) matches_nothing: bool,
-    /// Whether it has conditions that a summary cannot evaluate.
+    /// Whether the query has conditions that a summary cannot evaluate.
     is_approximate: bool,
 }
 
@@ -39,7 +39,7 @@ const SUBWORDS_MAX: usize = 6;
 pub struct SplitWord {
     /// The whole word.
     pub whole: String,
-    /// Its parts in order. A simple word is its own only part. Empty matches whole words only.
+    /// The word's parts, in order. A simple word is its own only part. With an empty list, only whole words match.
     pub parts: Vec<String>,
 }
 
@@ -53,9 +53,9 @@ pub(super) struct QueryTerm {
     pub(super) place: FieldScope,
     pub(super) word: String,
     pub(super) mode: MatchMode,
-    /// A name that contains all of these matches too.
+    /// A name that contains all of these subwords matches the term too.
     pub(super) subwords: Vec<Subword>,
-    /// Whether it contributes to the score.
+    /// Whether the term contributes to the score.
     pub(super) ranks: bool,
 }
 

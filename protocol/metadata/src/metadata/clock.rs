@@ -153,9 +153,10 @@ impl Checkpoint {
 /// The cluster times of a version that checkpoints cannot supply. Most versions have no such row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VersionTimes {
-    /// When its lifecycle age starts, if that is not the time of its number.
+    /// The cluster time from which lifecycle rules count the version's age. If `None`, the age counts from the command
+    /// whose log index is the version number.
     pub(super) written: Option<WallTime>,
-    /// When its retention period has elapsed.
+    /// The cluster time at which the version's retention period ends.
     pub(super) retained_until: Option<WallTime>,
 }
 

@@ -42,19 +42,19 @@ pub fn desired_topology(
     // Add peers first, so that the blocks of removed peers spread over all that remain.
     let added = wanted.values().filter(|peer| topology.peer(peer.id) != Some(*peer));
     let removed = topology.peers().iter().filter(|peer| !wanted.contains_key(&peer.id));
-    let changes = added.map(Change::Set).chain(removed.map(|peer| Change::Drop(peer.id)));
+    let changes = added.map(PeerChange::Set).chain(removed.map(|peer| PeerChange::Drop(peer.id)));
     let mut placement: Option<Placement> = None;
     for change in changes.take(TOPOLOGY_CHANGES_MAX) {
         let before = placement.as_ref().unwrap_or(current);
         placement = Some(match change {
-            Change::Set(peer) => before.with_peer(epoch, peer.clone()),
-            Change::Drop(id) => before.without_peer(epoch, id),
+            PeerChange::Set(peer) => before.with_peer(epoch, peer.clone()),
+            PeerChange::Drop(id) => before.without_peer(epoch, id),
         });
     }
     placement.map(|placement| placement.tuned_topology())
 }
 
-enum Change<'a> {
+enum PeerChange<'a> {
     Set(&'a TopologyPeer),
     Drop(PeerId),
 }

@@ -44,7 +44,7 @@ impl Principal {
         Self { context, ..self }
     }
 
-    /// Returns that request.
+    /// Returns the request that policy conditions are tested against.
     #[must_use]
     pub const fn context(&self) -> &Arc<RequestContext> {
         &self.context

@@ -13,7 +13,7 @@ use super::s3::{VersionId, Website};
 use super::trash::TrashRefusal;
 use super::value::Member;
 
-/// A command. Variants are only appended.
+/// A command that changes a bucket or cluster setting. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SettingOp {

@@ -101,7 +101,7 @@ pub const fn voter_count(members: usize) -> usize {
 #[must_use]
 pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
     let views: BTreeMap<u64, &VoterView> = members.iter().map(|m| (m.raft_id, m)).collect();
-    let plan = Plan { views, voters, leader };
+    let plan = VoterPlan { views, voters, leader };
     plan.candidates().into_iter().find(|change| plan.is_safe(*change))
 }
 
@@ -136,7 +136,7 @@ pub fn may_leave(raft_id: u64, live: &BTreeSet<u64>, voters: &BTreeSet<u64>) -> 
     !voters.contains(&raft_id) || left > voters.len() / 2
 }
 
-struct Plan<'a> {
+struct VoterPlan<'a> {
     views: BTreeMap<u64, &'a VoterView>,
     voters: &'a BTreeSet<u64>,
     leader: u64,
@@ -146,7 +146,7 @@ struct Plan<'a> {
 /// the number of voters in their zone, with the leader last and the Raft id as the tie-breaker.
 type DemotionRank = (u8, usize, bool, u64);
 
-impl Plan<'_> {
+impl VoterPlan<'_> {
     /// Returns the target number of voters. Draining members count only if all members are
     /// draining.
     fn wanted(&self) -> usize {

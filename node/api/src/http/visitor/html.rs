@@ -10,16 +10,16 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     img-src 'self'; media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; \
     frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-pub(super) struct Page {
-    /// Plain text.
+pub(super) struct HtmlPage {
+    /// The page's title, as plain text.
     pub(super) title: String,
-    /// Markup.
+    /// The page's main content, as HTML.
     pub(super) main: String,
-    /// Markup below it.
+    /// The HTML below the main content.
     pub(super) footer: String,
 }
 
-impl Page {
+impl HtmlPage {
     pub(super) fn respond(self, status: StatusCode) -> Response {
         let Self { title, main, footer } = self;
         let title = escape(&title);

@@ -1,7 +1,8 @@
-//! `/s/SECRET`: serves share links to visitors, who have no account.
+//! `/s/SECRET`: serves share links to visitors, who have no account. A *share* is the stored link, and a
+//! *visitor* is a guest who opens it.
 //!
-//! Every request starts with a linearizable read of the link and its creator's rights. A response
-//! names nothing above the link's file or folder, and no user or peer.
+//! Every request starts with a linearizable read of the link and its creator's rights. A response names
+//! nothing above the link's file or folder, and no user or peer.
 
 mod html;
 mod pages;

@@ -7,7 +7,7 @@ use protocol_metadata::metadata::ObjectVersion;
 use protocol_metadata::metadata::share::{Scope, Volume};
 
 use super::Visit;
-use super::html::{Icon, Page, escape, name};
+use super::html::{HtmlPage, Icon, escape, name};
 use crate::http::documents::time_text;
 
 /// Content that browsers can display inside a page.
@@ -30,7 +30,7 @@ impl Media {
 }
 
 /// A file in a folder.
-pub(super) struct Row {
+pub(super) struct FileRow {
     pub(super) name: String,
     pub(super) object: ObjectVersion,
     pub(super) is_available: bool,
@@ -38,9 +38,9 @@ pub(super) struct Row {
 
 /// One page of a folder. Names are relative to it.
 pub(super) struct FolderPage {
-    /// Each ends in a slash.
+    /// The names of the subfolders. Each ends in a slash.
     pub(super) folders: Vec<String>,
-    pub(super) files: Vec<Row>,
+    pub(super) files: Vec<FileRow>,
     pub(super) is_first: bool,
     /// The `after` of the next page.
     pub(super) next: Option<String>,
@@ -51,7 +51,7 @@ pub(super) fn file(
     file_name: &str,
     object: &ObjectVersion,
     media: Option<Media>,
-) -> Page {
+) -> HtmlPage {
     let (href, label) = (visit.href(&visit.path), escape(file_name));
     let (size, modified) = (byte_count::format(object.size()), date(object.modified));
     let player = |tag: &str| {
@@ -68,10 +68,10 @@ pub(super) fn file(
     let summary = format!("{size} · Modified {modified}");
     let header = header(visit, file_name, &summary, &download_button(&href, "Download"));
     let main = format!(r#"{header}<div class="card media">{preview}</div>"#);
-    Page { title: file_name.to_owned(), main, footer: expiry(visit) }
+    HtmlPage { title: file_name.to_owned(), main, footer: expiry(visit) }
 }
 
-pub(super) fn folder(visit: &Visit, page: &FolderPage) -> Page {
+pub(super) fn folder(visit: &Visit, page: &FolderPage) -> HtmlPage {
     let title = match visit.path.strip_suffix('/') {
         Some(path) => path.rsplit('/').next().unwrap_or(path),
         None => root_name(visit),
@@ -99,7 +99,7 @@ pub(super) fn folder(visit: &Visit, page: &FolderPage) -> Page {
     }
     let header = header(visit, title, "Shared folder", &action);
     let main = format!(r#"{header}<div class="card">{content}{pager}</div>"#);
-    Page { title: title.to_owned(), main, footer: expiry(visit) }
+    HtmlPage { title: title.to_owned(), main, footer: expiry(visit) }
 }
 
 fn folder_row(visit: &Visit, folder: &str) -> String {
@@ -108,7 +108,7 @@ fn folder_row(visit: &Visit, folder: &str) -> String {
     format!(r#"<li><a class="entry" href="{href}">{}{shown}</a></li>"#, Icon::Folder.markup())
 }
 
-fn file_row(visit: &Visit, Row { name: file_name, object, is_available }: &Row) -> String {
+fn file_row(visit: &Visit, FileRow { name: file_name, object, is_available }: &FileRow) -> String {
     let path = format!("{}{file_name}", visit.path);
     let content_type = object.content.as_ref().map_or("", |it| it.content_type.as_str());
     let icon = match Media::of(content_type) {
@@ -131,7 +131,7 @@ fn file_row(visit: &Visit, Row { name: file_name, object, is_available }: &Row) 
     )
 }
 
-pub(super) fn drop_box(visit: &Visit, room: Volume, has_sent: bool) -> Page {
+pub(super) fn drop_box(visit: &Visit, room: Volume, has_sent: bool) -> HtmlPage {
     let (href, icon, bytes) = (visit.href(""), Icon::Upload.markup(), room.bytes);
     let sent = match has_sent {
         true => r#"<div class="notice good" role="status">Your file was sent.</div>"#,
@@ -155,11 +155,11 @@ pub(super) fn drop_box(visit: &Visit, room: Volume, has_sent: bool) -> Page {
     };
     let summary = "Other people who have this link cannot see what you send.";
     let main = format!("{}{sent}{content}", header(visit, "Send files", summary, ""));
-    Page { title: "Send files".to_owned(), main, footer: expiry(visit) }
+    HtmlPage { title: "Send files".to_owned(), main, footer: expiry(visit) }
 }
 
 /// `path` is the page to show afterwards. The form reveals nothing about the link's target.
-pub(super) fn password(visit: &Visit, path: &str, was_wrong: bool) -> Page {
+pub(super) fn password(visit: &Visit, path: &str, was_wrong: bool) -> HtmlPage {
     let (href, path, icon) = (visit.href(""), escape(path), Icon::Key.markup());
     let error = match was_wrong {
         true => r#"<div class="notice bad" role="alert">The password is wrong.</div>"#,
@@ -174,10 +174,10 @@ pub(super) fn password(visit: &Visit, path: &str, was_wrong: bool) -> Page {
 <button class="primary">Open</button>
 </form>"#
     );
-    Page { title: "Password required".to_owned(), main, footer: String::new() }
+    HtmlPage { title: "Password required".to_owned(), main, footer: String::new() }
 }
 
-pub(super) fn error(fault: &Fault) -> Page {
+pub(super) fn error(fault: &Fault) -> HtmlPage {
     let title = match fault.kind {
         Kind::NotFound => "This link is not available",
         Kind::Busy => "Too many requests",
@@ -191,7 +191,7 @@ pub(super) fn error(fault: &Fault) -> Page {
     let main = format!(
         r#"<div class="card gate"><div class="empty">{icon}<h1>{title}</h1><p class="sentence">{detail}.</p></div></div>"#
     );
-    Page { title: title.to_owned(), main, footer: String::new() }
+    HtmlPage { title: title.to_owned(), main, footer: String::new() }
 }
 
 /// Below a link's root, the header shows the folders that lead to the page. `summary` and `action`

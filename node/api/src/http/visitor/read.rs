@@ -9,7 +9,7 @@ use protocol_metadata::metadata::{
     ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError, query, s3,
 };
 
-use super::pages::{self, FolderPage, Media, Row};
+use super::pages::{self, FileRow, FolderPage, Media};
 use super::{Visit, guest_of, unavailable};
 use crate::common::entity::Entity;
 use crate::common::problem::Failure;
@@ -19,7 +19,7 @@ use node_services::meta::Freshness;
 /// Files and folders on one page.
 const PAGE_ROWS: usize = 500;
 
-/// The freshness of these reads. Opening the link has already caught up.
+/// The freshness of a visitor's reads. Opening the link has already caught up with the leader.
 const CAUGHT_UP: Freshness = Freshness::Local;
 
 pub(super) async fn respond(visit: &Visit, budget: &Budget) -> Result<Response, Failure> {
@@ -116,7 +116,7 @@ fn folder_page(
         let is_available = zip::obstacle(rights, &name.key, &version).is_none();
         // User metadata needs the right to read the file.
         let object = if is_available { with_file_date(version) } else { version.object };
-        files.push(Row { name: relative(name.key.as_str()), object, is_available });
+        files.push(FileRow { name: relative(name.key.as_str()), object, is_available });
     }
     let folders = listing.prefixes.iter().map(String::as_str).map(relative).collect();
     Ok(Some(FolderPage { folders, files, is_first, next: listing.next.as_deref().map(relative) }))

@@ -9,7 +9,7 @@ use super::serve;
 use crate::common::Api;
 use crate::http::zip::Budget;
 
-/// A request for one of these has a secret in its path, so only its route may be logged.
+/// The routes of share links. A request for one has a secret in its path, so only its route may be logged.
 pub(in crate::http) const ROUTES: [&str; 3] =
     ["/s/{secret}", "/s/{secret}/", "/s/{secret}/{*path}"];
 

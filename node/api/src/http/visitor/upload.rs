@@ -1,4 +1,5 @@
-//! Serves drop boxes. The checks here only stop a hopeless upload early; the commit decides.
+//! Serves drop boxes, the share links that accept uploads. The checks here only reject an upload early if it
+//! cannot succeed; the commit decides.
 
 use std::future::ready;
 

@@ -14,18 +14,18 @@ const DIRECTORY: u32 = 0o040_755;
 
 /// A file or an empty folder.
 #[derive(Debug)]
-pub(super) struct Entry {
-    /// Ends in a slash for a folder.
+pub(super) struct ArchiveEntry {
+    /// The path in the archive. A folder's path ends in a slash.
     pub(super) path: String,
     pub(super) root: Cid,
     pub(super) size: u64,
-    /// Unix seconds.
+    /// The modification time in Unix seconds.
     pub(super) modified: u32,
     /// A file's permission bits.
     pub(super) mode: u32,
 }
 
-impl Entry {
+impl ArchiveEntry {
     pub(super) fn is_folder(&self) -> bool {
         self.path.ends_with('/')
     }
@@ -44,7 +44,7 @@ impl Entry {
 
 pub(super) fn add_folder<W: Write>(
     archive: &mut ZipArchiveWriter<W>,
-    entry: &Entry,
+    entry: &ArchiveEntry,
 ) -> Result<(), Error> {
     let builder = archive.new_dir(entry.path.as_str()).last_modified(entry.time());
     builder
@@ -57,7 +57,7 @@ pub(super) fn add_folder<W: Write>(
 /// Writes the header of a file, and returns the writer for its content.
 pub(super) fn start_file<'a, W: Write>(
     archive: &'a mut ZipArchiveWriter<W>,
-    entry: &Entry,
+    entry: &ArchiveEntry,
 ) -> Result<Framer<ZipEntryWriter<'a, W>>, Error> {
     let builder = archive.new_file(entry.path.as_str()).last_modified(entry.time());
     let (writer, _) = builder
@@ -69,7 +69,7 @@ pub(super) fn start_file<'a, W: Write>(
 }
 
 /// Returns the size of the archive. The records are those of APPNOTE.TXT, section 4.3.
-pub(super) fn length(entries: &[Entry]) -> u64 {
+pub(super) fn length(entries: &[ArchiveEntry]) -> u64 {
     const LOCAL_HEADER: u64 = 30;
     const CENTRAL_HEADER: u64 = 46;
     const TIMESTAMP_FIELD: u64 = 9;
@@ -104,7 +104,7 @@ mod tests {
     use protocol_base::{Cid, Codec};
     use rawzip::{DataDescriptorOutput, ZipArchiveWriter};
 
-    use super::{Entry, add_folder, deflate, length, start_file};
+    use super::{ArchiveEntry, add_folder, deflate, length, start_file};
 
     struct Counter(u64);
 
@@ -121,14 +121,14 @@ mod tests {
 
     fn assert_length(sizes: &[(&str, u64)]) {
         let (root, zeros) = (Cid::of(Codec::Raw, b""), vec![0; 1 << 20]);
-        let entry = |(path, size): &(&str, u64)| Entry {
+        let entry = |(path, size): &(&str, u64)| ArchiveEntry {
             path: (*path).to_owned(),
             root,
             size: *size,
             modified: 1_700_000_001,
             mode: 0o644,
         };
-        let entries: Vec<Entry> = sizes.iter().map(entry).collect();
+        let entries: Vec<ArchiveEntry> = sizes.iter().map(entry).collect();
         let mut archive = ZipArchiveWriter::new(Counter(0));
         for entry in &entries {
             if entry.is_folder() {

@@ -68,7 +68,7 @@ async fn download(
     Query(query): Query<Vec<(String, String)>>,
     method: Method,
 ) -> Result<Response, Failure> {
-    serve(&api, &budget, &caller, (&bucket, &method), Params::new(query)).await
+    serve(&api, &budget, &caller, &bucket, &method, Params::new(query)).await
 }
 
 /// Like `GET`, for more names than fit in a URL.
@@ -95,7 +95,7 @@ async fn download_selection(
             plan::NAMES_MAX
         ))
     })?);
-    serve(&api, &budget, &caller, (&bucket, &Method::GET), Params::new(query)).await
+    serve(&api, &budget, &caller, &bucket, &Method::GET, Params::new(query)).await
 }
 
 fn names_in(headers: &HeaderMap, form: &[u8]) -> Option<Vec<(String, String)>> {
@@ -114,7 +114,8 @@ async fn serve(
     api: &Arc<Api>,
     budget: &Budget,
     caller: &Caller,
-    (bucket, method): (&str, &Method),
+    bucket: &str,
+    method: &Method,
     mut params: Params,
 ) -> Result<Response, Failure> {
     let bucket = named(BucketName::new(bucket))?;
@@ -126,7 +127,7 @@ async fn serve(
     };
     let is_check = params.flag("check")?.unwrap_or(false);
     let load = |_: &dyn Source, rights: &Rights| Ok(rights.clone());
-    let rights = access::in_bucket(api, caller, (&bucket, GUARDED), load).await?;
+    let rights = access::in_bucket(api, caller, &bucket, GUARDED, load).await?;
     let reserved = budget.reserve(&[Holder::User(caller.user().name.clone())])?;
     let plan = Plan::build(api, reserved, rights, selection).await?;
     if is_check {

@@ -16,11 +16,11 @@ const EXTENSION_BYTES_MAX: usize = 16;
 /// The names that are taken in one folder of the archive.
 #[derive(Default)]
 struct Folder {
-    /// Its name in the keys.
+    /// The folder's name in the object keys.
     original: String,
-    /// Its path in the archive.
+    /// The folder's path in the archive.
     path: String,
-    /// Folded names.
+    /// The names of the folder's children, as [`folded`] returns them.
     taken: BTreeSet<String>,
     /// The last number given to each folded name, which keeps many collisions linear.
     numbers: BTreeMap<String, u32>,

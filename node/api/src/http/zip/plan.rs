@@ -12,7 +12,7 @@ use protocol_metadata::metadata::{
     DIRECTORY_TYPE, ListQuery, NamedObject, ObjectKey, ObjectName, Source, SourceError, query,
 };
 
-use super::format::Entry;
+use super::format::ArchiveEntry;
 use super::names::Paths;
 use crate::common::Api;
 use crate::common::allowance::{Allowance, Claim, Holder};
@@ -26,7 +26,7 @@ pub(super) const NAMES_MAX: usize = 10_000;
 /// Entries in one archive. The plan and the central directory are in memory.
 const ENTRIES_MAX: usize = 100_000;
 
-/// Total length of their paths.
+/// The maximum total length of the paths in one archive.
 const PATH_BYTES_MAX: usize = 16 << 20;
 
 /// Memory for the buffers of one archive.
@@ -69,7 +69,7 @@ fn too_many_archives() -> Fault {
 pub(in crate::http) struct Selection {
     /// The folder that becomes the archive's root.
     pub(super) prefix: String,
-    /// Sorted files and folders below it, none inside another. The empty name is the whole folder.
+    /// Sorted files and folders below `prefix`, none inside another. The empty name is the whole folder.
     names: Vec<String>,
 }
 
@@ -100,7 +100,7 @@ fn is_folder(name: &str) -> bool {
 /// The entries of an archive. Its errors name no more than paths below the selection's prefix, so
 /// visitors may see them.
 pub(in crate::http) struct Plan {
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<ArchiveEntry>,
     path_bytes: usize,
     reserved: Claim,
 }
@@ -121,7 +121,8 @@ impl Plan {
                 let page = PageRequest { prefix: prefix.clone(), name: name.clone(), after };
                 let rights = Arc::clone(&rights);
                 let read = move |state: &dyn Source| page.read(state, &rights);
-                let Page { entries, next } = api.node.meta().read(Freshness::Local, read).await??;
+                let EntryPage { entries, next } =
+                    api.node.meta().read(Freshness::Local, read).await??;
                 for mut entry in entries {
                     if entry.size > 0 {
                         ensure_not_lost(api.node.objects(), Root::Named(entry.root)).await?;
@@ -138,7 +139,7 @@ impl Plan {
         Ok(plan)
     }
 
-    fn add(&mut self, entry: Entry) -> Result<(), Fault> {
+    fn add(&mut self, entry: ArchiveEntry) -> Result<(), Fault> {
         self.path_bytes += entry.path.len();
         if self.entries.len() == ENTRIES_MAX || self.path_bytes > PATH_BYTES_MAX {
             let detail = format!(
@@ -156,8 +157,8 @@ impl Plan {
 }
 
 /// Entries whose paths are still keys, relative to the selection's prefix.
-struct Page {
-    entries: Vec<Entry>,
+struct EntryPage {
+    entries: Vec<ArchiveEntry>,
     next: Option<String>,
 }
 
@@ -173,7 +174,7 @@ impl PageRequest {
         &self,
         state: &dyn Source,
         rights: &Rights,
-    ) -> Result<Result<Page, Fault>, SourceError> {
+    ) -> Result<Result<EntryPage, Fault>, SourceError> {
         let (bucket, key) = (&rights.bucket().name, format!("{}{}", self.prefix, self.name));
         // No object has such a name, and a check takes time in proportion to its length.
         if key.len() > KEY_BYTES_MAX {
@@ -216,7 +217,7 @@ impl PageRequest {
                 entries.extend(entry_of(path, &version));
             }
         }
-        Ok(Ok(Page { entries, next }))
+        Ok(Ok(EntryPage { entries, next }))
     }
 }
 
@@ -249,14 +250,14 @@ fn refusal(name: &str, (kind, reason): Obstacle) -> Fault {
 }
 
 /// Uses the mode and time that `shoal sync --preserve` or rclone stored, if they are valid.
-fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<Entry> {
+fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<ArchiveEntry> {
     let content = object.content.as_ref()?;
     let preserved = FileAttributes::parse(attributes.metadata.as_map()).unwrap_or_default();
     let modified = match preserved.mtime() {
         Some((seconds, _)) => u32::try_from(seconds.max(0)),
         None => u32::try_from(object.modified.as_unix_millis() / 1000),
     };
-    Some(Entry {
+    Some(ArchiveEntry {
         path: path.to_owned(),
         root: content.root,
         size: content.size,
@@ -269,7 +270,7 @@ fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<Entr
 mod tests {
     use protocol_base::{Cid, Codec, Kind};
 
-    use super::{Budget, ENTRIES_MAX, Entry, PATH_BYTES_MAX, Plan, Selection};
+    use super::{ArchiveEntry, Budget, ENTRIES_MAX, PATH_BYTES_MAX, Plan, Selection};
 
     #[test]
     fn a_selection_names_each_key_once_and_in_order() {
@@ -284,7 +285,8 @@ mod tests {
         let mut plan = Plan { entries: Vec::new(), path_bytes: 0, reserved };
         let root = Cid::of(Codec::Raw, b"");
         loop {
-            let entry = Entry { path: "a".repeat(path_bytes), root, size: 0, modified: 0, mode: 0 };
+            let entry =
+                ArchiveEntry { path: "a".repeat(path_bytes), root, size: 0, modified: 0, mode: 0 };
             if let Err(fault) = plan.add(entry) {
                 return (plan, fault.kind);
             }

@@ -14,7 +14,7 @@ use rawzip::{DataDescriptorOutput, ZipArchiveWriter};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument as _, debug};
 
-use super::format::{self, Entry};
+use super::format::{self, ArchiveEntry};
 use super::plan::Plan;
 use crate::common::Api;
 use node_peer::objects::{Download, Root};
@@ -38,7 +38,7 @@ const OPEN_PAUSE: Duration = Duration::from_secs(1);
 pub(super) fn start(api: &Arc<Api>, plan: Plan, length: u64) -> Download {
     let (pieces, receiver) = mpsc::channel(1);
     let (failed, end) = oneshot::channel();
-    let sender = Sender { api: Arc::clone(api), buffer: Buffer::default(), pieces };
+    let sender = ArchiveSender { api: Arc::clone(api), buffer: Buffer::default(), pieces };
     let task = async move {
         if let Err(fault) = sender.send_archive(&plan.entries).await {
             debug!(err = %fault, "the archive ended early");
@@ -79,14 +79,14 @@ impl Write for Buffer {
     }
 }
 
-struct Sender {
+struct ArchiveSender {
     api: Arc<Api>,
     buffer: Buffer,
     pieces: mpsc::Sender<Bytes>,
 }
 
-impl Sender {
-    async fn send_archive(&self, mut rest: &[Entry]) -> Result<(), Fault> {
+impl ArchiveSender {
+    async fn send_archive(&self, mut rest: &[ArchiveEntry]) -> Result<(), Fault> {
         let mut archive = ZipArchiveWriter::new(self.buffer.clone());
         while !rest.is_empty() {
             let next = rest.iter().take(SMALL_FILES_AT_ONCE);
@@ -109,7 +109,7 @@ impl Sender {
     }
 
     /// Returns `None` if the entry has no content.
-    async fn open(&self, entry: &Entry) -> Result<Option<Download>, Fault> {
+    async fn open(&self, entry: &ArchiveEntry) -> Result<Option<Download>, Fault> {
         if entry.size == 0 {
             return Ok(None);
         }
@@ -126,7 +126,7 @@ impl Sender {
     async fn send_file(
         &self,
         archive: &mut ZipArchiveWriter<Buffer>,
-        entry: &Entry,
+        entry: &ArchiveEntry,
         download: Option<Download>,
     ) -> Result<(), Fault> {
         let mut file = format::start_file(archive, entry).map_err(unwritable)?;

@@ -126,7 +126,7 @@ pub(in crate::s3) async fn create(
     let public_read = acl == Acl::PublicRead;
     let op = S3Op::CreateBucket { name: call.bucket.clone(), object_lock, public_read, location };
     match call.propose(Op::S3(op), None).await? {
-        // The bucket is private until these apply.
+        // The bucket is private until these changes apply.
         Ok(_) => {
             for setting in settings {
                 call.set(setting).await?;

@@ -54,7 +54,7 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     }
     let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
     let md5 = md5_of_parts(&listed);
-    let failure = match commit(&call, (&name, id), &listed).await {
+    let failure = match commit(&call, &name, id, &listed).await {
         Ok(output) => return Ok(output),
         Err(failure) => failure,
     };
@@ -85,11 +85,7 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     Ok(output(&name, &version.attributes, &root, id))
 }
 
-async fn commit(
-    call: &Call,
-    (name, id): (&ObjectName, u64),
-    listed: &[ListedPart],
-) -> Result<Output> {
+async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) -> Result<Output> {
     let wanted = name.clone();
     let read = move |state: &dyn Source, opened: Opened| {
         let upload = opened.upload(state, &wanted, id)?;
@@ -135,7 +131,7 @@ async fn commit(
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
     let expiration =
-        info.and_then(|info| expiry::of_object(&rules, &name.key, (&tags, size), info.modified));
+        info.and_then(|info| expiry::of_object(&rules, &name.key, &tags, size, info.modified));
     Ok(Output { expiration, ..output(name, &attributes, &root, fields::reported_id(info)) })
 }
 

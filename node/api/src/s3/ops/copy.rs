@@ -199,7 +199,7 @@ async fn attempt(
         copy_source_version_id: reported_id,
         version_id: fields::reported_id(info),
         expiration: info
-            .and_then(|info| expiry::of_object(&rules, &name.key, (&tags, size), info.modified)),
+            .and_then(|info| expiry::of_object(&rules, &name.key, &tags, size, info.modified)),
         ..Default::default()
     })
 }

@@ -12,7 +12,8 @@ use crate::s3::fields;
 pub(super) fn of_object(
     rules: &[LifecycleRule],
     key: &ObjectKey,
-    (tags, size): (&Tags, u64),
+    tags: &Tags,
+    size: u64,
     modified: WallTime,
 ) -> Option<String> {
     let (time, id) = earliest(rules, |rule| rule.expires_at(key, tags, size, modified))?;

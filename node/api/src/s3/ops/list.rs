@@ -15,12 +15,12 @@ use crate::s3::error::{Result, error};
 use crate::s3::{digest, fields};
 
 /// The parameters that all listings share.
-struct Listing {
+struct ListParams {
     query: PageQuery,
     encoding: Option<EncodingType>,
 }
 
-impl Listing {
+impl ListParams {
     fn parse(call: &Call, marker: Option<&str>, limit: Option<i32>) -> Result<Self> {
         let text = |name| call.params.get(name).unwrap_or_default().to_owned();
         let encoding = match call.params.get("encoding-type") {
@@ -93,7 +93,7 @@ fn algorithms(version: &Version) -> Option<Vec<ChecksumAlgorithm>> {
 }
 
 pub(in crate::s3) async fn v1(call: &Call, input: ListObjectsInput) -> Result<ListObjectsOutput> {
-    let listing = Listing::parse(call, input.marker.as_deref(), input.max_keys)?;
+    let listing = ListParams::parse(call, input.marker.as_deref(), input.max_keys)?;
     let (objects, prefixes, next) = listing.objects(call, true).await?;
     Ok(ListObjectsOutput {
         name: Some(input.bucket),
@@ -120,7 +120,7 @@ pub(in crate::s3) async fn v2(
     };
     let token = input.continuation_token.as_deref().filter(|token| !token.is_empty());
     let marker = token.map(decode).transpose()?.or(input.start_after.clone());
-    let listing = Listing::parse(call, marker.as_deref(), input.max_keys)?;
+    let listing = ListParams::parse(call, marker.as_deref(), input.max_keys)?;
     let (objects, prefixes, next) = listing.objects(call, input.fetch_owner == Some(true)).await?;
     Ok(ListObjectsV2Output {
         name: Some(input.bucket),
@@ -143,7 +143,7 @@ pub(in crate::s3) async fn versions(
     call: &Call,
     input: ListObjectVersionsInput,
 ) -> Result<ListObjectVersionsOutput> {
-    let listing = Listing::parse(call, input.key_marker.as_deref(), input.max_keys)?;
+    let listing = ListParams::parse(call, input.key_marker.as_deref(), input.max_keys)?;
     let id = fields::version_id(input.version_id_marker.as_deref().filter(|id| !id.is_empty()))?;
     if id.is_some() && listing.query.key_marker.is_empty() {
         return Err(error!(InvalidArgument, "version-id-marker needs key-marker"));
@@ -215,7 +215,7 @@ pub(in crate::s3) async fn uploads(
     call: &Call,
     input: ListMultipartUploadsInput,
 ) -> Result<ListMultipartUploadsOutput> {
-    let listing = Listing::parse(call, input.key_marker.as_deref(), input.max_uploads)?;
+    let listing = ListParams::parse(call, input.key_marker.as_deref(), input.max_uploads)?;
     let id = input.upload_id_marker.as_deref().filter(|id| !id.is_empty()).map(str::parse);
     let id = id.transpose().map_err(|_| error!(InvalidArgument, "upload-id-marker is invalid"))?;
     let wanted = listing.query.with_folded_marker();

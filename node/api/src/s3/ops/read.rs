@@ -88,7 +88,7 @@ pub(in crate::s3) fn status(
     let object = &version.object;
     let mut headers = Vec::new();
     if !object.is_delete_marker() {
-        let expiry = expiry::of_object(rules, key, (&object.tags, object.size()), object.modified);
+        let expiry = expiry::of_object(rules, key, &object.tags, object.size(), object.modified);
         headers.extend(expiry.map(|text| (HeaderName::from_static("x-amz-expiration"), text)));
     } else if id.is_some() {
         headers.push((header::LAST_MODIFIED, fields::http_date(object.modified)));

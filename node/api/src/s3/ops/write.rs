@@ -90,7 +90,7 @@ async fn store(
         version_id: fields::reported_id(info),
         checksum_type: digest::object_checksum_type(&attributes),
         expiration: info
-            .and_then(|info| expiry::of_object(&rules, &key, (&tags, size), info.modified)),
+            .and_then(|info| expiry::of_object(&rules, &key, &tags, size, info.modified)),
         ..Default::default()
     };
     set_checksum!(output, digest::object_checksum(&attributes));

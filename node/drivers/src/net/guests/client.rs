@@ -2,6 +2,8 @@
 //!
 //! Servers limit concurrent requests per guest, so further requests to the same peer are queued.
 //! Each request uses one address; `RealNet` tries the others.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,7 +33,7 @@ struct QueuedRequest {
 #[derive(Debug)]
 pub(in crate::net) struct GuestClient {
     outbound_per_peer: usize,
-    /// Includes abandoned requests, because they still count against the server's limit.
+    /// Requests that have been sent. Includes abandoned ones, because they still count against the server's limit.
     in_flight: BTreeMap<OutboundRequestId, (PeerId, Reply)>,
     waiting: VecDeque<QueuedRequest>,
 }

@@ -2,6 +2,8 @@
 //!
 //! A buffer is allocated only after its length passes the limit, and a long request also needs a
 //! permit. Response writes time out, so a guest that stops reading cannot hold resources.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -42,7 +44,7 @@ const SHORT_BYTES: usize = 1 << 10;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Clones share the read permits.
+/// The libp2p codec of one guest protocol. Clones share the read permits.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct GuestCodec {
     read_permits: Arc<Semaphore>,

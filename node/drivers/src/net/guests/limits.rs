@@ -1,4 +1,6 @@
 //! The size, concurrency and rate limits of each guest protocol.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
 use std::time::Duration;
 

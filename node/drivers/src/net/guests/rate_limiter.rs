@@ -2,6 +2,8 @@
 //!
 //! Identities are free, so the per-peer limits only contain accidents. The total limits bound the
 //! load.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};

@@ -1,5 +1,7 @@
 //! The server side of a guest protocol: admits requests, passes them to the service and collects
 //! its responses without blocking the swarm task.
+//!
+//! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 

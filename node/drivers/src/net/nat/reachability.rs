@@ -45,7 +45,7 @@ pub(in crate::net) enum Verdict {
 struct Reservation {
     listener: ListenerId,
     address: Multiaddr,
-    /// When the relay last accepted or renewed it.
+    /// When the relay last accepted or renewed the reservation.
     accepted: Option<Instant>,
 }
 

@@ -46,7 +46,7 @@ pub(super) struct Connection {
 
 /// The state of the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum SessionState {
     /// Not started, or refused.
     Idle,
     /// The control stream is being opened.
@@ -71,11 +71,11 @@ pub(super) enum Opened {
 pub(super) struct PeerSession {
     /// Whether this side assigns classes to connections.
     chooses: bool,
-    /// Oldest first.
+    /// The connections to the peer, oldest first.
     links: Vec<Connection>,
     /// Connections that date from before the peer restarted.
     stale: BTreeSet<ConnectionId>,
-    state: State,
+    state: SessionState,
     control: Option<ConnectionId>,
     bulk: Option<ConnectionId>,
     /// Whether streams for the bulk classes have been requested on `bulk`.
@@ -87,7 +87,7 @@ pub(super) struct PeerSession {
     interrupted: BTreeSet<Class>,
     /// The pending dial of a second connection.
     dialling: Option<ConnectionId>,
-    /// Earliest time for the next such dial.
+    /// Earliest time for the next dial of a second connection.
     due: Instant,
     backoff: Duration,
 }
@@ -98,7 +98,7 @@ impl PeerSession {
             chooses,
             links: Vec::new(),
             stale: BTreeSet::new(),
-            state: State::Idle,
+            state: SessionState::Idle,
             control: None,
             bulk: None,
             bulk_requested: false,
@@ -116,7 +116,7 @@ impl PeerSession {
 
     /// Returns whether a session was opened and not refused since.
     pub(super) fn is_open(&self) -> bool {
-        self.state == State::Open
+        self.state == SessionState::Open
     }
 
     /// Returns and clears the classes whose in-flight frames may have been lost with a connection.
@@ -163,7 +163,7 @@ impl PeerSession {
 
     /// Starts the session if it is idle.
     pub(super) fn begin(&mut self, opens: &mut StreamsToOpen) {
-        if self.state == State::Idle
+        if self.state == SessionState::Idle
             && let Some(oldest) = self.links.first().map(|link| link.id)
         {
             self.begin_on(oldest, opens);
@@ -171,7 +171,7 @@ impl PeerSession {
     }
 
     fn begin_on(&mut self, id: ConnectionId, opens: &mut StreamsToOpen) {
-        self.state = State::Opening;
+        self.state = SessionState::Opening;
         self.control = Some(id);
         opens.push((id, Class::Control));
     }
@@ -187,20 +187,20 @@ impl PeerSession {
             return Opened::Stale;
         }
         match (self.state, class) {
-            (State::Opening, Class::Control) => {
-                self.state = State::Open;
+            (SessionState::Opening, Class::Control) => {
+                self.state = SessionState::Open;
                 self.assign_bulk(opens);
                 Opened::First
             }
-            (State::Open, _) => Opened::Current,
-            (State::Idle | State::Opening, _) => Opened::Stale,
+            (SessionState::Open, _) => Opened::Current,
+            (SessionState::Idle | SessionState::Opening, _) => Opened::Stale,
         }
     }
 
     /// Handles an inbound stream. It shows that the remote admits this peer and, if the remote is
     /// the choosing side, which connection it chose.
     pub(super) fn accepted(&mut self, id: ConnectionId, class: Class, opens: &mut StreamsToOpen) {
-        if self.state == State::Idle {
+        if self.state == SessionState::Idle {
             self.begin_on(id, opens);
             return;
         }
@@ -233,13 +233,13 @@ impl PeerSession {
     /// irrelevant.
     pub(super) fn refused(&mut self, id: ConnectionId) -> Option<bool> {
         let is_assigned = [self.control, self.bulk].contains(&Some(id));
-        (is_assigned && self.state != State::Idle).then(|| self.end())
+        (is_assigned && self.state != SessionState::Idle).then(|| self.end())
     }
 
     /// Ends the session. Returns whether it was open.
     pub(super) fn end(&mut self) -> bool {
         let was_open = self.is_open();
-        self.state = State::Idle;
+        self.state = SessionState::Idle;
         (self.control, self.bulk, self.bulk_requested) = (None, None, false);
         was_open
     }
@@ -254,7 +254,7 @@ impl PeerSession {
 
     /// Moves the bulk classes to their own connection if one is available.
     fn assign_bulk(&mut self, opens: &mut StreamsToOpen) {
-        if self.state != State::Open {
+        if self.state != SessionState::Open {
             return;
         }
         let next = match self.bulk {
@@ -281,7 +281,7 @@ impl PeerSession {
     /// Assigns a connection to control traffic if it has none. It avoids the bulk connection if
     /// possible, and uses `id` if there is no bulk connection.
     fn replace_control(&mut self, id: ConnectionId, opens: &mut StreamsToOpen) {
-        if self.control.is_none() && self.state != State::Idle {
+        if self.control.is_none() && self.state != SessionState::Idle {
             let apart = self.bulk.map(|bulk| self.other_than(Some(bulk)).unwrap_or(bulk));
             let next = apart.unwrap_or(id);
             self.control = Some(next);

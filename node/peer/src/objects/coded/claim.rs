@@ -46,7 +46,7 @@ pub(crate) async fn claim_on_holders<E: Env>(
     keys: Vec<Cid>,
     class: Class,
 ) -> Result<Vec<(Cid, PeerId)>, Fault> {
-    // Until then, placement may be an old or provisional one with fewer holders.
+    // Until this peer has caught up, placement may be an old or provisional one with fewer holders.
     context.catch_up(owner).await?;
     let assigned = require_holders(context, keys)?;
     let claims = assigned.into_iter().map(|(peer, keys)| claim(context, peer, owner, keys, class));

@@ -59,7 +59,7 @@ pub(crate) async fn decode<E: Env>(
     // A full list may have omitted a holder.
     let mut listed = (candidates.len() > CANDIDATES_MAX)
         .then(|| candidates.iter().map(|candidate| candidate.peer).collect::<Vec<_>>());
-    let mut selection = Selection {
+    let mut selection = HolderSelection {
         context,
         gather: Gather::new(coding, view.own(), candidates),
         own_pace: (reader == Reader::Repair).then(LatencyTracker::default),
@@ -121,14 +121,14 @@ pub(crate) async fn decode<E: Env>(
 }
 
 /// A [`Gather`] with the latency estimates that it updates.
-struct Selection<'a, E: Env> {
+struct HolderSelection<'a, E: Env> {
     context: &'a ObjectContext<E>,
     gather: Gather,
-    /// `None` to use those of all downloads.
+    /// `None` to use the latency estimates shared by all downloads.
     own_pace: Option<LatencyTracker>,
 }
 
-impl<E: Env> Selection<'_, E> {
+impl<E: Env> HolderSelection<'_, E> {
     fn with<T>(&mut self, call: impl FnOnce(&mut Gather, &mut LatencyTracker) -> T) -> T {
         match &mut self.own_pace {
             Some(pace) => call(&mut self.gather, pace),
@@ -137,7 +137,7 @@ impl<E: Env> Selection<'_, E> {
     }
 }
 
-impl<E: Env> Drop for Selection<'_, E> {
+impl<E: Env> Drop for HolderSelection<'_, E> {
     fn drop(&mut self) {
         let now = self.context.env.now();
         self.with(|gather, pace| gather.close(now, pace));

@@ -29,7 +29,7 @@ pub(crate) struct SharedLeaves {
 }
 
 impl SharedLeaves {
-    /// Returns whether this includes a leaf of the old file.
+    /// Returns whether the shared leaves include this leaf of the old file.
     pub(crate) fn contains(&self, cid: &Cid, bytes: u32) -> bool {
         self.coding.applies_to(bytes.into()) && !self.exceptions.contains(cid)
     }

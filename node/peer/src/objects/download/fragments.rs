@@ -13,7 +13,7 @@ use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, PeerId};
 use protocol_blocks::transfer::DownloadInput;
 
-use super::{DownloadTask, Event};
+use super::{DownloadEvent, DownloadTask};
 use crate::objects::coded::{self, Reader};
 use crate::objects::{ObjectContext, presence, replica};
 
@@ -93,7 +93,10 @@ impl<E: Env> DownloadTask<E> {
             if let Some((_, block)) = &found {
                 context.cache.offer(&context.env, block).await;
             }
-            Event::Decoded { cid, found: found.map(|(coding, block)| (coding, block.into_bytes())) }
+            DownloadEvent::Decoded {
+                cid,
+                found: found.map(|(coding, block)| (coding, block.into_bytes())),
+            }
         }));
     }
 

@@ -81,7 +81,7 @@ pub async fn download<E: Env>(
     range: ByteRange,
 ) -> Result<Download, Fault> {
     context.metrics.downloads.inc();
-    open(context, Target { root: root.cid(), stored: root, dag: root.cid() }, range).await
+    open(context, DownloadTarget { root: root.cid(), stored: root, dag: root.cid() }, range).await
 }
 
 /// Reads and verifies one block from a local or remote replica.
@@ -112,18 +112,19 @@ async fn read_block<E: Env>(
     // Present the block to the state machine as a single-chunk file with the same digest.
     let root = Cid::from_digest(Codec::Raw, *stored.cid().digest());
     let mut download =
-        open(context, Target { root, stored, dag }, ByteRange { start: 0, end: None }).await?;
+        open(context, DownloadTarget { root, stored, dag }, ByteRange { start: 0, end: None })
+            .await?;
     download.next().await.unwrap_or_else(|| Ok(Bytes::new()))
 }
 
 /// What a download reads.
 #[derive(Clone, Copy)]
-struct Target {
+struct DownloadTarget {
     /// The first block, as the state machine knows it.
     root: Cid,
     /// The same block, as the replicas know it.
     stored: Root,
-    /// The root of the object or pin that it belongs to.
+    /// The root of the object or pin that the block belongs to.
     dag: Cid,
 }
 
@@ -133,7 +134,7 @@ struct Target {
 /// before reporting a failure.
 async fn open<E: Env>(
     context: &ObjectContext<E>,
-    target: Target,
+    target: DownloadTarget,
     range: ByteRange,
 ) -> Result<Download, Fault> {
     match start(context, target, range).await {
@@ -163,7 +164,7 @@ async fn may_be_converted<E: Env>(context: &ObjectContext<E>, root: Cid) -> bool
 /// can still respond with an error.
 async fn start<E: Env>(
     context: &ObjectContext<E>,
-    Target { root, stored, dag }: Target,
+    DownloadTarget { root, stored, dag }: DownloadTarget,
     range: ByteRange,
 ) -> Result<Download, Fault> {
     let permit = context.admit()?;
@@ -207,7 +208,7 @@ async fn start<E: Env>(
 }
 
 /// The end of a request.
-enum Event {
+enum DownloadEvent {
     Input(DownloadInput),
     /// An assigned peer lacks the block, which may be in one of these codings.
     MaybeCoded {
@@ -228,14 +229,14 @@ struct DownloadTask<E: Env> {
     machine: Machine,
     // The root's CID in the state machine and on the replicas.
     stored: (Cid, Cid),
-    /// See [`Target::dag`].
+    /// See [`DownloadTarget::dag`].
     dag: Cid,
     /// Whether committed metadata references the root.
     is_named: bool,
     /// Whether the root may be served from the cache. Other blocks always may, since the root
     /// proves that they exist.
     is_root_known: bool,
-    gets: FuturesUnordered<BoxFuture<Event>>,
+    gets: FuturesUnordered<BoxFuture<DownloadEvent>>,
     repairs: FuturesUnordered<BoxFuture<()>>,
     aborts: BTreeMap<(Cid, PeerId), AbortHandle>,
     coded: CodedReads,
@@ -304,10 +305,10 @@ impl<E: Env> DownloadTask<E> {
                     }
                 }
                 Some(event) = self.gets.next(), if !self.gets.is_empty() => match event {
-                    Event::Input(input) => self.step(input),
-                    Event::MaybeCoded { cid, peer, codings } => self.on_maybe_coded(cid, peer, codings),
-                    Event::Decoded { cid, found } => self.on_decoded(cid, found),
-                    Event::Cancelled => {}
+                    DownloadEvent::Input(input) => self.step(input),
+                    DownloadEvent::MaybeCoded { cid, peer, codings } => self.on_maybe_coded(cid, peer, codings),
+                    DownloadEvent::Decoded { cid, found } => self.on_decoded(cid, found),
+                    DownloadEvent::Cancelled => {}
                 },
                 Some(()) = self.repairs.next(), if !self.repairs.is_empty() => {}
                 () = self.context.env.sleep_until(idle_deadline), if !self.ready.is_empty() => {
@@ -407,7 +408,10 @@ impl<E: Env> DownloadTask<E> {
         let others = context.peers.view().remaining_peers(asked);
         self.gets.push(Box::pin(async move {
             let found = replica::find(&context, stored, others, BLOCK_REQUEST_TIMEOUT).await;
-            Event::Input(DownloadInput::Holders { cid, candidates: found.into_iter().collect() })
+            DownloadEvent::Input(DownloadInput::Holders {
+                cid,
+                candidates: found.into_iter().collect(),
+            })
         }));
     }
 
@@ -423,12 +427,12 @@ impl<E: Env> DownloadTask<E> {
                 && matches!(input, DownloadInput::Missing { .. })
                 && let Some(codings) = Box::pin(fragments::likely(&context, cid, peer)).await
             {
-                return Event::MaybeCoded { cid, peer, codings };
+                return DownloadEvent::MaybeCoded { cid, peer, codings };
             }
-            Event::Input(input)
+            DownloadEvent::Input(input)
         };
         let work = Abortable::new(work, registration);
-        self.gets.push(Box::pin(work.map(|event| event.unwrap_or(Event::Cancelled))));
+        self.gets.push(Box::pin(work.map(|event| event.unwrap_or(DownloadEvent::Cancelled))));
     }
 
     /// The root is all of a small object, which must not wait for large downloads.

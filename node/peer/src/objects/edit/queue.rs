@@ -1,7 +1,7 @@
 //! Serialises the retries of conflicting edits to one object.
 //!
 //! Each peer has its own queue per object, and the metadata arbitrates between peers. An edit that
-//! waits longer than [`TIMEOUT`] proceeds without the lock.
+//! waits longer than [`QUEUE_TIMEOUT`] proceeds without the lock.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use protocol_metadata::metadata::ObjectName;
 use tokio::sync::OwnedMutexGuard;
 
 /// How long an edit waits for those ahead of it.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 type ObjectQueue = Arc<tokio::sync::Mutex<()>>;
 
@@ -31,7 +31,7 @@ impl EditQueues {
         let queue = Arc::clone(self.queues().entry(name.clone()).or_default());
         let entry =
             QueueEntry { edit_queues: self.clone(), name: name.clone(), queue: Arc::clone(&queue) };
-        let guard = env.within(TIMEOUT, queue.lock_owned()).await?;
+        let guard = env.within(QUEUE_TIMEOUT, queue.lock_owned()).await?;
         Some(EditGuard { _guard: guard, _entry: entry })
     }
 }

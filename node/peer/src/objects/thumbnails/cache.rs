@@ -10,14 +10,14 @@ use lru::LruCache;
 use protocol_base::limits::UPLOAD_WINDOW_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::{Key, Rendered};
+use super::{Rendered, ThumbnailKey};
 
 /// Memory per entry besides its bytes: the key, the list node and a share of the hash table.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Cache {
-    entries: LruCache<Key, (Rendered, OwnedSemaphorePermit)>,
+    entries: LruCache<ThumbnailKey, (Rendered, OwnedSemaphorePermit)>,
     held_bytes: usize,
     capacity_bytes: usize,
 }
@@ -29,12 +29,17 @@ impl Cache {
         Self { entries: LruCache::unbounded(), held_bytes: 0, capacity_bytes: capacity as usize }
     }
 
-    pub(super) fn get(&mut self, key: &Key) -> Option<Rendered> {
+    pub(super) fn get(&mut self, key: &ThumbnailKey) -> Option<Rendered> {
         self.entries.get(key).map(|(rendered, _)| rendered.clone())
     }
 
     /// Adds an entry, unless transfers are using the memory.
-    pub(super) fn insert(&mut self, key: Key, rendered: Rendered, memory: &Arc<Semaphore>) {
+    pub(super) fn insert(
+        &mut self,
+        key: ThumbnailKey,
+        rendered: Rendered,
+        memory: &Arc<Semaphore>,
+    ) {
         let bytes = ENTRY_OVERHEAD_BYTES + rendered.as_ref().map_or_else(String::len, Bytes::len);
         if bytes > self.capacity_bytes || self.entries.contains(&key) {
             return;
@@ -59,12 +64,12 @@ mod tests {
     use protocol_base::{Cid, Codec};
     use tokio::sync::Semaphore;
 
-    use super::{Cache, ENTRY_OVERHEAD_BYTES, Key};
+    use super::{Cache, ENTRY_OVERHEAD_BYTES, ThumbnailKey};
     use crate::objects::ThumbnailSize;
 
     const MIB: usize = 1 << 20;
 
-    fn key(number: u8) -> Key {
+    fn key(number: u8) -> ThumbnailKey {
         (Cid::of(Codec::Raw, &[number]), ThumbnailSize::Small)
     }
 

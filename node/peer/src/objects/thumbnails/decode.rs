@@ -16,18 +16,20 @@ use super::picture::Scaler;
 /// Memory for decoding, in total and for one image. It fits a progressive JPEG of 12 megapixels.
 pub(super) const WORKING_BYTES_MAX: u32 = 128 << 20;
 
-/// This bounds the time that an image takes, and admits the 108-megapixel photos of phones.
+/// The most pixels in a source image. This bounds the time that an image takes, and admits the 108-megapixel
+/// photos of phones.
 const PIXELS_MAX: usize = 120_000_000;
-/// This bounds the memory for one row.
+/// The maximum width or height of a source image. This bounds the memory for one row.
 const SIDE_MAX: usize = 32_768;
 
-/// The decoders' tables and row buffers.
+/// Memory for the decoders' tables and row buffers.
 const OVERHEAD_BYTES: usize = 8 << 20;
-/// Per pixel of the largest thumbnail: the picture, its turned copy and the encoder's planes.
+/// Memory per pixel of the largest thumbnail: the picture, its turned copy and the encoder's planes.
 const OUTPUT_BYTES_PER_PIXEL: usize = 12;
 /// Ten bytes of lossless WebP data can declare Huffman tables of about 10 KiB.
 const WEBP_TABLE_BYTES_PER_BYTE: usize = 1024;
-/// The colour profiles of cameras are smaller. A larger one would outweigh the thumbnail.
+/// The largest colour profile that is kept. Those of cameras are smaller. A larger one would outweigh the
+/// thumbnail.
 const PROFILE_BYTES_MAX: usize = 4096;
 
 type Decode<'a> = Box<dyn FnOnce(&mut Scaler, &CancellationToken) -> Result<(), String> + 'a>;
@@ -223,7 +225,7 @@ fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
     let exif = decoder.exif_metadata().ok().flatten();
     let orientation = exif.as_deref().map_or(UPRIGHT, headers::orientation);
     let channels = if decoder.has_alpha() { 4 } else { 3 };
-    // Besides the result, it holds two copies of the file and the image in its coded form.
+    // Besides the result, the decoder holds two copies of the file and the image in its coded form.
     let coded_bytes = match chunks.lossless_bytes {
         0 => pixels * 2,
         bytes => pixels * 8 + bytes.saturating_mul(WEBP_TABLE_BYTES_PER_BYTE),

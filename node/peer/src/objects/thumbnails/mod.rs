@@ -51,20 +51,20 @@ impl ThumbnailSize {
     }
 }
 
-type Key = (Cid, ThumbnailSize);
+type ThumbnailKey = (Cid, ThumbnailSize);
 
 /// A WebP image, or why a file has no thumbnail.
 type Rendered = Result<Bytes, String>;
 
 /// The result that concurrent requests wait for.
-type Job = OnceCell<Result<Rendered, Fault>>;
+type ThumbnailJob = OnceCell<Result<Rendered, Fault>>;
 
 /// The cache and the limits that all thumbnail requests on a peer share.
 #[derive(Debug)]
 pub(super) struct Thumbnails {
     cache: Mutex<Cache>,
-    pending: Mutex<BTreeMap<Key, Weak<Job>>>,
-    // A job acquires these in order, so jobs cannot deadlock.
+    pending: Mutex<BTreeMap<ThumbnailKey, Weak<ThumbnailJob>>>,
+    // A job acquires these semaphores in order, so jobs cannot deadlock.
     running: Arc<Semaphore>,
     file_bytes: Arc<Semaphore>,
     working_bytes: Arc<Semaphore>,
@@ -87,7 +87,7 @@ impl Thumbnails {
     }
 
     /// Returns the job that other requests for `key` wait for, or else a new one.
-    fn job(&self, key: Key) -> Result<Arc<Job>, Fault> {
+    fn job(&self, key: ThumbnailKey) -> Result<Arc<ThumbnailJob>, Fault> {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         pending.retain(|_, job| job.strong_count() > 0);
         if let Some(job) = pending.get(&key).and_then(Weak::upgrade) {
@@ -97,7 +97,7 @@ impl Thumbnails {
             let detail = format!("this peer has {PENDING_MAX} thumbnails queued; retry later");
             return Err(Fault::busy(detail, Duration::from_secs(1)));
         }
-        let job = Arc::new(Job::new());
+        let job = Arc::new(ThumbnailJob::new());
         pending.insert(key, Arc::downgrade(&job));
         Ok(job)
     }
@@ -132,12 +132,12 @@ pub async fn thumbnail<E: Env>(
 
 async fn make<E: Env>(
     context: &ObjectContext<E>,
-    key: Key,
+    key: ThumbnailKey,
     file_bytes: u32,
 ) -> Result<Rendered, Fault> {
     let (state, (root, size)) = (&context.state.thumbnails, key);
     let permits = [acquire(&state.running, 1).await, acquire(&state.file_bytes, file_bytes).await];
-    let source = Source { bytes: read(context, root, file_bytes).await?, _permits: permits };
+    let source = SourceFile { bytes: read(context, root, file_bytes).await?, _permits: permits };
     let rendered = render(&context.env, state, source, size.edge()).await;
     // A few large thumbnails would evict a whole folder's small ones.
     if size == ThumbnailSize::Small || rendered.is_err() {
@@ -147,7 +147,7 @@ async fn make<E: Env>(
 }
 
 /// A file in memory. It holds its permits, because a decoder can outlive its request.
-struct Source {
+struct SourceFile {
     bytes: Vec<u8>,
     _permits: [OwnedSemaphorePermit; 2],
 }
@@ -169,7 +169,7 @@ async fn read<E: Env>(context: &ObjectContext<E>, root: Cid, size: u32) -> Resul
 }
 
 /// Reads the header, waits for the memory that the image needs, and then decodes it.
-async fn render<E: Env>(env: &E, state: &Thumbnails, source: Source, edge: usize) -> Rendered {
+async fn render<E: Env>(env: &E, state: &Thumbnails, source: SourceFile, edge: usize) -> Rendered {
     let source = Arc::new(source);
     let inspected = Arc::clone(&source);
     let inspect = move || isolated(|| decode::working_bytes(&inspected.bytes, edge));
@@ -202,9 +202,9 @@ mod tests {
 
     use protocol_base::{Cid, Codec, Kind};
 
-    use super::{Key, PENDING_MAX, ThumbnailSize, Thumbnails, isolated};
+    use super::{PENDING_MAX, ThumbnailKey, ThumbnailSize, Thumbnails, isolated};
 
-    fn key(number: usize) -> Key {
+    fn key(number: usize) -> ThumbnailKey {
         (Cid::of(Codec::Raw, &number.to_le_bytes()), ThumbnailSize::Small)
     }
 

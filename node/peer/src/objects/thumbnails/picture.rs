@@ -5,7 +5,7 @@ use std::vec;
 
 use image_webp::{ColorType, EncoderParams, WebPEncoder};
 
-/// On the encoder's scale of 0 to 100.
+/// The WebP quality, on the encoder's scale of 0 to 100.
 const QUALITY: u8 = 85;
 
 /// Rows of RGBA pixels.

@@ -36,7 +36,7 @@ impl<T> Durable<T> {
 pub(in crate::objects) struct RemainingReplicas(Shared<oneshot::Receiver<()>>);
 
 impl RemainingReplicas {
-    /// Returns when they are written, or are too late to wait for.
+    /// Returns when the remaining replicas are written, or are too late to wait for.
     pub(in crate::objects) async fn wait(&self) {
         // The upload drops the sender.
         self.0.clone().await.ok();

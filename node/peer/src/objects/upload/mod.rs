@@ -85,7 +85,7 @@ struct HashedLeaf {
     cid: Cid,
     bytes_len: u32,
     bytes: Option<(Bytes, OwnedSemaphorePermit)>,
-    /// Whether it needs no replicas.
+    /// Whether the leaf needs no replicas.
     is_shared: bool,
 }
 
@@ -105,9 +105,9 @@ struct PutResult {
 /// What happens to the owner's blocks when an upload fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnFailure {
-    /// Release them. The owner has no other content.
+    /// Release the blocks. The owner has no other content.
     Release,
-    /// Keep them, along with earlier parts, until the owner's lease ends.
+    /// Keep the blocks, along with earlier parts, until the owner's lease ends.
     Keep,
 }
 
@@ -439,7 +439,7 @@ impl<E: Env> UploadTask<E> {
             match route {
                 Route::Direct => relay::send(copy, peer, &timeouts).await,
                 Route::Relayed { bytes_len, first, holder } => {
-                    relay::forward(copy, peer, bytes_len, (first, holder), &timeouts).await
+                    relay::forward(copy, peer, bytes_len, first, holder, &timeouts).await
                 }
             }
         };

@@ -1,8 +1,8 @@
-//! Relays replicas between peers. The gateway sends the first replica of a block, and a peer that
-//! has it forwards the others as queue jobs.
+//! Relays replicas between peers. The gateway, which here means the peer that receives the upload, sends the
+//! first replica of a block, and a peer that has it forwards the others as queue jobs.
 //!
-//! If a relay times out, the gateway sends the replica itself, so a slow or offline peer cannot
-//! stall the upload. The upload state machine still chooses the targets.
+//! If a relay times out, the gateway sends the replica itself, so a slow or offline peer cannot stall the
+//! upload. The upload state machine still chooses the targets.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,9 +39,9 @@ impl RelayTimeouts {
 #[derive(Debug, Default)]
 struct RelayedBlock {
     bytes_len: u32,
-    /// The peer that receives it from the gateway.
+    /// The peer that receives the block from the gateway.
     first: Option<PeerId>,
-    /// A peer that has it and can forward it.
+    /// A peer that has the block and can forward it.
     holder: Option<PeerId>,
     /// Writes waiting for the first replica.
     waiting: Vec<oneshot::Sender<PeerId>>,
@@ -50,7 +50,7 @@ struct RelayedBlock {
 /// How a replica reaches its target.
 #[derive(Debug)]
 pub(super) enum Route {
-    /// The gateway sends it.
+    /// The gateway sends the replica.
     Direct,
     /// The first peer to store the block forwards it. Normally that is `first`.
     Relayed { bytes_len: u32, first: PeerId, holder: oneshot::Receiver<PeerId> },
@@ -139,7 +139,8 @@ pub(super) async fn forward<E: Env>(
     copy: ReplicaWrite<E>,
     peer: PeerId,
     bytes_len: u32,
-    (first, holder): (PeerId, oneshot::Receiver<PeerId>),
+    first: PeerId,
+    holder: oneshot::Receiver<PeerId>,
     timeouts: &RelayTimeouts,
 ) -> Result<StoredReplica, Fault> {
     let env = copy.context.env.clone();

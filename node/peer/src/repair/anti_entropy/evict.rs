@@ -37,7 +37,7 @@ pub(super) struct CorruptBefore(pub(super) u64);
 #[derive(Debug)]
 pub(super) struct SurplusPartitions<'a> {
     pub(super) snapshot: &'a InventorySnapshot,
-    /// Sorted.
+    /// The surplus partitions, sorted.
     pub(super) partitions: &'a [Partition],
     corrupt_before: CorruptBefore,
     confirmations: Confirmations,
@@ -70,7 +70,8 @@ impl<'a> SurplusPartitions<'a> {
     pub(super) fn confirm(
         &mut self,
         requested_at: Instant,
-        (peer, incarnation): (PeerId, Option<u64>),
+        peer: PeerId,
+        incarnation: Option<u64>,
         shared: &[Partition],
         lacking: &BTreeSet<Partition>,
     ) {

@@ -136,7 +136,7 @@ struct InventoryTask<E: Env> {
     latest: Option<(Instant, u64, Arc<Summary>)>,
     evictions: Arc<AtomicU64>,
     age_max: Duration,
-    /// Oldest first.
+    /// The cached replica assignments, oldest first.
     assignment: VecDeque<Arc<ReplicaAssignment>>,
 }
 

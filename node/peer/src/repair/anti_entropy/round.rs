@@ -85,7 +85,7 @@ pub(super) struct RoundReport {
     pub(super) assignment: Arc<ReplicaAssignment>,
     /// Missing replicas in the partitions that this peer coordinates.
     pub(super) repairs: Vec<Repair>,
-    /// The owners among them whose uploads have yet to be committed.
+    /// The owners in `repairs` whose uploads have yet to be committed.
     pub(super) uncommitted: BTreeSet<OwnerId>,
     /// Partitions stored here but assigned elsewhere, sorted.
     pub(super) strays: Vec<Partition>,
@@ -139,11 +139,11 @@ pub(super) async fn round<E: Env>(
         is_open: false,
     };
     if should_survey {
-        survey(&context, &snapshot, (from, timeout), &mut round).await;
+        survey(&context, &snapshot, from, timeout, &mut round).await;
     }
     round.is_cut = !round.rest.is_empty();
     let timeout = PeerTimeouts::new(&context.env, timeout);
-    hand_off(&context, &snapshot, (&eviction, corrupt_before), timeout, &mut round).await;
+    hand_off(&context, &snapshot, &eviction, corrupt_before, timeout, &mut round).await;
     Ok(round)
 }
 
@@ -152,7 +152,8 @@ pub(super) async fn round<E: Env>(
 async fn survey<E: Env>(
     context: &RepairContext<E>,
     snapshot: &InventorySnapshot,
-    (from, timeout): (Option<SurveyPosition>, Duration),
+    from: Option<SurveyPosition>,
+    timeout: Duration,
     round: &mut RoundReport,
 ) {
     let topology = snapshot.assignment.placement().topology();
@@ -186,7 +187,7 @@ async fn survey<E: Env>(
         }
     }
     let mut timeout = PeerTimeouts::new(&context.env, timeout);
-    // It only refines priorities, which is not worth another table for each coding.
+    // The earlier placement only refines priorities, which is not worth another table for each coding.
     let before = context.peers.view().earlier().first().cloned();
     let before = before.filter(|_| snapshot.class.coding().is_none());
     let parts = order.parts(&snapshot.assignment, before.as_deref(), from);
@@ -222,7 +223,8 @@ async fn survey<E: Env>(
 async fn hand_off<E: Env>(
     context: &RepairContext<E>,
     snapshot: &InventorySnapshot,
-    (eviction, corrupt_before): (&EvictionContext, CorruptBefore),
+    eviction: &EvictionContext,
+    corrupt_before: CorruptBefore,
     mut timeout: PeerTimeouts<'_, E>,
     round: &mut RoundReport,
 ) {
@@ -269,7 +271,7 @@ async fn hand_off<E: Env>(
             });
             let compared = compared.await;
             if let Ok(lacking) = &compared {
-                surplus.confirm(request, (peer, incarnation), &shared, lacking);
+                surplus.confirm(request, peer, incarnation, &shared, lacking);
             }
             note(round, &mut findings, peer, compared.map(drop), context.env.now().since(request));
         }

@@ -17,7 +17,7 @@ use crate::objects::replica::unexpected_reply;
 use crate::repair::{RepairContext, Scrub};
 
 /// Timeout for a peer's status. It is short because a client is waiting.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Peers contacted concurrently.
 const FANOUT_MAX: usize = 64;
@@ -64,7 +64,7 @@ async fn request_status<E: Env>(
     context: &RepairContext<E>,
     peer: PeerId,
 ) -> Result<RepairStatus, Fault> {
-    let call = context.rpc.call(peer, Class::Control, Request::RepairStatus, TIMEOUT);
+    let call = context.rpc.call(peer, Class::Control, Request::RepairStatus, STATUS_TIMEOUT);
     let Reply::RepairStatus { body } = call.await? else { return Err(unexpected_reply(peer)) };
     RepairStatus::decode(&body).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
 }

@@ -52,7 +52,7 @@ struct AntiEntropyTask<E: Env> {
     /// Partitions stored here but assigned elsewhere, sorted.
     strays: Vec<Partition>,
     meter: Meter,
-    /// At most one.
+    /// The round in progress. There is at most one.
     rounds: FuturesUnordered<BoxFuture<'static, Result<RoundReport, Fault>>>,
     jobs: FuturesUnordered<RepairJob>,
     /// Abort handles of the jobs that are still needed.

@@ -1,7 +1,8 @@
-//! Reports the uploads whose blocks are not in the form that the metadata records.
+//! Reports the uploads whose blocks are not in the form that the metadata records. A block's *form* is how it
+//! is stored: as replicas, or as the fragments of one coding.
 //!
-//! Recovered metadata can predate a conversion. Until it learns of the fragments, no read or repair
-//! looks for them. The report also makes the versions pending, so they end in their bucket's class.
+//! Recovered metadata can predate a conversion. Until it learns of the fragments, no read or repair looks for
+//! them. The report also makes the versions pending, so they end in their bucket's class.
 
 use std::collections::{BTreeMap, BTreeSet};
 

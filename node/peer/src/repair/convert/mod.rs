@@ -40,11 +40,12 @@ const RUNNING_MAX: usize = 64;
 /// this bounds the extra space.
 const RUNNING_BYTES_MAX: u64 = 256 << 20;
 
-/// A failed version waits this many times as long as its attempt took, within these bounds.
+/// A failed conversion is retried after this multiple of its duration, between [`RETRY_MIN`] and
+/// [`RETRY_MAX`].
 const RETRY_FACTOR: u32 = 4;
-/// See [`RETRY_FACTOR`].
+/// The shortest delay before a failed conversion is retried.
 const RETRY_MIN: Duration = Duration::from_secs(2);
-/// See [`RETRY_FACTOR`].
+/// The longest delay before a failed conversion is retried.
 const RETRY_MAX: Duration = Duration::from_secs(3600);
 
 /// Failed versions whose retry time is kept.

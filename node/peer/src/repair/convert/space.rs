@@ -1,10 +1,11 @@
 //! Keeps conversions from taking the space that uploads need.
 //!
-//! Both forms of a version exist until its conversion ends. The leader therefore asks the holders
-//! for their free space, and reserves what the whole new form needs before it writes any of it.
+//! A version is stored in both its old and its new form (storage class) until its conversion ends. The leader
+//! therefore asks the holders for their free space, and reserves what the whole new form needs before it
+//! writes any of it.
 //!
-//! The question travels as an inventory request of a reserved kind, which an older peer rejects at
-//! once. The response is JSON.
+//! The question travels as an inventory request of a reserved kind, which an older peer rejects at once. The
+//! response is JSON.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -38,11 +38,11 @@ const JOB_ROUNDS_MAX: usize = 3;
 
 /// How long a conversion that has stored some batches retries a failed one, rather than lose them.
 const RETRY_FOR: Duration = Duration::from_secs(600);
-/// Pause between those retries.
+/// The pause between retries of a failed batch.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The replica count that gives a job the lowest priority. The old form is still complete.
-const COPIES: u8 = u8::MAX;
+const LOWEST_PRIORITY_COPIES: u8 = u8::MAX;
 
 /// A pending version and the class that it should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ struct Conversion {
 }
 
 /// The keys to store, each with the size of its block.
-type Batch = BTreeMap<Cid, u64>;
+type BlockBatch = BTreeMap<Cid, u64>;
 
 /// Returns whether it converted the version. It does not if the version has changed or is gone.
 pub(super) async fn convert<E: Env>(
@@ -153,7 +153,8 @@ async fn store_all<E: Env>(
                 };
                 match stored.await {
                     Ok(()) => break,
-                    // Waiting for space would keep from uploads what the earlier batches took.
+                    // Fail instead of waiting for space, because uploads could not use the space of the
+                    // earlier batches meanwhile.
                     Err(fault) if fault.kind == Kind::Full => return Err(fault),
                     Err(fault) if context.env.now() >= give_up_at => return Err(fault),
                     Err(_) => context.env.sleep_until(context.env.now().after(RETRY_PAUSE)).await,
@@ -189,14 +190,15 @@ async fn conversion_of<E: Env>(
     context.meta.read(Freshness::Local, read).await
 }
 
-/// Walks on until it has [`BATCH_BLOCKS`] blocks or more. Returns none at the end.
+/// Continues the DAG walk until the batch has at least [`BATCH_BLOCKS`] blocks. The batch is empty once the
+/// walk has ended.
 async fn next_batch<E: Env>(
     context: &RepairContext<E>,
     walk: &mut DagWalk,
     Conversion { roots, class, .. }: &Conversion,
     size: u64,
-) -> Result<Batch, Fault> {
-    let mut batch = Batch::new();
+) -> Result<BlockBatch, Fault> {
+    let mut batch = BlockBatch::new();
     while batch.len() < BATCH_BLOCKS {
         let blocks = walk.next_sized_batch();
         if blocks.is_empty() {
@@ -218,7 +220,7 @@ async fn next_batch<E: Env>(
     Ok(batch)
 }
 
-fn parts(batch: Batch) -> Vec<Batch> {
+fn parts(batch: BlockBatch) -> Vec<BlockBatch> {
     let blocks: Vec<(Cid, u64)> = batch.into_iter().collect();
     blocks.chunks(BATCH_BLOCKS).map(|part| part.iter().copied().collect()).collect()
 }
@@ -229,7 +231,7 @@ async fn store<E: Env>(
     context: &RepairContext<E>,
     jobs: &Semaphore,
     owner: OwnerId,
-    batch: &Batch,
+    batch: &BlockBatch,
     space: &mut Reservation<'_, E>,
 ) -> Result<(), Fault> {
     for round in 0..=JOB_ROUNDS_MAX {
@@ -247,7 +249,7 @@ async fn store<E: Env>(
         }
         // The jobs of one block then run together, and read it from memory.
         missing.sort_unstable();
-        let copy = |(key, target)| run_job(context, jobs, owner, (key, batch[&key]), target);
+        let copy = |(key, target)| run_job(context, jobs, owner, key, batch[&key], target);
         try_join_all(missing.clone().into_iter().map(copy)).await?;
         for (key, peer) in missing {
             space.release(peer, stored_bytes(key, batch[&key]));
@@ -260,7 +262,8 @@ async fn run_job<E: Env>(
     context: &RepairContext<E>,
     jobs: &Semaphore,
     owner: OwnerId,
-    (key, block_bytes): (Cid, u64),
+    key: Cid,
+    block_bytes: u64,
     target: PeerId,
 ) -> Result<(), Fault> {
     let _permit = jobs.acquire().await;
@@ -269,7 +272,12 @@ async fn run_job<E: Env>(
     // A target that has a replica codes it from its own disk, so nothing crosses the network.
     let holder = (key.is_fragment() && sources.contains(&target)).then_some(target);
     let restore = Restore { owner, target, sources };
-    let job = restore.job(JobKind::Rebalance, key, u32::try_from(bytes).unwrap_or(0), COPIES);
+    let job = restore.job(
+        JobKind::Rebalance,
+        key,
+        u32::try_from(bytes).unwrap_or(0),
+        LOWEST_PRIORITY_COPIES,
+    );
     context.work.attempt(JobSpec { holder, ..job }).await
 }
 

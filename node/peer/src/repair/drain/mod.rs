@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const UPLOAD_GRACE: Duration = Duration::from_secs(3);
 
 /// Timeout for committing the drained state.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Drains this peer whenever its member state requires it, until the peer stops.
 pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
@@ -74,7 +74,7 @@ pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
                     }
                 }
                 let op = Op::Drained { raft_id };
-                match context.meta.propose(op, Actor::System, TIMEOUT).await {
+                match context.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await {
                     Ok(_) => info!("this peer is drained and can be shut down"),
                     Err(fault) => {
                         debug!(err = %fault, "cannot commit the drained state; will retry")

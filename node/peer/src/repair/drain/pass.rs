@@ -31,7 +31,7 @@ const JOBS_MAX: usize = WORK_JOBS_MAX / 4;
 const CLAIMS_MAX: usize = 64;
 
 /// Assumed replica count, which sets job priority: this peer's, and usually one more.
-const COPIES: u8 = 2;
+const ASSUMED_COPIES: u8 = 2;
 
 /// Runs one pass and returns the number of replicas that were missing. `full` holds the peers that
 /// earlier passes found full. Fallback peers replace them while enough remain.
@@ -240,7 +240,7 @@ async fn claim<E: Env>(
         // If the local replica is corrupt, other holders supply the block.
         let sources = sources(context, &cid, length.is_some());
         let restore = Restore { owner, target: peer, sources };
-        restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), COPIES)
+        restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), ASSUMED_COPIES)
     };
     Ok(missing.into_iter().zip(lengths).map(job).collect())
 }
@@ -254,7 +254,7 @@ fn sources<E: Env>(context: &RepairContext<E>, cid: &Cid, is_here: bool) -> Vec<
 }
 
 /// The blocks assigned to each peer.
-type Targets = BTreeMap<PeerId, Vec<Cid>>;
+type BlocksByPeer = BTreeMap<PeerId, Vec<Cid>>;
 
 /// Assigns blocks to peers that are not full. Also returns an error if some block has too few.
 fn targets<E: Env>(
@@ -262,13 +262,13 @@ fn targets<E: Env>(
     cids: &[Cid],
     epoch: Epoch,
     is_full: impl Fn(PeerId) -> bool,
-) -> Result<(Targets, Option<Fault>), Fault> {
+) -> Result<(BlocksByPeer, Option<Fault>), Fault> {
     let view = context.peers.view();
     let topology = view.placement().topology();
     if topology.epoch() != epoch {
         return Err(Fault::new(Kind::Conflict, "the topology changed; restarting the drain pass"));
     }
-    let mut targets = Targets::new();
+    let mut targets = BlocksByPeer::new();
     let mut short = None;
     for cid in cids {
         let wanted = view.holders_wanted(cid);

@@ -29,7 +29,7 @@ pub(super) use restore::{RestoreOutcome, restore};
 pub(super) use source::read_block;
 
 /// Concurrent foreground jobs. They are I/O-bound and hold one block each.
-const SLOTS: usize = 8;
+const FOREGROUND_SLOTS: usize = 8;
 /// Concurrent background jobs: enough to saturate a link, and half the number that slows clients.
 const BACKGROUND_SLOTS: usize = 4;
 /// Concurrent background jobs on a fast peer without clients. Transfers then continue while the
@@ -60,7 +60,7 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
     let peers = context.peers.clone();
     let suitability: SuitabilityFn = Arc::new(move |peer, spec| affinity(&peers, peer, spec));
     let mut policy =
-        Policy { slots: SLOTS, background_slots: BACKGROUND_SLOTS, ..Policy::default() };
+        Policy { slots: FOREGROUND_SLOTS, background_slots: BACKGROUND_SLOTS, ..Policy::default() };
     if !steals {
         (policy.asked, policy.wait_after, policy.comparisons) = (0, 0, 0);
     }

@@ -68,9 +68,9 @@ pub enum HeadOutcome {
 #[derive(Clone, Debug)]
 pub struct CatalogRegistry {
     limits: RegistryLimits,
-    /// The version and issue time of the own cluster's latest forwarded head.
+    /// The version and issue time of the local cluster's latest forwarded head.
     own_forwarded: Option<(CatalogVersion, WallTime)>,
-    /// The latest issue time seen in a head of the own cluster.
+    /// The latest issue time seen in a head of the local cluster.
     own_issued: Option<WallTime>,
     /// Rate limit on admitting unknown clusters.
     new: TokenBucket,
@@ -117,18 +117,19 @@ impl CatalogRegistry {
 
     /// Handles a head received by gossip. Cost: one signature check.
     pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
-        self.accept((now, wall), bytes, true)
+        self.accept(now, wall, bytes, true)
     }
 
     /// Handles a head received in response to a request. This peer's gossip neighbours have not
     /// seen it, so it is still forwarded if it later arrives by gossip.
     pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
-        self.accept((now, wall), bytes, false);
+        self.accept(now, wall, bytes, false);
     }
 
     fn accept(
         &mut self,
-        (now, wall): (Instant, WallTime),
+        now: Instant,
+        wall: WallTime,
         bytes: &Bytes,
         is_gossip: bool,
     ) -> HeadOutcome {
@@ -144,8 +145,7 @@ impl CatalogRegistry {
         }
         if cluster == self.limits.own {
             self.own_issued = self.own_issued.max(Some(head.issued));
-            // Forward the own cluster's head, because its signer may be connected only to other
-            // members.
+            // Forward the local cluster's head, because its signer may be connected only to other members.
             let is_new = is_gossip && self.own_forwarded < Some(head.order());
             self.own_forwarded = if is_new { Some(head.order()) } else { self.own_forwarded };
             return if is_new { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
@@ -164,7 +164,7 @@ impl CatalogRegistry {
             if is_gossip {
                 (state.forwarded_at, state.forwarded_version) = (now, Some(standing));
             }
-            return self.admit((now, wall), cluster, state);
+            return self.admit(now, wall, cluster, state);
         };
         let latest = Latest {
             order: state.head.order(),
@@ -172,7 +172,7 @@ impl CatalogRegistry {
             forwarded_at: state.forwarded_at,
         };
         if latest.is_superseded_by(&head, now) {
-            state.update_head((now, wall), head, bytes.clone());
+            state.update_head(now, wall, head, bytes.clone());
             self.changed.insert(cluster);
         } else if standing < state.head.standing || state.forwarded_version >= Some(standing) {
             return HeadOutcome::Old;
@@ -195,7 +195,8 @@ impl CatalogRegistry {
     /// Admits an unknown cluster, subject to the rate limit and capacity.
     fn admit(
         &mut self,
-        (now, wall): (Instant, WallTime),
+        now: Instant,
+        wall: WallTime,
         cluster: ClusterId,
         state: ClusterState,
     ) -> HeadOutcome {
@@ -226,7 +227,7 @@ impl CatalogRegistry {
         let least = least.filter(|(_, state)| !state.is_active(now)).or_else(|| {
             let newcomers = || idle().filter(|(_, state)| state.is_newcomer(now, wall));
             let had_time = |state: &ClusterState| now.since(state.met) >= CATALOG_RESIDENCY_MIN;
-            // Evict the latest, so that clusters that preceded a flood stay.
+            // Evict the latest newcomer, so that clusters that preceded a flood stay.
             let last =
                 newcomers().filter(|(_, state)| had_time(state)).max_by_key(|(_, state)| state.met);
             let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
@@ -255,7 +256,7 @@ impl CatalogRegistry {
         }
     }
 
-    /// Returns the number of clusters known to exist, including the own and untracked ones.
+    /// Returns the number of clusters known to exist, including the local cluster and untracked ones.
     #[must_use]
     pub fn clusters(&self) -> usize {
         self.states.len() + self.relay.untracked() + 1
@@ -285,7 +286,7 @@ impl CatalogRegistry {
         Heads::of(self.limits.clone(), heads)
     }
 
-    /// Returns the latest issue time seen in a head of the own cluster, by its signer's clock.
+    /// Returns the latest issue time seen in a head of the local cluster, by its signer's clock.
     #[must_use]
     pub const fn own_issued(&self) -> Option<WallTime> {
         self.own_issued

@@ -163,7 +163,7 @@ impl CatalogRegistry {
             cluster,
             key: state.head.key,
             contacts: state.head.contacts.clone(),
-            // This is newer than the stored version, or the pull would not be due.
+            // The head's version is newer than the stored version, or the pull would not be due.
             standing: state.head.standing,
             entries: state.head.entries,
             entries_max,

@@ -9,13 +9,13 @@
 
 /// Writes a bit stream, least significant bit first.
 #[derive(Debug, Default)]
-pub(super) struct Writer {
+pub(super) struct BitWriter {
     bytes: Vec<u8>,
     /// Number of bits written.
     bits: usize,
 }
 
-impl Writer {
+impl BitWriter {
     /// Writes the lowest `count` bits of a value.
     pub(super) fn put(&mut self, value: u64, count: u32) {
         for at in 0..count {
@@ -77,13 +77,13 @@ fn widths(range: u64) -> (u32, u64) {
 
 /// Reads a bit stream. Reading past the end returns `None`.
 #[derive(Clone, Debug)]
-pub(super) struct Reader<'a> {
+pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
     /// The current bit offset.
     pub(super) at: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> BitReader<'a> {
     pub(super) const fn new(bytes: &'a [u8], at: usize) -> Self {
         Self { bytes, at }
     }
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
         Some(value)
     }
 
-    /// Reads what [`Writer::put_below`] wrote.
+    /// Reads what [`BitWriter::put_below`] wrote.
     pub(super) fn take_below(&mut self, range: u64) -> Option<u64> {
         let (bits, short) = widths(range);
         if bits == 0 {
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
         if value < short { Some(value) } else { Some((value << 1 | self.take(1)?) - short) }
     }
 
-    /// Reads what [`Writer::put_number`] wrote, up to 32 bits.
+    /// Reads what [`BitWriter::put_number`] wrote, up to 32 bits.
     pub(super) fn take_number(&mut self) -> Option<u64> {
         let mut bits = 0;
         while self.take(1)? == 0 {
@@ -162,21 +162,21 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::{Reader, Writer};
+    use super::{BitReader, BitWriter};
 
     fn read_set(bytes: &[u8], count: u32, to: u32) -> Option<Vec<u32>> {
         let mut all = Vec::new();
-        let mut reader = Reader::new(bytes, 0);
+        let mut reader = BitReader::new(bytes, 0);
         reader.take_set(count, 0, to, &mut |from, to| all.extend(from..to))?;
         Some(all)
     }
 
     #[test]
     fn run_costs_less_than_a_bit_per_element() {
-        let mut writer = Writer::default();
+        let mut writer = BitWriter::default();
         writer.put_set(&(100..612).collect::<Vec<u32>>(), 0, 1 << 20);
         assert!(writer.bits <= 256, "{}", writer.bits);
-        let mut writer = Writer::default();
+        let mut writer = BitWriter::default();
         writer.put_set(&(0..1_000).collect::<Vec<u32>>(), 0, 1_000);
         assert_eq!(writer.bits, 0, "a full range is free");
     }
@@ -188,13 +188,13 @@ mod tests {
             numbers in prop::collection::vec(0_u64..u64::from(u32::MAX), 0..20),
             below in prop::collection::vec((1_u64..1 << 40, any::<u64>()), 0..20),
         ) {
-            let mut writer = Writer::default();
+            let mut writer = BitWriter::default();
             let set: Vec<u32> = set.into_iter().collect();
             writer.put_set(&set, 0, 5_000);
             numbers.iter().for_each(|number| writer.put_number(*number));
             below.iter().for_each(|(range, value)| writer.put_below(value % range, *range));
             let bytes = writer.into_bytes();
-            let mut reader = Reader::new(&bytes, 0);
+            let mut reader = BitReader::new(&bytes, 0);
             let mut all = Vec::new();
             let count = u32::try_from(set.len()).unwrap();
             reader.take_set(count, 0, 5_000, &mut |from, to| all.extend(from..to)).unwrap();

@@ -11,7 +11,7 @@ use fst::{IntoStreamer as _, Map, MapBuilder, Streamer as _};
 use protocol_base::limits::{SUMMARY_WORD_BYTES_MAX, SUMMARY_WORDS_MAX};
 
 use super::COUNT_BITS;
-use super::bits::{Reader, Writer};
+use super::bits::{BitReader, BitWriter};
 
 /// Appended to a word to list the names that contain it more than once. No word contains this byte.
 const REPEAT_MARKER: u8 = 0;
@@ -51,7 +51,7 @@ impl PostingLists {
         is_new
     }
 
-    pub(super) fn write(self, names: u32, writer: &mut Writer) {
+    pub(super) fn write(self, names: u32, writer: &mut BitWriter) {
         writer.put(self.0.len() as u64, COUNT_BITS);
         let mut last: Vec<u8> = Vec::new();
         for (word, numbers) in self.0 {
@@ -75,7 +75,7 @@ fn alphabet(before: Option<u8>) -> (u8, u8) {
     if before.is_some_and(|before| before.is_ascii_digit()) { (b'0', 10) } else { (b'a', 26) }
 }
 
-fn put_letter(writer: &mut Writer, before: Option<u8>, letter: Option<u8>) {
+fn put_letter(writer: &mut BitWriter, before: Option<u8>, letter: Option<u8>) {
     let (first, count) = alphabet(before);
     let range = u64::from(count) + 2;
     match letter {
@@ -91,7 +91,7 @@ fn put_letter(writer: &mut Writer, before: Option<u8>, letter: Option<u8>) {
 }
 
 /// Reads a character. Returns `Some(None)` at the end of a word.
-fn take_letter(reader: &mut Reader<'_>, before: Option<u8>) -> Option<Option<u8>> {
+fn take_letter(reader: &mut BitReader<'_>, before: Option<u8>) -> Option<Option<u8>> {
     let (first, count) = alphabet(before);
     let code = u8::try_from(reader.take_below(u64::from(count) + 2)?).ok()?;
     if code == count {
@@ -117,7 +117,7 @@ pub(super) struct Field {
 }
 
 impl Field {
-    pub(super) fn read(names: u32, reader: &mut Reader<'_>) -> Option<Self> {
+    pub(super) fn read(names: u32, reader: &mut BitReader<'_>) -> Option<Self> {
         let count = reader.take(COUNT_BITS)?;
         let mut words = MapBuilder::memory();
         let (mut starts, mut lengths) = (Vec::new(), vec![0_u8; names as usize]);
@@ -167,9 +167,9 @@ impl Field {
         at.map_or(0, |(count, _)| count)
     }
 
-    fn names_at<'a>(&self, bytes: &'a [u8], index: u64) -> Option<(u32, Reader<'a>)> {
+    fn names_at<'a>(&self, bytes: &'a [u8], index: u64) -> Option<(u32, BitReader<'a>)> {
         let start = self.starts.get(usize::try_from(index).ok()?)?;
-        let mut reader = Reader::new(bytes, *start as usize);
+        let mut reader = BitReader::new(bytes, *start as usize);
         Some((take_count(&mut reader)?, reader))
     }
 
@@ -213,6 +213,6 @@ impl Field {
     }
 }
 
-fn take_count(reader: &mut Reader<'_>) -> Option<u32> {
+fn take_count(reader: &mut BitReader<'_>) -> Option<u32> {
     u32::try_from(reader.take_number()? + 1).ok()
 }

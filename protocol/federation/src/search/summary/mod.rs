@@ -13,7 +13,7 @@ use bytes::Bytes;
 use protocol_base::format::FormatError;
 use protocol_base::limits::{SUMMARY_BYTES_MAX, SUMMARY_NAMES_MAX};
 
-use self::bits::{Reader, Writer};
+use self::bits::{BitReader, BitWriter};
 use self::field::{Field, PostingLists};
 
 pub use self::estimate::{Estimate, Statistics};
@@ -62,7 +62,7 @@ impl SummaryBuilder {
         if self.names > SUMMARY_NAMES_MAX {
             return Err(malformed("too many names"));
         }
-        let mut writer = Writer::default();
+        let mut writer = BitWriter::default();
         writer.put(VERSION.into(), 8);
         writer.put(self.names.into(), COUNT_BITS);
         for lists in self.fields {
@@ -71,14 +71,14 @@ impl SummaryBuilder {
         let bytes = writer.into_bytes();
         if bytes.len() > SUMMARY_BYTES_MAX {
             let (bytes, bytes_max) = (bytes.len(), SUMMARY_BYTES_MAX);
-            return Err(FormatError::TooLong { what: WHAT, bytes, bytes_max });
+            return Err(FormatError::TooLong { what: FORMAT_NAME, bytes, bytes_max });
         }
         Ok(bytes.into())
     }
 }
 
 /// The name of this format in error messages.
-const WHAT: &str = "a catalog summary";
+const FORMAT_NAME: &str = "a catalog summary";
 
 /// Temporary memory that a search needs per name.
 const SEARCHED_BYTES: usize = 8;
@@ -108,18 +108,18 @@ impl Summary {
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
         if bytes.len() > SUMMARY_BYTES_MAX {
             let (bytes, bytes_max) = (bytes.len(), SUMMARY_BYTES_MAX);
-            return Err(FormatError::TooLong { what: WHAT, bytes, bytes_max });
+            return Err(FormatError::TooLong { what: FORMAT_NAME, bytes, bytes_max });
         }
         match bytes.first() {
             Some(&VERSION) => {}
-            Some(&found) => return Err(FormatError::Version { what: WHAT, found }),
+            Some(&found) => return Err(FormatError::Version { what: FORMAT_NAME, found }),
             None => return Err(malformed("the input is empty")),
         }
         Self::read(&bytes).ok_or_else(|| malformed("invalid term dictionary or posting lists"))
     }
 
     fn read(bytes: &Bytes) -> Option<Self> {
-        let mut reader = Reader::new(bytes, 8);
+        let mut reader = BitReader::new(bytes, 8);
         let names = u32::try_from(reader.take(COUNT_BITS)?).ok()?;
         // Names without words are free to encode but cost memory here, so bound them by the input
         // size.
@@ -149,7 +149,7 @@ impl Summary {
 }
 
 fn malformed(detail: &str) -> FormatError {
-    FormatError::Malformed { what: WHAT, detail: detail.to_owned() }
+    FormatError::Malformed { what: FORMAT_NAME, detail: detail.to_owned() }
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
 //! Keys of the side table for passwords, invitations, sessions and groups.
+//!
+//! A key is the table's byte, a section byte, and the parts that `Section` lists for that section.
 
 use super::group::GroupName;
 use super::login::LoginSession;

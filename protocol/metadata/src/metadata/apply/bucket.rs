@@ -106,7 +106,7 @@ impl Step<'_> {
         let Op::SetBucket { name, owner, keep_versions, quota_bytes, quota_objects } = op else {
             return Err(invalid("not a change of a bucket"));
         };
-        // An administrator's settings are outside the policy. The version limit removes data.
+        // Bucket policies do not cover the settings reserved for administrators. The version limit removes data.
         let similar = if keep_versions.is_some() {
             Action::PutLifecycleConfiguration
         } else {

@@ -34,7 +34,7 @@ impl Step<'_> {
             ClassOp::Set { bucket, class } => self.set_class(bucket, *class)?,
             ClassOp::Scan { bucket } => self.advance_class_scan(bucket.as_ref())?,
             ClassOp::Convert { name, version, from, to, class } => {
-                self.convert(name, *version, (*from, *to), *class)?;
+                self.convert(name, *version, *from, *to, *class)?;
             }
             ClassOp::Mix { uploads } => self.mix(uploads)?,
         }
@@ -118,7 +118,9 @@ impl Step<'_> {
     /// Adds or removes the pending row of a stored version, depending on its upload's form.
     pub(super) fn update_pending(
         &mut self,
-        (bucket, key, version): (&BucketName, &ObjectKey, u64),
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
         upload: OwnerId,
         size: u64,
     ) -> Result<(), Stop> {
@@ -127,12 +129,14 @@ impl Step<'_> {
         }
         let wanted = query::bucket_class(&self.draft, bucket)?.class.for_size(size);
         let is_pending = query::upload_form(&self.draft, upload)? != UploadForm::Uniform(wanted);
-        self.set_pending((bucket, key, version), size, is_pending)
+        self.set_pending(bucket, key, version, size, is_pending)
     }
 
     pub(super) fn set_pending(
         &mut self,
-        (bucket, key, version): (&BucketName, &ObjectKey, u64),
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
         size: u64,
         is_pending: bool,
     ) -> Result<(), Stop> {
@@ -168,7 +172,7 @@ impl Step<'_> {
         let page = query::contents(&self.draft, bucket, scan.after.as_ref(), limits)?;
         for entry in page.entries {
             if let ContentName::Version { name, version, .. } = entry.name {
-                self.update_pending((&name.bucket, &name.key, version), entry.upload, entry.size)?;
+                self.update_pending(&name.bucket, &name.key, version, entry.upload, entry.size)?;
             }
         }
         match page.next {
@@ -184,7 +188,8 @@ impl Step<'_> {
         &mut self,
         ObjectName { bucket, key }: &ObjectName,
         number: u64,
-        (from, to): (OwnerId, OwnerId),
+        from: OwnerId,
+        to: OwnerId,
         class: StorageClass,
     ) -> Result<(), Stop> {
         let outdated = || Refusal::ClassConflict {
@@ -212,7 +217,7 @@ impl Step<'_> {
             let content = version.content;
             self.set(keys::object(bucket, key), &ObjectVersion { content, ..current })?;
         }
-        self.set_pending((bucket, key, number), size, false)?;
+        self.set_pending(bucket, key, number, size, false)?;
         self.release_converted(from, to)
     }
 

@@ -13,7 +13,7 @@ use crate::metadata::refusal::Refusal;
 use crate::metadata::value::Member;
 use crate::metadata::{query, table};
 
-/// Buckets that a refusal names.
+/// Maximum number of buckets listed in a refusal message.
 const NAMED_BUCKETS_MAX: usize = 3;
 
 impl Step<'_> {

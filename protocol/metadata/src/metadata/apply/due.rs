@@ -87,7 +87,7 @@ impl Step<'_> {
                 let upload: Option<Upload> = self.get(&keys::upload(*id))?;
                 let is_unused = match upload {
                     Some(upload) => upload.count == 0,
-                    // It referenced fragments and was never committed.
+                    // The upload referenced fragments and was never committed.
                     None => self.draft_has(&class::upload_key(*id))?,
                 };
                 if is_unused {

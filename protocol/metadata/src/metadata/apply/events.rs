@@ -12,7 +12,7 @@ use crate::metadata::notification::{Event, EventKind, Rule, keys, query};
 use crate::metadata::s3::{self, Origin, S3Op, Versioning};
 use crate::metadata::value::ObjectVersion;
 
-/// The kind of command, which decides what its writes and deletions are called.
+/// The kind of command, which decides the event types reported for its writes and deletions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     Upload,

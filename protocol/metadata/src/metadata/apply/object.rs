@@ -34,7 +34,7 @@ impl NewVersion {
         content.map(|content| Self { content, tags, public })
     }
 
-    /// Describes it for the permission check.
+    /// Describes the new version for the permission check.
     pub(super) const fn described<'a>(
         &'a self,
         key: &'a ObjectKey,

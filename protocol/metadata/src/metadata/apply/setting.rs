@@ -209,5 +209,5 @@ impl Step<'_> {
     }
 }
 
-/// Members that a refusal names.
+/// Maximum number of members listed in a refusal message.
 const NAMED_MEMBERS_MAX: usize = 8;

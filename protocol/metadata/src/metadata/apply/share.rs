@@ -142,7 +142,7 @@ impl Step<'_> {
 
     fn revoke_share(&mut self, id: u64) -> Result<Outcome, Stop> {
         let share = query::share(&self.draft, id)?.ok_or(ShareRefusal::NoShare(id))?;
-        // No policy binds this, so that a Deny cannot keep a link alive.
+        // Revocation ignores the bucket policy, so that a Deny cannot keep a link alive.
         let owner = self.bucket(&share.bucket)?.owner;
         if self.require_self(&share.creator).is_err() && self.require_self(&owner).is_err() {
             return Err(ShareRefusal::NoShare(id).into());

@@ -65,7 +65,7 @@ pub(super) struct Step<'a> {
     pub(super) draft: Draft<'a, dyn Source + 'a>,
     /// The command's log index.
     pub(super) index: u64,
-    /// The timestamp for what it writes. Deadlines use [`Self::cluster_time`] instead.
+    /// The timestamp for the rows that the command writes. Deadlines use [`Self::cluster_time`] instead.
     pub(super) at: WallTime,
     /// `None` until cluster time has started.
     pub(super) clock: Option<ClusterClock>,

@@ -136,11 +136,7 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         if let Some(content) = &version.content {
             self.add_reference(content.upload, content.root, content.size)?;
-            self.update_pending(
-                (&record.name, key, version.version),
-                content.upload,
-                content.size,
-            )?;
+            self.update_pending(&record.name, key, version.version, content.upload, content.size)?;
         }
         self.set(keys::version(&record.name, key, version.version), version)?;
         record.versions += 1;
@@ -162,7 +158,7 @@ impl Step<'_> {
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());
         if let Some(content) = &version.content {
-            self.set_pending((&record.name, key, version.version), content.size, false)?;
+            self.set_pending(&record.name, key, version.version, content.size, false)?;
             self.remove_reference(content.upload, release)?;
         }
         Ok(())

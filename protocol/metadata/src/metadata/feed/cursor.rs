@@ -2,6 +2,8 @@
 //!
 //! A cursor is not a credential: every request is authorised by itself. It is signed so that a user
 //! cannot make up an earlier one and see the names of files deleted before they had access.
+//!
+//! A *follower* here is a client that polls the change feed, not a Raft follower.
 
 use core::fmt;
 use core::str::FromStr;
@@ -32,7 +34,7 @@ pub struct Scope {
     secret: ClusterSeed,
 }
 
-/// What must stay the same for a follower's earlier listing to remain valid.
+/// The values that must stay the same for a feed client's earlier listing to remain valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Terms {
     cluster: [u8; 16],

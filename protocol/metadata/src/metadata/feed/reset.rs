@@ -1,4 +1,4 @@
-//! The reasons for which a follower must list a bucket again.
+//! The reasons for which a client of the change feed must list a bucket again.
 
 /// Why the changes after a cursor cannot be reported completely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

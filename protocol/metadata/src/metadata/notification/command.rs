@@ -7,7 +7,7 @@ use super::{Authorization, Rule, WEBHOOKS_MAX, Webhook, WebhookName, WebhookSecr
 use crate::metadata::name::BucketName;
 use crate::metadata::refusal::Refusal;
 
-/// A command. Variants are only appended.
+/// A command that changes webhooks, notification rules or outboxes. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NotificationOp {

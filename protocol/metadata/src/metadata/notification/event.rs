@@ -89,7 +89,7 @@ pub struct Outbox {
     pub name: WebhookName,
     /// The log index that created the webhook. A later one of the same name has another id.
     pub id: u64,
-    /// A copy of the webhook's, so that a write reads only this small row.
+    /// A copy of the webhook's `max_backlog`, so that a write reads only this small row.
     pub max_backlog: u64,
     pub first: u64,
     pub next: u64,

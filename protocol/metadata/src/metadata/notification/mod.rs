@@ -4,6 +4,8 @@
 //! The command that changes an object also appends the event to the outbox of each matching
 //! webhook. The leader sends an outbox in order and then removes what the receiver accepted, so an
 //! event arrives at least once.
+//!
+//! An *outbox* is the replicated queue of one webhook's undelivered events.
 
 mod command;
 mod event;
@@ -19,16 +21,16 @@ pub use request::{SignedRequest, retry_delay};
 pub use rule::Rule;
 pub use webhook::{Authorization, Webhook, WebhookName, WebhookSecret};
 
-/// Webhooks in a cluster. It bounds the outbox rows that one write adds.
+/// Maximum number of webhooks in a cluster. It bounds the outbox rows that one write adds.
 pub const WEBHOOKS_MAX: usize = 32;
 
-/// Events that wait for one webhook, unless an administrator chooses another bound.
+/// Default limit on the events queued for one webhook. An administrator can choose another.
 pub const BACKLOG_DEFAULT: u64 = 1_000_000;
 
-/// The highest bound. Every peer stores every backlog.
+/// The highest backlog limit that a webhook can have. Every peer stores every backlog.
 pub const BACKLOG_MAX: u64 = 10_000_000;
 
-/// Events in one request.
+/// Maximum number of events in one delivery request.
 pub const BATCH_MAX: u32 = 100;
 
 /// The length of a stored delivery error, in bytes.

@@ -17,7 +17,7 @@ use crate::metadata::s3::S3_REGION;
 
 const RETRY_MS_MIN: u64 = 250;
 
-/// Also the longest that a receiver waits for its backlog once it is back.
+/// Maximum delay between delivery attempts, and so the longest that a recovered receiver waits for its backlog.
 const RETRY_MS_MAX: u64 = 30_000;
 
 /// The characters that S3 encodes in the key of an event.

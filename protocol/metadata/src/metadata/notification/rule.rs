@@ -44,7 +44,7 @@ impl Rule {
         (decoded != *self).then_some(decoded)
     }
 
-    /// Returns what is wrong with it, if anything.
+    /// Returns why the rule is invalid, or `None` if it is valid.
     pub(in crate::metadata) fn defect(&self) -> Option<String> {
         let is_known = |name: &str| EventKind::ALL.into_iter().any(|kind| selects(name, kind));
         Some(if self.id.is_empty() || self.id.len() > TEXT_BYTES_MAX {

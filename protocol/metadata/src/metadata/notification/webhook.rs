@@ -122,7 +122,7 @@ impl fmt::Debug for Authorization {
     }
 }
 
-/// What an administrator defines.
+/// A webhook's settings, as an administrator defines them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
     pub name: WebhookName,
@@ -138,7 +138,7 @@ pub struct Webhook {
 }
 
 impl Webhook {
-    /// Returns what is wrong with it, if anything.
+    /// Returns why the webhook's settings are invalid, or `None` if they are valid.
     pub(in crate::metadata) fn defect(&self) -> Option<String> {
         let Self { url, ca_cert, .. } = self;
         let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));

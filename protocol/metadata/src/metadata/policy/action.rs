@@ -26,7 +26,7 @@ macro_rules! actions {
                 }
             }
 
-            /// Returns the access that allows it without a policy.
+            /// Returns the access level that allows this action without a policy.
             #[must_use]
             pub const fn access(self) -> Access {
                 match self {

@@ -88,7 +88,7 @@ pub(super) struct Condition {
     pub(super) key: Key,
     pub(super) test: Test,
     pub(super) is_negated: bool,
-    /// Whether it also holds for a request without the key.
+    /// Whether the condition also holds for a request that lacks the condition key.
     pub(super) if_exists: bool,
 }
 
@@ -104,7 +104,7 @@ pub(super) struct Request<'a> {
 }
 
 impl Condition {
-    /// Returns whether it holds. The result is never [`Fact::Absent`].
+    /// Returns whether the condition holds for `request`. The result is never [`Fact::Absent`].
     pub(super) fn evaluate(&self, request: &Request<'_>) -> Fact<bool> {
         let is_match = if let Test::Address(networks) = &self.test {
             source(request)
@@ -180,7 +180,7 @@ impl Condition {
         text.and_then(|text| Some(text.into()))
     }
 
-    /// Returns whether it can hold for an action. Most actions lack most keys.
+    /// Returns whether the condition can hold for an action. Most actions lack most condition keys.
     pub(super) fn can_hold(&self, action: Action) -> bool {
         match (&self.key, &self.test) {
             (Key::SecureTransport, Test::Present) => !self.is_negated,
@@ -188,7 +188,7 @@ impl Condition {
         }
     }
 
-    /// Returns whether it tests who the client is, rather than what the client asks for.
+    /// Returns whether the condition tests who the client is, rather than what the client asks for.
     pub(super) const fn is_about_client(&self) -> bool {
         matches!(self.key, Key::UserName | Key::SourceIp)
     }
@@ -206,7 +206,7 @@ impl Condition {
         is_fixed && !self.is_negated && !self.if_exists
     }
 
-    /// Returns the patterns that it accepts as the prefix of a listing.
+    /// Returns the patterns that the condition accepts as the prefix of a listing.
     pub(super) fn prefixes(&self) -> &[Pattern] {
         match (&self.key, &self.test) {
             (Key::Prefix, Test::Text(patterns)) if !self.is_negated => patterns,

@@ -14,7 +14,7 @@ use crate::metadata::s3::keys::Section;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 
-/// Entries per thread.
+/// Maximum number of decoded access settings that each thread caches.
 const ENTRIES_MAX: usize = 8;
 
 thread_local! {

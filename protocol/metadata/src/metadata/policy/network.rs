@@ -34,7 +34,7 @@ impl Network {
         shared_bits >= self.prefix_bits.into()
     }
 
-    /// Returns whether access from it is public. The bounds are those of S3.
+    /// Returns whether the network is so large that access from it counts as public. The bounds are those of S3.
     pub(super) const fn is_broad(self) -> bool {
         self.prefix_bits < if self.address.is_ipv4() { 8 } else { 32 }
     }

@@ -10,9 +10,9 @@ use crate::metadata::s3::Attributes;
 pub(super) enum Fact<T> {
     Absent,
     Is(T),
-    /// It could be anything, so a condition on it can deny but never allow.
+    /// The value could be anything, so a condition on it can deny but never allow.
     Unknown,
-    /// It is checked in another step, so a condition on it can allow but never deny.
+    /// The value is checked in another step, so a condition on it can allow but never deny.
     Waived,
 }
 

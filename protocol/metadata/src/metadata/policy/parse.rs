@@ -81,12 +81,13 @@ fn statement(json: Json, bucket: &str, variables: bool) -> Result<Statement, Str
         Some("Deny") => true,
         _ => return Err("Effect must be Allow or Deny".to_owned()),
     };
-    let named = either(&mut fields, "Principal").map_err(|reason| {
+    let (names, is_not_principal) = either(&mut fields, "Principal").map_err(|reason| {
         format!(r#"{reason}; to use an IAM policy, add "Principal": {{"AWS": "USER"}}"#)
     })?;
-    let principals = principals(named, is_deny)?;
+    let principals = principals(names, is_not_principal, is_deny)?;
     let lists_actions = fields.contains_key("Action");
-    let actions = actions(either(&mut fields, "Action")?, is_deny)?;
+    let (action_names, is_not_action) = either(&mut fields, "Action")?;
+    let actions = actions(action_names, is_not_action, is_deny)?;
     let (resources, inverts_objects) = either(&mut fields, "Resource")?;
     let (names_bucket, objects) = self::resources(resources, bucket, variables)?;
     let conditions = fields.remove("Condition").map(|json| conditions(json, variables));
@@ -125,7 +126,7 @@ fn statement(json: Json, bucket: &str, variables: bool) -> Result<Statement, Str
     Ok(statement)
 }
 
-fn principals((json, is_negated): (Json, bool), is_deny: bool) -> Result<Principals, String> {
+fn principals(json: Json, is_negated: bool, is_deny: bool) -> Result<Principals, String> {
     let mut names = Vec::new();
     match json {
         Json::Text(text) if text == "*" => names.push(text),
@@ -162,7 +163,7 @@ fn user(text: &str) -> Result<UserName, String> {
     })
 }
 
-fn actions((json, is_negated): (Json, bool), is_deny: bool) -> Result<u64, String> {
+fn actions(json: Json, is_negated: bool, is_deny: bool) -> Result<u64, String> {
     let mut bits = 0;
     for name in json.into_texts("Action")? {
         let lower = name.to_ascii_lowercase();

@@ -16,7 +16,7 @@ pub enum Acl {
     Private,
     /// Every user may list the bucket, or read the object.
     AuthenticatedRead,
-    /// So may anonymous clients.
+    /// Every user and every anonymous client may list the bucket, or read the object.
     PublicRead,
     /// Anyone may also write and delete the bucket's objects.
     PublicReadWrite,
@@ -88,7 +88,7 @@ impl Ownership {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct StoredPolicy {
     pub(in crate::metadata) policy: Policy,
-    /// The log index that set it. A user who is created later only shares a name with one in it.
+    /// The log index that set the policy. A user created later is not the user of that name in the policy.
     pub(in crate::metadata) index: u64,
 }
 

@@ -29,11 +29,11 @@ pub(super) struct Statement {
     pub(super) principals: Principals,
     /// A bit for each [`Action`].
     pub(super) actions: u64,
-    /// Whether it covers the bucket itself.
+    /// Whether the statement covers the bucket itself.
     pub(super) covers_bucket: bool,
-    /// The objects that it covers, as patterns of `BUCKET/KEY`.
+    /// The objects that the statement covers, as patterns of `BUCKET/KEY`.
     pub(super) objects: Vec<Pattern>,
-    /// Whether it covers the other objects instead.
+    /// Whether the statement instead covers the objects that do not match `objects`.
     pub(super) inverts_objects: bool,
     pub(super) conditions: Vec<Condition>,
 }
@@ -48,7 +48,7 @@ pub(super) enum Applies {
 }
 
 impl Policy {
-    /// Returns whether it allows something to an audience that is not fixed.
+    /// Returns whether the policy allows something to an audience that is not fixed.
     #[must_use]
     pub fn is_public(&self) -> bool {
         self.statements.iter().any(Statement::is_public)
@@ -109,7 +109,7 @@ impl Statement {
             && !self.conditions.iter().any(Condition::limits_audience)
     }
 
-    /// Returns whether it is meant for particular users, or gives each user a place of their own.
+    /// Returns whether the statement is meant for particular users, or gives each user a place of their own.
     pub(super) fn is_personal(&self) -> bool {
         let prefixes = self.conditions.iter().flat_map(Condition::prefixes);
         self.principals != Principals::Everyone
@@ -121,7 +121,7 @@ impl Statement {
         self.conditions.iter().any(|it| it.key == Key::UserName && it.limits_audience())
     }
 
-    /// Returns whether it is for everyone, but its conditions rule out this user or address.
+    /// Returns whether the statement is for everyone, but its conditions rule out this user or address.
     pub(super) fn excludes_client(&self, request: &Request<'_>) -> bool {
         let mut conditions = self.conditions.iter().filter(|it| it.is_about_client());
         self.principals == Principals::Everyone

@@ -69,10 +69,11 @@ pub fn list(
         Some(owner) => super::account(source, owner)?.since,
         None => None,
     };
-    Ok(Scan { source, bucket, query, base, since, page: Listing::default(), rows: 0 }.run()?)
+    Ok(ListingScan { source, bucket, query, base, since, page: Listing::default(), rows: 0 }
+        .run()?)
 }
 
-struct Scan<'a> {
+struct ListingScan<'a> {
     source: &'a dyn Source,
     bucket: &'a BucketName,
     query: &'a ListQuery,
@@ -84,7 +85,7 @@ struct Scan<'a> {
     rows: usize,
 }
 
-impl Scan<'_> {
+impl ListingScan<'_> {
     fn row_key(&self, text: &str) -> Vec<u8> {
         [&self.base, text.as_bytes()].concat()
     }

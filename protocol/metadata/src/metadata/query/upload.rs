@@ -24,13 +24,13 @@ pub enum UploadState {
 /// [`UploadState`] in more detail, regardless of whether garbage collection is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::metadata) enum Liveness {
-    /// It has a row in the upload table.
+    /// The upload has a row in the upload table.
     Referenced,
     /// Its session is open or it has its own lease.
     Open,
     /// This replica has not seen its session open, perhaps because it lags.
     NotOpened,
-    /// It is unreferenced and can never be referenced again.
+    /// The upload is unreferenced and can never be referenced again.
     Dead,
 }
 

@@ -104,7 +104,7 @@ impl FromStr for VersionId {
 pub enum RetentionMode {
     /// The bucket's owner or an administrator, on explicit request.
     Governance,
-    /// Nobody.
+    /// Nobody can lift the retention period.
     Compliance,
 }
 

@@ -183,7 +183,7 @@ pub struct NewObject {
 }
 
 impl NewObject {
-    /// Describes it for the permission check.
+    /// Describes the new object for the permission check.
     #[must_use]
     pub const fn described<'a>(
         &'a self,

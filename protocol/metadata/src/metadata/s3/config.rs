@@ -9,12 +9,12 @@ use crate::metadata::name::Label;
 /// What a write or a delete does to a key's earlier versions, through either API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Versioning {
-    /// A write keeps them. A delete purges them after the grace period.
+    /// A write keeps earlier versions. A delete purges them after the grace period.
     #[default]
     Native,
     /// A key has only one version, which a write replaces and a delete removes.
     Unversioned,
-    /// They are kept. A delete only adds a marker.
+    /// Earlier versions are kept. A delete only adds a marker.
     Enabled,
     /// A write or a delete replaces the version with the null id and keeps the others.
     Suspended,

@@ -140,7 +140,7 @@ fn has_elapsed(
 
 /// A summary of the current key's newer versions, which the scan has already visited.
 #[derive(Clone, Debug)]
-struct History {
+struct NewerVersions {
     key: ObjectKey,
     newest: u64,
     /// The version that replaced the next older one.
@@ -149,7 +149,7 @@ struct History {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum ScanPhase {
     Versions,
     Uploads,
     Done,
@@ -160,22 +160,22 @@ enum Phase {
 pub struct LifecycleScan {
     bucket: BucketName,
     revision: u64,
-    phase: Phase,
+    phase: ScanPhase,
     from: Option<Vec<u8>>,
-    history: Option<History>,
+    history: Option<NewerVersions>,
 }
 
 impl LifecycleScan {
     /// Starts a pass under the rules that were set at log index `revision`.
     #[must_use]
     pub const fn new(bucket: BucketName, revision: u64) -> Self {
-        Self { bucket, revision, phase: Phase::Versions, from: None, history: None }
+        Self { bucket, revision, phase: ScanPhase::Versions, from: None, history: None }
     }
 
     /// Returns whether the pass is complete.
     #[must_use]
     pub fn is_done(&self) -> bool {
-        self.phase == Phase::Done
+        self.phase == ScanPhase::Done
     }
 
     /// Examines the next rows and returns the commands that expire them.
@@ -186,12 +186,12 @@ impl LifecycleScan {
         let mut rules = query::lifecycle(source, &self.bucket)?;
         rules.retain(|rule| rule.enabled);
         let (base, next_phase) = match self.phase {
-            Phase::Versions if !rules.is_empty() => {
-                (keys::versions_in(&self.bucket), Phase::Uploads)
+            ScanPhase::Versions if !rules.is_empty() => {
+                (keys::versions_in(&self.bucket), ScanPhase::Uploads)
             }
-            Phase::Uploads => (keys::uploads_in(&self.bucket).end(), Phase::Done),
-            Phase::Versions | Phase::Done => {
-                self.phase = Phase::Done;
+            ScanPhase::Uploads => (keys::uploads_in(&self.bucket).end(), ScanPhase::Done),
+            ScanPhase::Versions | ScanPhase::Done => {
+                self.phase = ScanPhase::Done;
                 return Ok(Vec::new());
             }
         };
@@ -199,7 +199,7 @@ impl LifecycleScan {
         let mut ops = Vec::new();
         for (at, value) in &rows {
             let name = ObjectName { bucket: self.bucket.clone(), key: key_in(&base, at)? };
-            let expiry = if self.phase == Phase::Versions {
+            let expiry = if self.phase == ScanPhase::Versions {
                 self.judge_version(source, &rules, &name, &table::value(at, value)?, now)?
             } else {
                 judge_upload(source, &rules, &table::value(at, value)?, now)?
@@ -248,7 +248,8 @@ impl LifecycleScan {
             );
         }
         let successor = version.clone();
-        self.history = Some(History { key: key.clone(), newest: number, successor, noncurrent: 0 });
+        self.history =
+            Some(NewerVersions { key: key.clone(), newest: number, successor, noncurrent: 0 });
         let mut is_expired = false;
         for expiration in rules.filter_map(|rule| rule.expiration) {
             is_expired |= match expiration {

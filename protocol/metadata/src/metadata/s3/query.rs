@@ -150,8 +150,8 @@ pub fn completed(
     name: &ObjectName,
     id: u64,
 ) -> Result<Option<Version>, SourceError> {
-    const SEARCHED: usize = 16;
-    for object in native::versions(source, &name.bucket, &name.key, None, SEARCHED)? {
+    const SEARCHED_VERSIONS_MAX: usize = 16;
+    for object in native::versions(source, &name.bucket, &name.key, None, SEARCHED_VERSIONS_MAX)? {
         let version = with_attributes(source, &name.bucket, &name.key, object)?;
         if version.attributes.assembly.is_some_and(|assembly| assembly.upload_id == id) {
             return Ok(Some(version));

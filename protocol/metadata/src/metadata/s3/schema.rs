@@ -97,7 +97,7 @@ const DOCUMENTS: &[(&str, &[Element])] = &[
     ("VersioningConfiguration", &[("Status", Required, Text), ("MfaDelete", Optional, Text)]),
 ];
 
-/// Tags in one document. A list of 10,000 parts with every checksum has 160,002.
+/// Maximum number of XML tags in one document. A list of 10,000 parts with every checksum has 160,002.
 const TAGS_MAX: usize = 170_000;
 
 const DISPLAY_NAME: Element = ("DisplayName", Optional, Text);

@@ -3,6 +3,8 @@
 //! A link has no rights of its own. Each use is checked as its creator, so it stops working when
 //! the creator loses access. Removing the creator or the bucket removes the link, so a later user or
 //! bucket of the same name inherits nothing.
+//!
+//! A *visitor* is anyone who opens a link. A *drop box* is a link through which visitors can only add files.
 
 mod access;
 pub(super) mod keys;
@@ -118,7 +120,7 @@ impl NewShare {
 pub struct Share {
     /// The log index that created it.
     pub id: u64,
-    /// It is stored so that its creator can see the URL again.
+    /// The secret is stored so that the link's creator can see the URL again.
     pub secret: ShareSecret,
     pub creator: UserName,
     pub bucket: BucketName,
@@ -134,7 +136,7 @@ pub struct Share {
     pub received: Volume,
 }
 
-/// A command. Variants are only appended.
+/// A command on a share link. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ShareOp {

@@ -18,7 +18,7 @@ use crate::metadata::{keys, query, table};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Deleted {
-    /// That marker.
+    /// The delete marker that is the object's newest version.
     pub marker: ObjectVersion,
     /// The newest version that has content, unless only markers remain.
     pub content: Option<ObjectVersion>,
@@ -67,7 +67,7 @@ pub fn list(
             false => None,
         };
         let expiry = match &content {
-            Some(content) => expiry(source, &rules, (bucket, key), content, successor.modified)?,
+            Some(content) => expiry(source, &rules, bucket, key, content, successor.modified)?,
             None => None,
         };
         let left = purge.into_iter().chain(expiry.map(|at| at.since(now))).min();
@@ -142,7 +142,8 @@ fn until_purge(
 fn expiry(
     source: &dyn Source,
     rules: &[LifecycleRule],
-    (bucket, key): (&BucketName, &ObjectKey),
+    bucket: &BucketName,
+    key: &ObjectKey,
     version: &ObjectVersion,
     replaced: WallTime,
 ) -> Result<Option<WallTime>, SourceError> {

@@ -27,7 +27,7 @@ pub enum RevertAction {
     Restore,
     /// A delete marker, because the object did not exist.
     Delete,
-    /// Nothing can, because the earlier version is no longer retained.
+    /// The object cannot be reverted, because the earlier version is no longer retained.
     Lost,
 }
 
