@@ -75,15 +75,18 @@ impl Capacity {
     #[must_use]
     pub fn assess(members: &[PeerStatus], copies: ReplicaCount) -> Option<Self> {
         let members: Vec<&PeerStatus> = members.iter().filter(|it| stores(&it.peer)).collect();
-        let (replicas, quorum) = (copies.get().min(members.len()), copies.write_quorum());
+        let replicas = copies.get().min(members.len());
+        let quorum = copies.write_quorum();
         if members.len() < quorum {
             return None;
         }
         let zoned = |space: fn(&PeerStatus) -> u64| -> Vec<(u64, &str)> {
             members.iter().map(|member| (space(member), member.peer.zone.as_str())).collect()
         };
-        let (total, free) = (zoned(total_space), zoned(free_space));
-        let (usable, free_bytes) = (fit(&total, replicas), fit(&free, replicas).bytes);
+        let total = zoned(total_space);
+        let free = zoned(free_space);
+        let usable = fit(&total, replicas);
+        let free_bytes = fit(&free, replicas).bytes;
         // Uploads fall back to any zone. If too few peers are online, space is not the obstacle.
         let has_writers = members.iter().filter(|member| member.peer.is_online()).count() >= quorum;
         let writers = members.iter().filter(|member| member.peer.is_online() || !has_writers);
@@ -125,9 +128,11 @@ impl Capacity {
                 let spaces: Vec<_> = holders.map(|it| (space(it), it.peer.zone.as_str())).collect();
                 fit(&spaces, coding.holders()).bytes.saturating_mul(coding.needed() as u64)
             };
-            let (usable_bytes, free_bytes) = (fitting(total_space), fitting(free_space));
+            let usable_bytes = fitting(total_space);
+            let free_bytes = fitting(free_space);
             if self.state == CapacityState::Available {
-                let (free, usable) = (bytes(free_bytes), bytes(usable_bytes));
+                let free = bytes(free_bytes);
+                let usable = bytes(usable_bytes);
                 self.summary += &format!(" In class {coding}: {free} of {usable}.");
             }
             self.coded.push(CodedCapacity { class: coding.to_string(), usable_bytes, free_bytes });
@@ -136,7 +141,8 @@ impl Capacity {
     }
 
     fn describe(&self) -> String {
-        let (free, usable) = (bytes(self.free_bytes), bytes(self.usable_bytes));
+        let free = bytes(self.free_bytes);
+        let usable = bytes(self.usable_bytes);
         let peers = list(self.limited_by.clone(), "and");
         let (limit, cause) = match self.limited_by.len() {
             0 => (String::new(), "too little space is left".to_owned()),
@@ -185,8 +191,10 @@ mod tests {
     /// Peers `a`, `b` and `c` with these capacities and used space, in MiB.
     fn cluster(sizes: [(u64, u64); 3]) -> Vec<PeerStatus> {
         let member = |(name, (capacity, used)): (&str, (u64, u64))| {
-            let (name, state) = (name.to_owned(), "alive".to_owned());
-            let (capacity, used) = (capacity * MIB, used * MIB);
+            let name = name.to_owned();
+            let state = "alive".to_owned();
+            let capacity = capacity * MIB;
+            let used = used * MIB;
             let peer = Peer { name, state, capacity, used, ..Peer::default() };
             PeerStatus { peer, ..PeerStatus::default() }
         };

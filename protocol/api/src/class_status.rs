@@ -103,7 +103,8 @@ impl ClassFacts {
             return Some("garbage collection to be resumed".to_owned());
         }
         // Too few zones weaken a class, but do not stop its conversion.
-        let (needed, found) = (class.coding().map_or(0, Coding::holders), self.layout.peers());
+        let needed = class.coding().map_or(0, Coding::holders);
+        let found = self.layout.peers();
         if found < needed {
             return Some(format!(
                 "more peers: class {class} needs {needed} that store data, and the cluster has {found}"
@@ -182,7 +183,8 @@ mod tests {
     fn health(states: &str, classes: &[&str]) -> Health {
         let (facts, members) = cluster(states, classes);
         let peers: Vec<Peer> = members.iter().map(|member| member.peer.clone()).collect();
-        let (repair, classes) = (RepairStatus::default(), facts.assess(&members));
+        let repair = RepairStatus::default();
+        let classes = facts.assess(&members);
         Health::assess_with_classes(&peers, true, three(), &repair, &classes)
     }
 

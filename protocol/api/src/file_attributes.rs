@@ -70,7 +70,8 @@ impl FileAttributes {
     /// Returns the modification time as Unix seconds and non-negative nanoseconds.
     #[must_use]
     pub fn mtime(self) -> Option<(i64, i64)> {
-        let (nanos, second) = (self.mtime_ns?, i128::from(NANOS_PER_SECOND));
+        let nanos = self.mtime_ns?;
+        let second = i128::from(NANOS_PER_SECOND);
         Some((nanos.div_euclid(second).try_into().ok()?, nanos.rem_euclid(second).try_into().ok()?))
     }
 
@@ -101,8 +102,10 @@ fn parse_time(text: &str) -> Option<i128> {
 }
 
 fn format_time(nanos: i128) -> String {
-    let (sign, second) = (if nanos < 0 { "-" } else { "" }, u128::from(NANOS_PER_SECOND));
-    let (seconds, fraction) = (nanos.unsigned_abs() / second, nanos.unsigned_abs() % second);
+    let sign = if nanos < 0 { "-" } else { "" };
+    let second = u128::from(NANOS_PER_SECOND);
+    let seconds = nanos.unsigned_abs() / second;
+    let fraction = nanos.unsigned_abs() % second;
     let fraction = format!(".{fraction:09}");
     format!("{sign}{seconds}{}", fraction.trim_end_matches('0').trim_end_matches('.'))
 }

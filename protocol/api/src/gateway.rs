@@ -187,7 +187,9 @@ fn offers(accept: &str) -> Vec<Option<Format>> {
     for item in accept.to_ascii_lowercase().split(',') {
         let mut parts = item.split(';').map(str::trim);
         let media_type = parts.next().unwrap_or_default();
-        let (mut quality, mut duplicates, mut is_supported) = (1.0_f32, false, true);
+        let mut quality = 1.0_f32;
+        let mut duplicates = false;
+        let mut is_supported = true;
         for (name, value) in parts.filter_map(|part| part.split_once('=')) {
             match (name, value.trim_matches('"')) {
                 ("q", value) => quality = value.parse().unwrap_or(0.0),

@@ -251,7 +251,8 @@ fn describe(
     tolerated: u64,
 ) -> (HealthState, String) {
     let is_offline = |peer: &Peer| !peer.is_online();
-    let (total, offline) = (peers.len(), count(peers, is_offline));
+    let total = peers.len();
+    let offline = count(peers, is_offline);
     let mut problems = Vec::new();
     if offline > 0 {
         let verb = if offline == 1 { "is" } else { "are" };

@@ -41,7 +41,8 @@ impl RangeHeader {
             ("", last) => Some(Self::Last(digits(last)?)),
             (first, "") => Some(Self::From { first: digits(first)?, last: None }),
             (first, last) => {
-                let (first, last) = (digits(first)?, digits(last)?);
+                let first = digits(first)?;
+                let last = digits(last)?;
                 (first <= last).then_some(Self::From { first, last: Some(last) })
             }
         }

@@ -32,7 +32,8 @@ pub fn extended_format(time: WallTime) -> String {
 /// Formats a time as Signature Version 4 does: `20130524T000000Z`.
 pub fn basic_format(time: WallTime) -> String {
     let seconds = i64::try_from(time.as_unix_millis() / 1000).unwrap_or(0).min(SECONDS_MAX);
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
+    let days = seconds / 86_400;
+    let second = seconds % 86_400;
     // A year has at most 366 days, so the search starts at or before the right one.
     let mut year = 1970 + days / 366;
     while month_start(year + 1, 1) <= days {
@@ -40,7 +41,8 @@ pub fn basic_format(time: WallTime) -> String {
     }
     let month = (1..=12).rfind(|month| month_start(year, *month) <= days).unwrap_or(1);
     let day = days - month_start(year, month) + 1;
-    let (hour, minute) = (second / 3600, second / 60 % 60);
+    let hour = second / 3600;
+    let minute = second / 60 % 60;
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{:02}Z", second % 60)
 }
 
@@ -80,7 +82,9 @@ fn http_date(text: &str) -> Option<i64> {
 
 fn unix_seconds(year: i64, month: i64, day: i64, time: &str, zone: &str) -> Option<i64> {
     let time = small(&Some(time.replace(':', "")).filter(|digits| digits.len() == 6)?)?;
-    let (hour, minute, second) = (time / 10_000, time / 100 % 100, time % 100);
+    let hour = time / 10_000;
+    let minute = time / 100 % 100;
+    let second = time % 100;
     if !(1..=12).contains(&month) || hour > 23 || minute > 59 || second > 60 {
         return None;
     }

@@ -187,7 +187,8 @@ fn parse_at(log: &[u8], at: usize) -> ParsedRecord {
 /// Returns whether a record matches its checksum, or `None` if the log does not contain all of it.
 fn is_record(log: &[u8], range: Range<usize>) -> Option<bool> {
     let record = log.get(range)?;
-    let (sum, summed) = (record.get(..4)?, record.get(6..)?);
+    let sum = record.get(..4)?;
+    let summed = record.get(6..)?;
     // RocksDB masks the CRC, because a CRC over data that contains CRCs is weak.
     let masked = crc32c::crc32c(summed).rotate_right(15).wrapping_add(0xa282_ead8);
     Some(sum == masked.to_le_bytes())
@@ -200,7 +201,8 @@ fn ends_with_record(log: &[u8], at: usize) -> bool {
 
 /// Counts the valid records after an unreadable one.
 fn records_after(log: &[u8], unreadable: usize) -> u64 {
-    let (mut at, mut records) = (unreadable + 1, 0);
+    let mut at = unreadable + 1;
+    let mut records = 0;
     while at < log.len() {
         match parse_at(log, at) {
             ParsedRecord::Record(end) => (at, records) = (end, records + 1),

@@ -224,7 +224,8 @@ mod tests {
     }
 
     fn read(file: &[u8], chunk_bytes: usize) -> Result<(BackupHeader, Rows), BackupError> {
-        let (mut decoder, mut rows) = (BackupDecoder::default(), Rows::new());
+        let mut decoder = BackupDecoder::default();
+        let mut rows = Rows::new();
         for chunk in file.chunks(chunk_bytes) {
             rows.extend(decoder.push(chunk)?);
         }

@@ -43,7 +43,8 @@ pub(crate) fn set(
     secret: &str,
     lifetime: Duration,
 ) -> (HeaderName, String) {
-    let (seconds, secure) = (lifetime.as_secs(), if is_https(request) { "; Secure" } else { "" });
+    let seconds = lifetime.as_secs();
+    let secure = if is_https(request) { "; Secure" } else { "" };
     let scope = format!("Path=/api/v1; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
     (header::SET_COOKIE, format!("{name}={secret}; {scope}"))
 }

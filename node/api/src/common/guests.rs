@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn a_limiter_allows_one_burst_and_then_its_rate() {
-        let (limiter, start) = (RateLimiter::new(1000), Instant::from_millis(60_000));
+        let limiter = RateLimiter::new(1000);
+        let start = Instant::from_millis(60_000);
         let mut now = start;
         for _ in 0..100 {
             now = now.after(limiter.reserve(100, Duration::MAX, now).unwrap());

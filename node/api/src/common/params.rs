@@ -164,7 +164,8 @@ pub(crate) fn precondition(headers: &HeaderMap) -> Result<Precondition, Failure>
 }
 
 fn condition(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Match>, Failure> {
-    let (mut tags, mut is_present) = (Vec::new(), false);
+    let mut tags = Vec::new();
+    let mut is_present = false;
     for value in headers.get_all(name) {
         for text in text_of(name, value)?.split(',').map(str::trim) {
             if text == "*" {

@@ -68,7 +68,8 @@ impl VerifierState {
 
 impl Default for Passwords {
     fn default() -> Self {
-        let (throttle, verified) = (Throttle::default(), LruCache::sparse(VERIFIED_MAX));
+        let throttle = Throttle::default();
+        let verified = LruCache::sparse(VERIFIED_MAX);
         Self {
             state: Mutex::new(VerifierState { throttle, verified }),
             slots: Arc::new(Semaphore::new(HASHES_MAX)),
@@ -101,7 +102,8 @@ impl Passwords {
         if password.len() > PASSWORD_BYTES_MAX {
             return Ok(false);
         }
-        let (guesser, expected) = (Guesser::new(subject, address), *stored.unwrap_or(&DUMMY_HASH));
+        let guesser = Guesser::new(subject, address);
+        let expected = *stored.unwrap_or(&DUMMY_HASH);
         let password: String = password.nfkc().collect();
         let fingerprint = secret_hash(&[&expected.salt[..], password.as_bytes()].concat());
         let early_charge = {

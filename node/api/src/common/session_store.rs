@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn sessions_expire_and_a_credential_evicts_only_its_own() {
-        let (mut store, start) = (SessionStore::default(), Instant::from_millis(0));
+        let mut store = SessionStore::default();
+        let start = Instant::from_millis(0);
         store.insert([0; 32], session(0, 1));
         for id in 1..=100_u8 {
             store.insert([id; 32], session(1, 1 + u64::from(id)));

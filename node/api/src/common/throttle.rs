@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn one_address_is_slowed_down_and_locks_nobody_else_out() {
-        let (mut throttle, mut guesses) = (Throttle::default(), 0);
+        let mut throttle = Throttle::default();
+        let mut guesses = 0;
         for time in (0..=3600).map(second) {
             while throttle.charge(from("ann", 1), time).is_ok() {
                 guesses += 1;
@@ -173,7 +174,8 @@ mod tests {
 
     #[test]
     fn right_guesses_are_free_and_do_not_reset_the_count() {
-        let (mut throttle, guesser) = (Throttle::default(), from("ann", 1));
+        let mut throttle = Throttle::default();
+        let guesser = from("ann", 1);
         for _ in 0..4 {
             assert!(throttle.charge(guesser, START).is_ok());
         }

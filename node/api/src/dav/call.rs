@@ -146,7 +146,8 @@ impl Call {
     /// Proposes a command as the caller. The request was well-formed, so a command that the state
     /// machine finds invalid conflicts with the stored state.
     pub(super) async fn propose(&self, op: Op) -> Result<Outcome> {
-        let (meta, actor) = (self.request.caller.meta(&self.api), self.request.caller.actor());
+        let meta = self.request.caller.meta(&self.api);
+        let actor = self.request.caller.actor();
         let outcome = propose(&meta, new_request(self.api.node.env()), op, actor).await;
         outcome.map_err(|fault| DavError::Fault(fault).with_kind(Kind::Invalid, Kind::Conflict))
     }

@@ -13,7 +13,8 @@ use super::tree::DavEntry;
 impl DavView<'_> {
     /// Checks all conditions of a request other than GET. `entry` is what its path names.
     pub(super) fn check_conditions(&self, entry: Option<&DavEntry>) -> Result<Precondition> {
-        let (headers, path) = (&self.request.headers, &self.request.path);
+        let headers = &self.request.headers;
+        let path = &self.request.path;
         let holds = match entry {
             Some(entry) => {
                 let is_unwanted = entry.validators().is_not_modified(headers, &path.to_string())?;

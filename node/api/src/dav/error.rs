@@ -85,7 +85,8 @@ impl From<SourceError> for DavError {
 
 impl IntoResponse for DavError {
     fn into_response(self) -> Response {
-        let (status, detail) = (self.status(), self.detail());
+        let status = self.status();
+        let detail = self.detail();
         match self {
             Self::Fault(fault) => Failure(fault).into_response(),
             Self::Unreadable(_) => Failure(Fault::new(Kind::Internal, detail)).into_response(),

@@ -76,7 +76,9 @@ impl DavView<'_> {
         let Some(lock) = query::lock(self.state, &lock_name(&path.object()?)?)? else {
             return Ok(None);
         };
-        let (name, owner, fence) = (lock.name, lock.holder.owner, lock.holder.fence);
+        let name = lock.name;
+        let owner = lock.holder.owner;
+        let fence = lock.holder.fence;
         Ok(Holder::decode(&owner).map(|holder| FileLock { holder, name, owner, fence }))
     }
 
@@ -112,7 +114,8 @@ pub(super) async fn discard(call: &Call, lock: Option<FileLock>) {
 
 /// Takes a lock, or refreshes one if the request has no body.
 pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
-    let (request, path) = (&call.request, &call.request.path);
+    let request = &call.request;
+    let path = &call.request.path;
     let seconds = lock_seconds(request.header("timeout")?.unwrap_or_default());
     if body.trim_ascii().is_empty() {
         return refresh(&call, seconds).await;
@@ -173,7 +176,8 @@ fn check_lockable(view: &DavView<'_>) -> Result<Lockable> {
 
 async fn acquire(call: &Call, holder: Holder, seconds: u64) -> Result<FileLock> {
     let path = &call.request.path;
-    let (name, owner) = (lock_name(&path.object()?)?, holder.encode()?);
+    let name = lock_name(&path.object()?)?;
+    let owner = holder.encode()?;
     let op = Op::LockAcquire { name: name.clone(), owner: owner.clone(), ttl_ms: seconds * 1000 };
     let mut outcome = as_peer(call, op.clone()).await?;
     // Another request won the race. A WebDAV client does not wait, so leave the queue.
@@ -201,7 +205,9 @@ async fn refresh(call: &Call, seconds: u64) -> Result<Response> {
     let lock = call.read(GUARDED, read).await?.ok_or_else(|| {
         DavError::new(Kind::Precondition, format!("{path} has no lock to refresh; lock it again"))
     })?;
-    let (name, owner, fence) = (lock.name.clone(), lock.owner.clone(), lock.fence);
+    let name = lock.name.clone();
+    let owner = lock.owner.clone();
+    let fence = lock.fence;
     let renewed = as_peer(call, Op::LockRenew { name, owner, fence, ttl_ms: seconds * 1000 }).await;
     renewed.map_err(|error| error.with_kind(Kind::Conflict, Kind::Precondition))?;
     Ok(lock.response(StatusCode::OK, &call.request.as_sent(path), seconds))
@@ -214,7 +220,8 @@ pub(super) async fn unlock(call: &Call) -> Result<Response> {
 
 /// Returns the lock that `Lock-Token` names. An administrator may end any user's lock.
 fn find_own(view: &DavView<'_>) -> Result<FileLock> {
-    let (caller, path) = (&view.request.caller, &view.request.path);
+    let caller = &view.request.caller;
+    let path = &view.request.path;
     let token = view.lock_token()?;
     let token =
         token.ok_or_else(|| DavError::new(Kind::Invalid, "UNLOCK needs a Lock-Token header"))?;

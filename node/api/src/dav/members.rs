@@ -58,13 +58,16 @@ impl MemberStep {
         (source, from_precondition): (&DavPath, Precondition),
         (target, to_precondition): (&DavPath, Precondition),
     ) -> Result<Self> {
-        let (from, to) = (source.object()?, target.object()?);
+        let from = source.object()?;
+        let to = target.object()?;
         view.check_unlocked(target)?;
         if is_move {
             let op = Op::Move { from, to, from_precondition, to_precondition };
             return Ok(Self { op, lock: view.check_unlocked(source)? });
         }
-        let (version, tags, content_type) = (None, None, None);
+        let version = None;
+        let tags = None;
+        let content_type = None;
         let op =
             Op::Copy { from, version, to, from_precondition, to_precondition, tags, content_type };
         Ok(Self { op, lock: None })

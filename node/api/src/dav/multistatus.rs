@@ -58,7 +58,9 @@ pub(super) fn properties(path: &DavPath, groups: &[(StatusCode, String)]) -> Str
 
 /// Returns the `response` element for a member of a folder that could not be changed.
 pub(super) fn failure(path: &DavPath, error: &DavError) -> String {
-    let (href, status, detail) = (path.href(), error.status(), escape(&error.detail()));
+    let href = path.href();
+    let status = error.status();
+    let detail = escape(&error.detail());
     format!(
         "<D:response><D:href>{href}</D:href><D:status>HTTP/1.1 {status}</D:status>\
          <D:responsedescription>{detail}</D:responsedescription></D:response>\n"

@@ -59,7 +59,8 @@ struct PropfindPage {
 }
 
 pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
-    let (query, depth) = (PropertyQuery::parse(&body)?, call.request.depth()?);
+    let query = PropertyQuery::parse(&body)?;
+    let depth = call.request.depth()?;
     let wants_quota = QUOTA_PROPERTIES.into_iter().any(|name| query.names_dav(name));
     let cluster_free = if wants_quota { quota::cluster_free(call).await } else { None };
     let now = call.api.node.env().wall();
@@ -95,7 +96,8 @@ async fn next_page(
 impl PropertySelection {
     /// Describes the resource and its first members. Returns `None` for a folder at infinite depth.
     fn first_page(&self, view: &DavView<'_>, depth: Depth) -> Result<Option<PropfindPage>> {
-        let (path, free) = (&view.request.path, self.cluster_free);
+        let path = &view.request.path;
+        let free = self.cluster_free;
         let (entry, space) = if path.bucket().is_some() {
             let tree = view.tree(path)?;
             (tree.get(path)?, self.space(|| view.bucket_space(&tree.rights, free))?)
@@ -165,7 +167,8 @@ impl PropertySelection {
             true => format!("<D:{name}/>"),
             false => format!("<D:{name}>{value}</D:{name}>"),
         };
-        let (mut found, mut missing) = (String::new(), String::new());
+        let mut found = String::new();
+        let mut missing = String::new();
         let custom = entry.properties.custom();
         if *wants_all {
             for name in LIVE_PROPERTIES.into_iter().filter(|name| !self.query.names_dav(name)) {

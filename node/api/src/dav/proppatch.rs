@@ -78,7 +78,8 @@ async fn store(call: &Call, entry: &DavEntry) -> Result<()> {
     let Some(object) = &entry.object else {
         return put::empty(call, &entry.path, properties, Precondition::absent()).await.map(drop);
     };
-    let (name, metadata) = (entry.path.object()?, properties.into_metadata()?);
+    let name = entry.path.object()?;
+    let metadata = properties.into_metadata()?;
     let precondition = Precondition::is(Tag::Version(object.version));
     call.propose(Op::S3(S3Op::SetMetadata { name, metadata, precondition })).await.map(drop)
 }

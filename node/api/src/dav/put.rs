@@ -38,7 +38,8 @@ pub(super) async fn file(
     if call.read(Freshness::Local, plan).await.is_err() {
         call.read(Freshness::Latest, plan).await?;
     }
-    let (name, actor) = (request.path.object()?, request.caller.actor());
+    let name = request.path.object()?;
+    let actor = request.caller.actor();
     let pieces = with_length(pieces, length(request, EXPECTED_LENGTH)?);
     let pieces = within_quota(api.node.objects(), &actor, Some(name.bucket.clone()), pieces);
     // The file may be locked or its folder deleted while the body arrives.
@@ -55,7 +56,8 @@ pub(super) async fn file(
 }
 
 fn terms(view: &DavView<'_>, now: WallTime) -> Result<WriteTerms> {
-    let (request, path) = (view.request, &view.request.path);
+    let request = view.request;
+    let path = &view.request.path;
     let tree = view.tree_for_write(path)?;
     let old = tree.occupant(path)?;
     if path.is_folder() || old.as_ref().is_some_and(|old| old.path.is_folder()) {
@@ -124,7 +126,8 @@ pub(super) async fn empty(
     };
     let metadata = properties.into_metadata()?;
     let terms = WriteTerms { precondition, content_type, metadata, ..WriteTerms::default() };
-    let (context, actor) = (request.caller.objects(api), request.caller.actor());
+    let context = request.caller.objects(api);
+    let actor = request.caller.actor();
     let terms = ready(Ok::<_, DavError>(terms));
     let nothing = stream::empty::<Result<Bytes, Fault>>();
     Box::pin(put_object_late(&context, actor, path.object()?, nothing, terms)).await

@@ -123,7 +123,8 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
                 true => unchanged(replaced.as_ref()),
                 false => Precondition::default(),
             };
-            let (from, to) = ((&source.path, from_precondition), (&target, to_precondition));
+            let from = (&source.path, from_precondition);
+            let to = (&target, to_precondition);
             TransferWork::File(Box::new(MemberStep::transfer(view, is_move, from, to)?))
         }
         (true, Depth::Infinity) => {
@@ -147,7 +148,8 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
         Some(_) | None => None,
     };
     let implicit_parent = folder::implicit_parent(&from, &source.path)?.filter(|_| is_move);
-    let (properties, replaced) = (source.properties, replaced.map(|old| old.path));
+    let properties = source.properties;
+    let replaced = replaced.map(|old| old.path);
     Ok(TransferPlan {
         source: source.path,
         target,

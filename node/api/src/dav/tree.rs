@@ -188,7 +188,8 @@ impl Tree<'_> {
         is_deep: bool,
         after: Option<&str>,
     ) -> Result<Listing> {
-        let (prefix, delimiter) = (folder.key(), (!is_deep).then_some("/"));
+        let prefix = folder.key();
+        let delimiter = (!is_deep).then_some("/");
         if let Err(refusal) =
             self.rights.check(&Operation::listing(Action::ListBucket, prefix, delimiter))
         {

@@ -62,7 +62,8 @@ async fn next_rows((mut listing, reader): Cursor) -> Result<Option<(Bytes, Curso
 }
 
 fn row(Entry { name, cid, dag_bytes }: &Entry) -> String {
-    let (link, name) = (utf8_percent_encode(name, URL_ESCAPED), escape(name));
+    let link = utf8_percent_encode(name, URL_ESCAPED);
+    let name = escape(name);
     format!(
         "<tr><td><a href=\"./{link}\"><bdi>{name}</bdi></a><td>{dag_bytes}<td><code>{cid}</code></tr>\n"
     )

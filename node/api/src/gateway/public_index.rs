@@ -151,7 +151,8 @@ impl IndexTask {
 
     /// Indexes the blocks below a root. Returns whether it reached all of them.
     async fn walk(&mut self, root: Cid) -> bool {
-        let (mut pending, mut seen) = (vec![root], BTreeSet::new());
+        let mut pending = vec![root];
+        let mut seen = BTreeSet::new();
         while let Some(cid) = pending.pop() {
             let block = match block_of(self.node.objects(), root, cid).await {
                 Ok(block) => block,

@@ -40,7 +40,9 @@ impl PathTarget {
         reader: &BlockReader,
         name: &str,
     ) -> Result<Option<Self>, Fault> {
-        let (mut cid, mut block, mut proof) = (self.cid, self.block.clone(), self.proof.clone());
+        let mut cid = self.cid;
+        let mut block = self.block.clone();
+        let mut proof = self.proof.clone();
         let mut lookup = Lookup::new(name);
         loop {
             proof.push(cid);

@@ -43,7 +43,8 @@ pub(super) async fn block(
         return Ok(response);
     }
     // `Entity` would compare the validators with the tag of the file, so it gets only the range.
-    let (sent, mut headers) = (&request.parts.headers, HeaderMap::new());
+    let sent = &request.parts.headers;
+    let mut headers = HeaderMap::new();
     if conditions::allows_range(sent, |tag| tag == etag) {
         for range in sent.get_all(header::RANGE) {
             headers.append(header::RANGE, range.clone());
@@ -61,7 +62,8 @@ pub(super) fn car(
     scope: DagScope,
     duplicates: bool,
 ) -> Result<Response, Failure> {
-    let (root, cid) = (target.proof.first().copied().unwrap_or(target.cid), target.cid.cid());
+    let root = target.proof.first().copied().unwrap_or(target.cid);
+    let cid = target.cid.cid();
     let content = Content::of_root(cid, &target.block).ok();
     let selection = scope.select(content).map_err(|error| dag_fault(cid, &error))?;
     // The root and a digest of the proof identify the path.

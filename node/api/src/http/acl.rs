@@ -50,7 +50,8 @@ pub(super) async fn revoke_versions(
         };
         let page: Vec<s3::Version> = api.node.meta().read(Freshness::Latest, read).await?;
         for version in page.iter().filter(|version| version.attributes.public_read) {
-            let (version, change) = (Some(version.id()), VersionChange::PublicRead(false));
+            let version = Some(version.id());
+            let change = VersionChange::PublicRead(false);
             let op = Op::S3(S3Op::SetVersion { name: name.clone(), version, change });
             match proposed(api, caller, &HeaderMap::new(), op).await {
                 // A version that was removed meanwhile is no longer readable.
@@ -71,7 +72,8 @@ pub(super) async fn revoke_deleted(
     name: &ObjectName,
     headers: &HeaderMap,
 ) -> Result<Option<api::ObjectInfo>, Failure> {
-    let (wanted, principal) = (name.clone(), caller.principal.clone());
+    let wanted = name.clone();
+    let principal = caller.principal.clone();
     let read = move |state: &dyn Source| {
         let Some(rights) = principal.visible(state, &wanted.bucket)? else { return Ok(None) };
         if !s3::query::config(state, &wanted.bucket)?.versioning.is_configured() {

@@ -219,7 +219,8 @@ pub(super) async fn join(
     for part in request.parts {
         parts.push((named(part.cid.parse::<Cid>())?, part.size));
     }
-    let (context, actor) = (caller.objects(&api), caller.actor());
+    let context = caller.objects(&api);
+    let actor = caller.actor();
     let joined = join_parts(&context, &actor, upload, &parts, options).await?;
     Ok((StatusCode::CREATED, Json(stored_document(joined))))
 }

@@ -335,7 +335,8 @@ fn without_bom(text: &str) -> &str {
 
 /// Removes the white space outside the strings of a JSON text.
 fn remove_layout(json: &mut String) {
-    let (mut in_string, mut is_escaped) = (false, false);
+    let mut in_string = false;
+    let mut is_escaped = false;
     json.retain(|c| {
         in_string ^= c == '"' && !is_escaped;
         is_escaped = c == '\\' && !is_escaped;

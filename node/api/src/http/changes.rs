@@ -147,7 +147,8 @@ impl Feed<'_> {
         caller: &Caller,
         keys: Vec<ObjectKey>,
     ) -> Result<(Scope, Vec<api::ObjectChange>), Failure> {
-        let (cluster, user) = (self.api.node.meta().cluster(), caller.user().name.clone());
+        let cluster = self.api.node.meta().cluster();
+        let user = caller.user().name.clone();
         let prefix = self.prefix.clone();
         let limit = self.limit;
         let read = move |state: &dyn Source, rights: &Rights| {

@@ -82,7 +82,8 @@ pub(super) async fn set(
         ),
         None => None,
     };
-    let (raft_id, capacity_bytes) = (member.raft_id, set.capacity);
+    let raft_id = member.raft_id;
+    let capacity_bytes = set.capacity;
     let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
     proposed(&api, &caller, &headers, op).await?;
     shown(&api, member.peer).await.map(Json)

@@ -90,7 +90,8 @@ fn held_by(
     state: &dyn Source,
     grantee: &Grantee,
 ) -> Result<Result<Vec<api::Grant>, Refusal>, SourceError> {
-    let (mut grants, mut groups) = (Vec::new(), Vec::new());
+    let mut grants = Vec::new();
+    let mut groups = Vec::new();
     match grantee {
         Grantee::User(user) => {
             if query::user(state, user)?.is_none() {
@@ -126,7 +127,8 @@ pub(super) async fn set(
     headers: HeaderMap,
     Json(set): Json<api::SetGrant>,
 ) -> Result<Json<api::GrantDetails>, Failure> {
-    let (bucket, grantee) = (named(BucketName::new(&bucket))?, Grantee::parse(&user)?);
+    let bucket = named(BucketName::new(&bucket))?;
+    let grantee = Grantee::parse(&user)?;
     let access = match set.access {
         GrantAccess::Read => Access::Read,
         GrantAccess::Write => Access::Write,

@@ -104,7 +104,8 @@ async fn remove_member(
     Path((name, user)): Path<(String, String)>,
     headers: HeaderMap,
 ) -> Result<StatusCode, Failure> {
-    let (group, user) = (group_name(&name)?, named(UserName::new(&user))?);
+    let group = group_name(&name)?;
+    let user = named(UserName::new(&user))?;
     proposed(&api, &caller, &headers, Op::Group(GroupOp::RemoveMember { group, user })).await?;
     Ok(StatusCode::NO_CONTENT)
 }

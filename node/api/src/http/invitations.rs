@@ -49,7 +49,8 @@ async fn create(
     Path(name): Path<String>,
     Json(create): Json<api::NewInvitation>,
 ) -> Result<(StatusCode, Json<api::InvitationLink>), Failure> {
-    let (user, secret) = (named(UserName::new(&name))?, session::new_secret(&api));
+    let user = named(UserName::new(&name))?;
+    let secret = session::new_secret(&api);
     let secret_hash = token::hash_of(&secret);
     let ttl_ms = create.expires_in_ms.unwrap_or(INVITATION_TTL_MS);
     let op = LoginOp::Invite { user, secret_hash, ttl_ms };

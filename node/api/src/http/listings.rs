@@ -77,7 +77,8 @@ pub(super) async fn public_versions(
 ) -> Result<Json<api::VersionInfoList>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
-    let (prefix, limit) = (params.take("prefix")?.unwrap_or_default(), limit_of(&mut params)?);
+    let prefix = params.take("prefix")?.unwrap_or_default();
+    let limit = limit_of(&mut params)?;
     let mut page = PageQuery { prefix, limit, ..PageQuery::default() };
     let mut after = None;
     if let Some(text) = params.take("after")? {

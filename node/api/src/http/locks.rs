@@ -43,7 +43,8 @@ pub(super) async fn change(
     headers: HeaderMap,
     Json(request): Json<api::LockRequest>,
 ) -> Result<(StatusCode, Json<LockAnswer>), Failure> {
-    let (name, owner) = (usable_name(&caller, &name)?, lock_name(&request.owner)?);
+    let name = usable_name(&caller, &name)?;
+    let owner = lock_name(&request.owner)?;
     let ttl = request.ttl_ms.map_or(TTL_DEFAULT, Duration::from_millis);
     if !(TTL_MIN..=TTL_MAX).contains(&ttl) {
         return Err(Failure::invalid(format!(

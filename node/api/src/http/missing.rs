@@ -24,7 +24,8 @@ pub(super) async fn object(
     name: &ObjectName,
     version: Option<u64>,
 ) -> Failure {
-    let (name, principal) = (name.clone(), caller.principal.clone());
+    let name = name.clone();
+    let principal = caller.principal.clone();
     let explain = move |state: &dyn Source| {
         let Some(rights) = principal.visible(state, &name.bucket)? else {
             return Ok(bucket(&name.bucket));
@@ -66,7 +67,8 @@ pub(super) async fn check_bucket<T>(
     result: Result<T, Failure>,
 ) -> Result<T, Failure> {
     if matches!(&result, Err(Failure(fault)) if fault.kind == Kind::NotFound) {
-        let (wanted, user) = (name.clone(), caller.user().clone());
+        let wanted = name.clone();
+        let user = caller.user().clone();
         // The caller of a write may have been loaded from stale state.
         let read =
             move |state: &dyn Source| Principal::of(state, user.clone())?.visible(state, &wanted);

@@ -270,7 +270,8 @@ pub(super) async fn act(
     let outcome = match refers {
         true => {
             let base = block_reuse::base_of(&api, &caller, &headers).await?;
-            let (context, request) = (caller.objects(&api), request_id(&api, &headers)?);
+            let context = caller.objects(&api);
+            let request = request_id(&api, &headers)?;
             refer_with_base(&context, caller.actor(), request, op, base).await.map_err(Failure)
         }
         false => proposed(&api, &caller, &headers, op).await,

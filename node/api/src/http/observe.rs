@@ -83,7 +83,9 @@ async fn measure(
 ) -> Response {
     let metrics = &services.monitor.requests;
     let _in_flight = InFlight::new(&metrics.in_flight);
-    let (started, mut labels, uri) = (api.now(), labels(&request), request.uri().clone());
+    let started = api.now();
+    let mut labels = labels(&request);
+    let uri = request.uri().clone();
     let id =
         client_id(&request).unwrap_or_else(|| format!("{:016x}", api.node.env().prng().next_u64()));
     // At the error level, the span is enabled whenever any line is.
@@ -98,7 +100,8 @@ async fn measure(
     if let Some(operation) = s3_operation {
         labels.route = format!("s3:{}", operation.get().unwrap_or("unmatched"));
     }
-    let (status, elapsed) = (response.status().as_u16(), api.now().since(started));
+    let status = response.status().as_u16();
+    let elapsed = api.now().since(started);
     let is_link = visitor::ROUTES.contains(&labels.route.as_str());
     // A link that is mistyped or sent to another listener still has its secret, and errors quote it.
     let may_have_secret = labels.route == "unmatched" || uri.path().contains("/s/");

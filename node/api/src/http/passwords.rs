@@ -54,7 +54,8 @@ async fn set(
     passwords::check_new(&set.password.0)?;
     let mut verified = None;
     if let Some(SecretText(current)) = &set.current_password {
-        let (given, context) = ((user.as_str(), current.as_str()), context_of(&request.extensions));
+        let given = (user.as_str(), current.as_str());
+        let context = context_of(&request.extensions);
         let found = Caller::by_password(&api, &services, given, context, Freshness::Latest).await?;
         let found = found.ok_or_else(|| Fault::from(AccountRefusal::WrongPassword))?;
         verified = Some(found.credential_id());

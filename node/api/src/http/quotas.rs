@@ -66,7 +66,8 @@ async fn report(
         let Some(user) = query::user(state, &name)? else {
             return Ok(Err(Refusal::NoUser { user: name.clone() }));
         };
-        let (quota, usage) = (query::user_quota(state, &name)?, query::user_usage(state, &name)?);
+        let quota = query::user_quota(state, &name)?;
+        let usage = query::user_usage(state, &name)?;
         Ok(Ok(api::QuotaReport::new(&user, quota, usage, query::is_counting_usage(state)?)))
     };
     Ok(api.node.meta().read(freshness, read).await??)

@@ -32,7 +32,8 @@ pub(super) async fn create(
         Some(name) => named(UserName::new(&name))?,
         None => caller.user().name.clone(),
     };
-    let (mut access_key, mut secret_key) = (S3AccessKey([0; 9]), S3SecretKey::default());
+    let mut access_key = S3AccessKey([0; 9]);
+    let mut secret_key = S3SecretKey::default();
     api.node.env().fill_secret(&mut access_key.0);
     api.node.env().fill_secret(&mut secret_key.0);
     let op = Op::CreateS3Key(CreateS3Key {

@@ -119,7 +119,8 @@ fn named(clusters: &[Part], with_hits: BTreeSet<usize>) -> Vec<&Part> {
 }
 
 fn searched_of(part: &Part) -> api::Searched {
-    let (id, name) = (part.cluster.to_string(), part.name.clone());
+    let id = part.cluster.to_string();
+    let name = part.name.clone();
     api::Searched { id, name, age_ms: part.age.map(millis), state: state_of(part) }
 }
 

@@ -136,7 +136,9 @@ pub async fn serve_with(
             overflow.reject(stream, tls).await;
             continue;
         };
-        let (router, watcher, stop) = (router.clone(), graceful.watcher(), stop.clone());
+        let router = router.clone();
+        let watcher = graceful.watcher();
+        let stop = stop.clone();
         let trusted_proxies = Arc::clone(&trusted_proxies);
         let from = Connection { peer: address.ip(), is_tls: tls.is_some(), trusted_proxies };
         tokio::spawn(async move {

@@ -189,12 +189,15 @@ pub(super) async fn open(
         }
     }
     close(api, services, &request.headers).await?;
-    let (names, lifetime) = (&services.cookie_names, Duration::from_millis(lifetime_ms));
+    let names = &services.cookie_names;
+    let lifetime = Duration::from_millis(lifetime_ms);
     let (name, unused, secret) = match replicated {
         Some(secret) => (&names.cluster, &names.peer, secret),
         None => {
-            let (secret, user) = (new_secret(api), caller.user().name.clone());
-            let (credential, expires) = (caller.credential_id(), api.now().after(lifetime));
+            let secret = new_secret(api);
+            let user = caller.user().name.clone();
+            let credential = caller.credential_id();
+            let expires = api.now().after(lifetime);
             let session = LocalSession { user, credential, signed_out, expires };
             services.sessions().insert(token::hash_of(&secret), session);
             (&names.peer, &names.cluster, secret)
@@ -214,7 +217,8 @@ async fn replicate(
     caller: &Caller,
     ttl_ms: u64,
 ) -> Result<String, Fault> {
-    let (meta, secret) = (caller.meta(api), new_secret(api));
+    let meta = caller.meta(api);
+    let secret = new_secret(api);
     let user_agent = headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok());
     let client = browser_sessions::describe_client(user_agent.unwrap_or_default());
     let op = LoginOp::OpenSession { secret_hash: token::hash_of(&secret), ttl_ms, client };

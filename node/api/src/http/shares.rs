@@ -68,7 +68,8 @@ async fn create(
         new.password = Some(services.passwords.hash(env, password).await?);
     }
     // A retry has another secret and salt. Leaving them out of its id gives it the first link.
-    let (actor, stable) = (caller.actor(), Op::Share(ShareOp::Create(Box::new(new.redacted()))));
+    let actor = caller.actor();
+    let stable = Op::Share(ShareOp::Create(Box::new(new.redacted())));
     let request = named(request_id(&api, &headers)?.to(&actor, &RequestParams::Change(&stable)))?;
     let op = Op::Share(ShareOp::Create(Box::new(new)));
     let command = Command { request, at: WallTime::default(), actor, op };
@@ -151,7 +152,8 @@ impl Filter {
             None if caller.is_admin() => Index::All,
             Some(_) | None => Index::User(&caller.user().name),
         };
-        let (mut found, mut after) = (Vec::new(), self.after);
+        let mut found = Vec::new();
+        let mut after = self.after;
         while found.len() < self.limit {
             let page = share_query::shares(state, index, after, LIST_ROWS_MAX)?;
             let Some(last) = page.last() else { break };

@@ -46,7 +46,8 @@ pub(super) async fn events(
     })?;
     // An event is built only when the connection can take it, so a slow client queues nothing here.
     let events = stream::unfold((api.node.env().now(), slot), move |(due, slot)| {
-        let (api, services) = (Arc::clone(&api), Arc::clone(&services));
+        let api = Arc::clone(&api);
+        let services = Arc::clone(&services);
         async move {
             api.node.env().sleep_until(due).await;
             if api.is_stopping() {

@@ -63,7 +63,8 @@ async fn list(
 ) -> Result<Json<api::TrashList>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
-    let (scope, delimiter) = (scope_of(&mut params)?, params.take("delimiter")?);
+    let scope = scope_of(&mut params)?;
+    let delimiter = params.take("delimiter")?;
     let now = api.node.env().wall();
     let read = move |state: &dyn Source, rights: &Rights| {
         let delimiter = delimiter.as_deref();
@@ -112,9 +113,11 @@ async fn plan(
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::RestorePlan>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let (mut params, now) = (Params::new(query), api.node.env().wall());
+    let mut params = Params::new(query);
+    let now = api.node.env().wall();
     let at = params.take("at")?.ok_or_else(|| Failure::invalid("the parameter at is required"))?;
-    let (scope, to) = (scope_of(&mut params)?, past_time(&at, now)?);
+    let scope = scope_of(&mut params)?;
+    let to = past_time(&at, now)?;
     // A change counts as made at its timestamp, and a step could get this millisecond.
     let undo_at = WallTime::from_unix_millis(now.as_unix_millis().saturating_sub(1));
     let read = move |state: &dyn Source, rights: &Rights| {
@@ -186,7 +189,8 @@ async fn change(
 pub(super) async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
     Ok(Op::Trash(match request {
         TrashRequest::Restore { key, version } => {
-            let (name, version) = (name_of(bucket, &key)?, version_of(&version)?);
+            let name = name_of(bucket, &key)?;
+            let version = version_of(&version)?;
             if api.node.meta().read(Freshness::Local, query::level).await?
                 < FeatureLevel::DATA_SAFETY
             {

@@ -62,7 +62,8 @@ pub(super) async fn show(
     caller: Caller,
     Path(name): Path<String>,
 ) -> Result<Json<api::Account>, Failure> {
-    let (name, now) = (named(UserName::new(&name))?, api.node.env().wall());
+    let name = named(UserName::new(&name))?;
+    let now = api.node.env().wall();
     caller.must_be(&name)?;
     let missing = Fault::from(Refusal::NoUser { user: name.clone() });
     let read = move |state: &dyn Source| {
@@ -206,7 +207,8 @@ pub(super) async fn issue_token(
     let mut secret = [0; 32];
     api.node.env().fill_secret(&mut secret);
     let token = token::text_of(&secret);
-    let (owner, hash) = (user.to_string(), token::hash_of(&token));
+    let owner = user.to_string();
+    let hash = token::hash_of(&token);
     let op = match expires_in_ms {
         Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
         None => Op::CreateToken { user, hash, label },

@@ -80,7 +80,8 @@ async fn list_webhooks(
     caller: Caller,
 ) -> Result<Json<api::WebhookList>, Failure> {
     let statuses = api.node.meta().read(Freshness::Latest, query::statuses).await?;
-    let (is_admin, now) = (caller.must_be_admin().is_ok(), api.node.env().wall());
+    let is_admin = caller.must_be_admin().is_ok();
+    let now = api.node.env().wall();
     let info = |status: Status| api::WebhookInfo {
         name: status.webhook.name.to_string(),
         arn: status.webhook.name.arn(),
@@ -100,7 +101,8 @@ async fn create_webhook(
     Json(new): Json<NewWebhook>,
 ) -> Result<(StatusCode, Json<api::SavedWebhook>), Failure> {
     caller.must_be_admin()?;
-    let (name, secret) = (named(new.name.parse::<WebhookName>())?, new_secret(&api));
+    let name = named(new.name.parse::<WebhookName>())?;
+    let secret = new_secret(&api);
     named(check_webhook(Some(&new.url), new.ca_cert.as_deref()))?;
     let webhook = Box::new(Webhook {
         name: name.clone(),

@@ -15,7 +15,8 @@ use node_services::store::DiskReport;
 impl Monitor {
     /// Returns the process, HTTP, cluster, disk and repair metrics. Waits for no other peer.
     pub(crate) async fn scrape(&self) -> Registry {
-        let (node, env) = (&self.node, self.node.env());
+        let node = &self.node;
+        let env = self.node.env();
         let (process, cluster, disks, metadata_space, repair) = tokio::join!(
             env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
             env.in_time(LOCAL_TIMEOUT, cluster(node)),

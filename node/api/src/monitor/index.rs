@@ -20,7 +20,8 @@ pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn(
 /// Returns whether the peer may stop for an index rebuild. A rebuild reads every segment before the peer
 /// votes again. The peer therefore waits for offline voters if the quorum depends on this peer meanwhile.
 fn may_stop(node: &Node<RealEnv>) -> bool {
-    let (status, view) = (node.meta().status(), node.peers().view());
+    let status = node.meta().status();
+    let view = node.peers().view();
     let online = status.members.iter().filter(|member| view.is_online(member.peer));
     let online = online.map(|member| member.raft_id.0).collect();
     let voters = status.voters().iter().map(|voter| voter.0).collect();

@@ -61,7 +61,8 @@ pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> b
     if let Some(reason) = api::clock_error(env.wall()) {
         error!("{reason}");
     }
-    let (mut failed, mut threshold) = (0_u32, FAILED_CHECKS_AT_STARTUP);
+    let mut failed = 0_u32;
+    let mut threshold = FAILED_CHECKS_AT_STARTUP;
     while !is_stopping() {
         if node.meta().check_quorum_contact().is_ok() {
             if failed >= threshold {

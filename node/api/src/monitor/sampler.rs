@@ -74,7 +74,8 @@ async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -
         node.objects().store.disk_report(),
         env.in_time(LOCAL_TIMEOUT, node.queue()),
     );
-    let (process, queue) = (process.unwrap_or_default(), queue.unwrap_or_default());
+    let process = process.unwrap_or_default();
+    let queue = queue.unwrap_or_default();
     let usage = node.usage();
     let window = new.at.since(old.at).max(INTERVAL);
     let rate = |count: u64| count as f64 / window.as_secs_f64();
@@ -83,7 +84,8 @@ async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -
     };
     let jobs = |moved: &[Moved]| moved.iter().map(|moved| moved.jobs).sum();
     let cache = node.objects().cache.metrics();
-    let (hits, misses) = (cache.hits.get(), cache.misses.get());
+    let hits = cache.hits.get();
+    let misses = cache.misses.get();
     let view = node.peers().view();
     let unreachable = view.peers().keys().filter(|peer| !view.is_online(**peer));
     PeerStats {

@@ -91,8 +91,10 @@ async fn query_local(node: &Node<RealEnv>) -> PeerStatus {
 }
 
 async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
-    let (env, rpc) = (node.env(), &node.objects().rpc);
-    let (sent, sent_ms) = (env.now(), env.wall().as_unix_millis());
+    let env = node.env();
+    let rpc = &node.objects().rpc;
+    let sent = env.now();
+    let sent_ms = env.wall().as_unix_millis();
     let ((stats, rtt), repair) = tokio::join!(
         async { (fetch_stats(rpc, peer, PEER_TIMEOUT).await, env.now().since(sent)) },
         rpc.call(peer, Class::Control, Request::RepairStatus, PEER_TIMEOUT),

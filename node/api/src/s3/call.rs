@@ -242,7 +242,8 @@ impl Call {
         freshness: Freshness,
         query: impl Query<T>,
     ) -> Result<T> {
-        let (bucket, context) = (self.bucket.clone(), Arc::clone(&self.context));
+        let bucket = self.bucket.clone();
+        let context = Arc::clone(&self.context);
         let principal = self.caller.as_ref().map(|caller| caller.principal.clone());
         // A cluster that requires encryption has only peers that encrypt.
         let is_encrypted = self.node.env().is_encrypted().then(|| Arc::clone(&self.is_encrypted));
@@ -292,10 +293,13 @@ impl Call {
         id: Option<&str>,
         honour_acl: bool,
     ) -> Result<(Version, Opened)> {
-        let (name, id) = (self.name(key)?, fields::version_id(id)?);
-        let (key, action) = (name.key.clone(), self.wanted.action);
+        let name = self.name(key)?;
+        let id = fields::version_id(id)?;
+        let key = name.key.clone();
+        let action = self.wanted.action;
         let find = move |state: &dyn Source, opened: Opened| {
-            let (bucket, rights) = (&opened.bucket.name, &opened.rights);
+            let bucket = &opened.bucket.name;
+            let rights = &opened.rights;
             let mut found = s3_query::find(state, bucket, &key, id)?;
             let mut acl = Acl::Private;
             if let Some(found) = &mut found {

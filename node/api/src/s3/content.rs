@@ -128,7 +128,8 @@ pub(super) fn cipher(
         stream::iter(spans)
     };
     let apply = move |(nonce, offset, bytes): (Nonce, u64, Bytes)| {
-        let (env, key) = (env.clone(), key.clone());
+        let env = env.clone();
+        let key = key.clone();
         async move { env.hash(bytes.len(), move || key.apply(nonce, offset, &bytes)).await }
     };
     pieces.map_ok(split).try_flatten().and_then(apply).boxed()

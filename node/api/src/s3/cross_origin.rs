@@ -43,7 +43,8 @@ pub(super) async fn response_headers(
             false => Ok(reply),
         };
     };
-    let (is_wildcard, expose) = (pattern == "*", rule.expose.join(", "));
+    let is_wildcard = pattern == "*";
+    let expose = rule.expose.join(", ");
     let max_age = rule.max_age_s.map(|seconds| seconds.to_string()).unwrap_or_default();
     for (name, value) in [
         ("access-control-allow-origin", if is_wildcard { "*" } else { origin }),

@@ -136,7 +136,8 @@ pub(super) async fn begin(call: &Call, attributes: &mut Attributes) -> Result<Op
     check_write(call).await?;
     let Some(customer) = customer_key(call, Subject::Target)? else { return Ok(None) };
     auth::require_level_3(&call.node).await?;
-    let (mut secret, mut nonce) = ([0; 32], [0; 12]);
+    let mut secret = [0; 32];
+    let mut nonce = [0; 12];
     call.node.env().fill_secret(&mut secret);
     call.node.env().fill_secret(&mut nonce);
     let (key, sealed) = customer.seal(secret, nonce)?;

@@ -143,7 +143,8 @@ pub(super) fn etags(headers: &HeaderMap, name: &str) -> Result<Option<EtagMatch>
 
 /// Returns the precondition of a write.
 pub(super) fn condition(headers: &HeaderMap) -> Result<Condition> {
-    let (if_match, if_none_match) = (etags(headers, "if-match")?, etags(headers, "if-none-match")?);
+    let if_match = etags(headers, "if-match")?;
+    let if_none_match = etags(headers, "if-none-match")?;
     Ok(Condition { if_match, if_none_match, ..Condition::default() })
 }
 

@@ -45,7 +45,8 @@ pub(super) async fn post(
     let (caller, _) = auth::authenticate(node, head, &signature).await?;
     wanted::add_signature(&mut parts.extensions, &signature, head, node.env().wall());
     let sizes = Policy::of_form(&form)?.check(&form, bucket, node.env().wall())?;
-    let (key, success) = (form.key()?, Success::of(&form)?);
+    let key = form.key()?;
+    let success = Success::of(&form)?;
 
     let pieces = stream::once(ready(Ok(rest))).chain(pieces).boxed();
     let file =

@@ -76,8 +76,9 @@ impl Received {
                 "a customer key must be in a header, because URLs get logged"
             ));
         }
-        let (bucket, key, params) =
-            (head.bucket.clone(), head.key.clone(), Params(head.params.clone()));
+        let bucket = head.bucket.clone();
+        let key = head.key.clone();
+        let params = Params(head.params.clone());
         Ok(Self {
             bucket,
             key,

@@ -81,13 +81,14 @@ pub(super) async fn prepare(
     decoder: BodyDecoder,
     reservation: &mut Reservation<'_>,
 ) -> Result<(s3s::Body, Option<u64>)> {
-    let (is_put, length) = (head.method == "PUT", decoder.length());
+    let is_put = head.method == "PUT";
+    let length = decoder.length();
     let is_document = OBJECT_DOCUMENTS.iter().any(|name| head.param(name).is_some());
     if is_put && !head.key.is_empty() && !is_document {
         return Ok((streamed(env, pieces, decoder, received.trailers.clone()), length));
     }
-    let (mut content, mut bytes) =
-        (decode(env, pieces, decoder, received.trailers.clone()), Vec::new());
+    let mut content = decode(env, pieces, decoder, received.trailers.clone());
+    let mut bytes = Vec::new();
     while let Some(piece) = content.try_next().await.map_err(Error::of_body)? {
         reservation.grow(piece.len())?;
         bytes.extend_from_slice(&piece);
@@ -133,7 +134,8 @@ fn decode(
     decoder: BodyDecoder,
     trailers: TrailerSlot,
 ) -> DecodedBody {
-    let (input, decoded) = (Bytes::new(), VecDeque::new());
+    let input = Bytes::new();
+    let decoded = VecDeque::new();
     let reader = BodyReader { env: env.clone(), pieces, input, decoded, decoder, trailers };
     stream::try_unfold(reader, BodyReader::next).boxed()
 }
@@ -158,7 +160,8 @@ impl BodyReader {
                 self.input = piece;
             }
             let hashed_bytes = if self.decoder.is_signed() { self.input.len() } else { 0 };
-            let (mut decoder, mut input) = (self.decoder, self.input);
+            let mut decoder = self.decoder;
+            let mut input = self.input;
             let step = move || {
                 let contents = std::iter::from_fn(|| decoder.decode(&mut input).transpose());
                 (contents.take(DECODED_MAX).collect::<std::result::Result<_, _>>(), decoder, input)

@@ -166,7 +166,8 @@ impl Listener {
         if let Some(reader) = FormReader::of_request(&head)? {
             return Box::pin(form::post(&self.node, parts, &head, reader, pieces)).await;
         }
-        let (received, mut reservation) = (Received::of(&head)?, Reservation::new(&self.buffered));
+        let received = Received::of(&head)?;
+        let mut reservation = Reservation::new(&self.buffered);
         let (body, length) = match signature? {
             Some(signature) => {
                 let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;

@@ -44,7 +44,8 @@ impl Payload {
         let length: Option<u64> = super::fields::unsigned(length, "Content-Length")?;
         check_size(length.unwrap_or(0))?;
         let pieces = stream::iter(body).flatten().map_err(Error::of_body);
-        let (trailers, declared) = (call.trailers.clone(), Declared::of(&call.headers)?);
+        let trailers = call.trailers.clone();
+        let declared = Declared::of(&call.headers)?;
         Ok(Self { pieces: pieces.boxed(), length, trailers, declared })
     }
 

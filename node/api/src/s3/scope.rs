@@ -73,7 +73,8 @@ pub(super) fn check(operation: &str, headers: &HeaderMap, params: &Params) -> Re
         check_parameter(operation, is_read, name, value)?;
     }
     for (name, value) in headers {
-        let (name, value) = (name.as_str(), value.to_str().unwrap_or("?"));
+        let name = name.as_str();
+        let value = value.to_str().unwrap_or("?");
         if INTEGER_HEADERS.contains(&name) && value.parse::<u64>().is_err() {
             return Err(error!(InvalidArgument, "{name} must be a non-negative integer"));
         }

@@ -92,8 +92,8 @@ async fn find(
     let key =
         key.map_err(|_| Failure::invalid("the path is not percent-encoded UTF-8"))?.into_owned();
     let query = request.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let (target, context) =
-        (RequestUrl { host: host.to_owned(), key, query }, context_of(&request.extensions));
+    let target = RequestUrl { host: host.to_owned(), key, query };
+    let context = context_of(&request.extensions);
     let read = move |state: &dyn Source| {
         let rights = Rights::of_anonymous(state, &bucket, Arc::clone(&context))?;
         match rights.zip(s3::query::website(state, &bucket)?) {

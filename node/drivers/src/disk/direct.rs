@@ -58,7 +58,8 @@ impl DirectFile {
         let written = with_staging(|buffer| {
             let start = padding(buffer.as_ptr(), ALIGNMENT);
             let staging = &mut buffer[start..start + STAGING_BYTES];
-            let (mut offset, mut filled) = (offset, 0);
+            let mut offset = offset;
+            let mut filled = 0;
             for part in parts {
                 let mut rest = &part[..];
                 while !rest.is_empty() {
@@ -87,7 +88,8 @@ impl DirectFile {
         // Reading into spare capacity avoids zeroing it, but its length must be aligned too. If
         // shrinking moves the buffer to an unaligned address, the kernel refuses the read.
         buffer.shrink_to(start + span);
-        let (from, mut done) = (offset - skip as u64, 0);
+        let from = offset - skip as u64;
+        let mut done = 0;
         // Only the end of the file makes a read end unaligned.
         while done < span && done.is_multiple_of(READ_ALIGNMENT) {
             let read = rustix::io::pread(&self.0, spare_capacity(&mut buffer), from + done as u64);

@@ -174,7 +174,8 @@ fn split(parts: &[Bytes], bytes: u64) -> (Vec<Bytes>, Vec<Bytes>) {
 }
 
 fn write_buffered(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<()> {
-    let (mut at, mut rest) = (offset, parts);
+    let mut at = offset;
+    let mut rest = parts;
     while !rest.is_empty() {
         let (run, others) = rest.split_at(parts_per_run(rest));
         let end = write_run(file, at, run)?;

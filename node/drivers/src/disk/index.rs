@@ -344,7 +344,8 @@ fn describe(database: Database, what: &str, error: &str, is_damaged: bool) -> St
 fn corrupt_raft_log(InvalidTail { path, offset, later, .. }: &InvalidTail) -> String {
     let later: String = later.iter().map(|path| format!(" && rm {}", path.display())).collect();
     let marker = path.with_file_name(TRUNCATED_MARKER);
-    let (path, marker) = (path.display(), marker.display());
+    let path = path.display();
+    let marker = marker.display();
     format!(
         "the Raft log {path} is corrupt at byte {offset}; {REPLACE_PEER}. If no other peer is left, restore a snapshot with \
          `shoald recover --from`, or discard the \

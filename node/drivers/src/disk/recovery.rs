@@ -74,7 +74,8 @@ pub(super) fn open(
     let marker = dir.join(TRUNCATED_MARKER);
     let mut cut_records = 0;
     if let Some(tail) = invalid_tail(dir)? {
-        let (log, offset) = (tail.path.display(), tail.offset);
+        let log = tail.path.display();
+        let offset = tail.offset;
         match tail.end {
             LogEnd::Torn => tracing::info!(%log, offset, "dropping an incomplete WAL tail"),
             LogEnd::Damaged { .. } if database == Database::Metadata => {

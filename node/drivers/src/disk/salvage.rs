@@ -109,7 +109,8 @@ impl Salvage<'_> {
 
     /// Adds a block to the new database. `stored` is its encrypted form, or else the block itself.
     fn insert(&mut self, cid: &Cid, block: &[u8], stored: &[u8]) -> Result<(), Error> {
-        let (db, key) = (self.new, index::block_key(cid));
+        let db = self.new;
+        let key = index::block_key(cid);
         let Ok(length) = u32::try_from(block.len()) else { return Ok(()) };
         if db.get_pinned_cf(family(db, Map::Blocks), &key)?.is_some() {
             return Ok(());

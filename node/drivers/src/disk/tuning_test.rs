@@ -40,7 +40,8 @@ fn a_table_index_takes_under_three_bytes_per_small_block() {
 
 #[test]
 fn paging_through_a_snapshot_caches_nothing_and_a_lookup_does() {
-    let (dir, resources) = (tempfile::tempdir().unwrap(), Resources::new(&DiskOptions::default()));
+    let dir = tempfile::tempdir().unwrap();
+    let resources = Resources::new(&DiskOptions::default());
     let index = filled(dir.path(), &resources);
     let cached_bytes = || memory(&[&index], &resources.cache).unwrap().1;
     let before = cached_bytes();

@@ -31,7 +31,8 @@ async fn measure(name: &str, plan: impl Fn() -> PeerOptions) {
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
     a.connect_as_member(&mut b).await;
-    let (start, processor) = (Instant::now(), cpu_time());
+    let start = Instant::now();
+    let processor = cpu_time();
     let body = frame("block", BODY_BYTES);
     let to = b.id;
     let sender = async {
@@ -46,7 +47,8 @@ async fn measure(name: &str, plan: impl Fn() -> PeerOptions) {
     };
     within_deadline("the transfer", futures::future::join(sender, receiver)).await;
     let gibibytes = (FRAMES * BODY_BYTES) as f64 / f64::from(1 << 30);
-    let (wall, processor) = (start.elapsed(), cpu_time().saturating_sub(processor));
+    let wall = start.elapsed();
+    let processor = cpu_time().saturating_sub(processor);
     println!(
         "{name:32} {:6.0} MB/s {:6.2} processor seconds per GiB, both ends",
         (FRAMES * BODY_BYTES) as f64 / 1e6 / wall.as_secs_f64(),
@@ -96,7 +98,10 @@ async fn measure_control_latency(
     })
     .await;
     let block = frame("block", BODY_BYTES);
-    let (a_net, b_net, a_id, b_id) = (a.net.clone(), b.net.clone(), a.id, b.id);
+    let a_net = a.net.clone();
+    let b_net = b.net.clone();
+    let a_id = a.id;
+    let b_id = b.id;
     let [mut a_bulk, mut b_bulk] = [a.take(Class::Bulk), b.take(Class::Bulk)];
     let flood = async |net: &RealNet, to, wanted: bool| {
         if wanted {
@@ -111,7 +116,8 @@ async fn measure_control_latency(
             received.set(received.get() + 1);
         }
     };
-    let (c_net, d_net) = (a.net.clone(), b.net.clone());
+    let c_net = a.net.clone();
+    let d_net = b.net.clone();
     let round_trips = async {
         let mut times = Vec::with_capacity(ROUND_TRIPS);
         let start = Instant::now();

@@ -92,7 +92,9 @@ impl Connections {
         let mut table = self.lock();
         let Some(failed) = table.get_mut(&id) else { return Vec::new() };
         failed.ping_failures += 1;
-        let (peer, worked, failures) = (failed.peer, failed.worked, failed.ping_failures);
+        let peer = failed.peer;
+        let worked = failed.worked;
+        let failures = failed.ping_failures;
         let of_peer = || table.iter().filter(|(_, c)| c.peer == peer);
         let is_congested =
             of_peer().any(|(_, c)| c.ping_failures == 0 && c.rtt.is_some() && c.opened <= worked);
@@ -150,10 +152,13 @@ mod tests {
 
     /// Opens two connections to one peer. The second opens `gap` after the first one's last ping.
     fn pair(gap: Duration) -> (Connections, [ConnectionId; 2]) {
-        let (connections, peer, start) = (Connections::default(), PeerId::random(), Instant::now());
+        let connections = Connections::default();
+        let peer = PeerId::random();
+        let start = Instant::now();
         let ids = [1, 2].map(ConnectionId::new_unchecked);
         for (id, now) in ids.into_iter().zip([start, start + gap]) {
-            let (local_addr, send_back_addr) = (Multiaddr::empty(), Multiaddr::empty());
+            let local_addr = Multiaddr::empty();
+            let send_back_addr = Multiaddr::empty();
             connections.insert(
                 id,
                 peer,

@@ -236,7 +236,9 @@ mod tests {
 
     #[test]
     fn dial_queue_is_bounded_and_skips_recent_peers() {
-        let (mut dial_queue, start, peer) = (DialQueue::new(), Instant::now(), PeerId::random());
+        let mut dial_queue = DialQueue::new();
+        let start = Instant::now();
+        let peer = PeerId::random();
         dial_queue.add(peer, start);
         dial_queue.add(peer, start);
         assert_eq!(dial_queue.next(start), Some(peer));

@@ -21,7 +21,8 @@ async fn three_clusters() -> (TestPeer, TestPeer, TestPeer) {
         bootstrap: vec![host.named_address()],
         ..PeerOptions::default()
     };
-    let (honest, hostile) = (TestPeer::start(guest(2)).await, TestPeer::start(guest(3)).await);
+    let honest = TestPeer::start(guest(2)).await;
+    let hostile = TestPeer::start(guest(3)).await;
     (host, honest, hostile)
 }
 
@@ -100,7 +101,8 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
         }
     });
     let request = async |peer: &TestPeer| {
-        let (address, question) = (vec![host.named_address()], Bytes::from_static(b"1"));
+        let address = vec![host.named_address()];
+        let question = Bytes::from_static(b"1");
         let sent = peer.net.ask_guest(GuestProtocol::Overlay, address, question);
         within_deadline("an answer or none", sent).await.is_ok()
     };

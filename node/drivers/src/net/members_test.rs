@@ -37,7 +37,8 @@ async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
         let length = u8::try_from(text.len() + 1).unwrap();
         [&[length], text.as_bytes(), b"\n"].concat()
     };
-    let (hello, proposal) = (line("/multistream/1.0.0"), line(name));
+    let hello = line("/multistream/1.0.0");
+    let proposal = line(name);
     let expected = [hello.as_slice(), &proposal].concat();
     let refused = [hello.as_slice(), &line("na")].concat();
     let negotiation = async {
@@ -55,7 +56,8 @@ async fn is_offered(muxer: &mut StreamMuxerBox, name: &str) -> bool {
 #[tokio::test]
 async fn non_member_is_never_offered_cluster_protocols() {
     let mut victim = TestPeer::start(PeerOptions::default()).await;
-    let (non_member, member) = (generate(), generate());
+    let non_member = generate();
+    let member = generate();
     let connect = async |key: &SecretKey| {
         let mut transport = transport::build(&keypair(&key), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
@@ -84,14 +86,13 @@ async fn non_member_is_never_offered_cluster_protocols() {
 
 #[tokio::test]
 async fn removed_member_loses_its_session() {
-    let (mut a, mut b) = (
-        TestPeer::start(PeerOptions::default()).await,
-        TestPeer::start(PeerOptions::default()).await,
-    );
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(PeerOptions::default()).await;
     a.connect_as_member(&mut b).await;
     // Send more than the receiver reads.
     let flood = {
-        let (net, to) = (a.net.clone(), b.id);
+        let net = a.net.clone();
+        let to = b.id;
         tokio::spawn(async move {
             loop {
                 net.send(to, Class::Bulk, frame("flood", 1 << 20)).await?;
@@ -151,10 +152,8 @@ async fn new_members_reuse_existing_connections() {
 
 #[tokio::test]
 async fn leaving_the_cluster_ends_all_sessions() {
-    let (mut a, mut b) = (
-        TestPeer::start(PeerOptions::default()).await,
-        TestPeer::start(PeerOptions::default()).await,
-    );
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(PeerOptions::default()).await;
     a.connect_as_member(&mut b).await;
     a.net.set_membership(None);
     a.expect(NetEvent::Disconnected(b.id)).await;
@@ -166,7 +165,9 @@ async fn leaving_the_cluster_ends_all_sessions() {
 async fn frames_pass(a: &mut TestPeer, b: &mut TestPeer, mark: &str) {
     for class in Class::ALL {
         for _ in 0..2 {
-            let (net, to, head) = (a.net.clone(), b.id, mark.to_owned());
+            let net = a.net.clone();
+            let to = b.id;
+            let head = mark.to_owned();
             let sender = tokio::spawn(async move {
                 loop {
                     net.send(to, class, frame(&head, 100)).await.unwrap();
@@ -236,14 +237,15 @@ async fn the_session_survives_the_loss_of_either_connection() {
 #[tokio::test]
 async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
     for _ in 0..5 {
-        let (mut a, mut b) = (
-            TestPeer::start(PeerOptions::default()).await,
-            TestPeer::start(PeerOptions::default()).await,
-        );
+        let mut a = TestPeer::start(PeerOptions::default()).await;
+        let mut b = TestPeer::start(PeerOptions::default()).await;
         a.connect_as_member(&mut b).await;
         // The second connection opens during the transfer.
         for class in [Class::Bulk, Class::Background] {
-            let (a_net, b_net, a_id, b_id) = (a.net.clone(), b.net.clone(), a.id, b.id);
+            let a_net = a.net.clone();
+            let b_net = b.net.clone();
+            let a_id = a.id;
+            let b_id = b.id;
             let senders = async {
                 for n in 0..300 {
                     a_net.send(b_id, class, frame(&n.to_string(), 10_000)).await.unwrap();
@@ -269,7 +271,8 @@ async fn no_frame_is_lost_when_blocks_move_to_the_second_connection() {
 #[tokio::test]
 async fn one_connection_carries_all_classes_at_the_limit() {
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
-    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
+    let mut a = TestPeer::start(plan()).await;
+    let mut b = TestPeer::start(plan()).await;
     a.connect_as_member(&mut b).await;
     frames_pass(&mut a, &mut b, "one").await;
     assert_eq!(a.net.metrics().connections(), 1);

@@ -64,7 +64,8 @@ async fn connects(client: &mut Swarm<Client>, address: &str, peer: libp2p::PeerI
 
 #[tokio::test]
 async fn a_member_relays_only_for_members() {
-    let (target, source) = (generate(), generate());
+    let target = generate();
+    let source = generate();
     let members = BTreeSet::from([peer_id_of(&target), peer_id_of(&source)]);
     let mut relay = TestPeer::start(PeerOptions { members, ..PeerOptions::default() }).await;
     let circuit = format!("{}/p2p-circuit", relay.named_address());
@@ -94,7 +95,8 @@ async fn a_member_relays_only_for_members() {
 #[tokio::test]
 async fn members_connect_despite_the_memory_and_connection_limits() {
     let plan = || PeerOptions { connections_max: 0, memory_bytes_max: 0, ..PeerOptions::default() };
-    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
+    let mut a = TestPeer::start(plan()).await;
+    let mut b = TestPeer::start(plan()).await;
     a.connect_as_member(&mut b).await;
     a.send(b.id, Class::Control, frame("hello", 0)).await;
     assert_eq!(b.receive(Class::Control).await.from, a.id);
@@ -108,8 +110,8 @@ async fn an_address_that_leads_to_another_peer_does_not_hide_the_others() {
     let other = TestPeer::start(PeerOptions::default()).await;
     // QUIC is dialled later than TCP, so the wrong peer responds first.
     let quic = PeerOptions { listen: QUIC.to_owned(), ..PeerOptions::default() };
-    let (mut a, mut b) =
-        (TestPeer::start(PeerOptions::default()).await, TestPeer::start(quic).await);
+    let mut a = TestPeer::start(PeerOptions::default()).await;
+    let mut b = TestPeer::start(quic).await;
     a.admit(b.id, true);
     b.admit(a.id, true);
     a.net.dial(b.id, vec![other.address.clone(), b.address.clone()]);
@@ -119,7 +121,8 @@ async fn an_address_that_leads_to_another_peer_does_not_hide_the_others() {
 #[tokio::test]
 async fn a_silent_connection_is_closed_and_redialled() {
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
-    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
+    let mut a = TestPeer::start(plan()).await;
+    let mut b = TestPeer::start(plan()).await;
     let proxy = Proxy::to(&b, 1e9).await;
     a.admit(b.id, true);
     b.admit(a.id, true);
@@ -134,7 +137,8 @@ async fn a_silent_connection_is_closed_and_redialled() {
     }
     proxy.freeze();
     // The peer that notices first reconnects, and the other may keep its session meanwhile.
-    let (a_id, b_id) = (a.id, b.id);
+    let a_id = a.id;
+    let b_id = b.id;
     let reconnects = async |peer: &mut TestPeer, other| {
         peer.expect(NetEvent::Disconnected(other)).await;
         peer.expect(NetEvent::Connected(other)).await;

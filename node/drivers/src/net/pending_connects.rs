@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn notifies_each_waiter_once() {
-        let (mut wanted, peer) = (PendingConnects::new(), PeerId::random());
+        let mut wanted = PendingConnects::new();
+        let peer = PeerId::random();
         let (a, mut at_a) = oneshot::channel();
         let (b, mut at_b) = oneshot::channel();
         assert!(wanted.add(peer, Some(a)) && wanted.add(peer, Some(b)));
@@ -94,7 +95,8 @@ mod tests {
 
     #[test]
     fn rejects_waiters_at_the_limit_until_one_cancels() {
-        let (mut wanted, peer) = (PendingConnects::new(), PeerId::random());
+        let mut wanted = PendingConnects::new();
+        let peer = PeerId::random();
         let mut waiting: Vec<_> = (0..WAITERS_MAX)
             .map(|_| {
                 let (waiter, notify) = oneshot::channel();

@@ -13,8 +13,10 @@ async fn lookup_finds_an_announced_provider() {
         bootstrap: vec![host.named_address()],
         ..PeerOptions::default()
     };
-    let (provider, seeker) = (TestPeer::start(plan(2)).await, TestPeer::start(plan(3)).await);
-    let (name, other) = (ProviderKey([1; 32]), ProviderKey([2; 32]));
+    let provider = TestPeer::start(plan(2)).await;
+    let seeker = TestPeer::start(plan(3)).await;
+    let name = ProviderKey([1; 32]);
+    let other = ProviderKey([2; 32]);
     let found = async {
         loop {
             // Retry until the peers have discovered each other.

@@ -77,7 +77,8 @@ impl ProviderStore {
             return;
         }
         self.last_expiry_scan = Some(now);
-        let (peers, count) = (&mut self.peers, &mut self.count);
+        let peers = &mut self.peers;
+        let count = &mut self.count;
         self.by_key.retain(|_, all| {
             all.retain(|record| {
                 let stays = !record.is_expired(now);
@@ -184,7 +185,8 @@ mod tests {
 
     #[test]
     fn limits_records_and_keeps_them_until_they_expire() {
-        let (own, greedy) = (PeerId::random(), PeerId::random());
+        let own = PeerId::random();
+        let greedy = PeerId::random();
         let mut records = ProviderStore::new(own);
         let taken = (0..PROVIDER_RECORDS_MAX)
             .filter(|number| records.add_provider(record(*number, greedy)).is_ok());

@@ -148,7 +148,8 @@ impl RealNet {
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
         let overlay_peers = Arc::new(Mutex::new(OverlayPeers::new()));
         let admission = Arc::new(Latest::default());
-        let (connections, members) = (Connections::default(), MemberSet::default());
+        let connections = Connections::default();
+        let members = MemberSet::default();
         let parts = SwarmShared {
             connections: connections.clone(),
             members: members.clone(),

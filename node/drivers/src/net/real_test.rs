@@ -17,13 +17,15 @@ fn free_port() -> u16 {
 
 async fn two_peers_exchange_frames(listen: &str) {
     let plan = || PeerOptions { listen: listen.to_owned(), ..PeerOptions::default() };
-    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
+    let mut a = TestPeer::start(plan()).await;
+    let mut b = TestPeer::start(plan()).await;
     a.connect_as_member(&mut b).await;
     for class in Class::ALL {
         for (n, bytes) in [0, 1, 20_000, 2 << 20].into_iter().enumerate() {
             a.send(b.id, class, frame(&format!("to b {n}"), bytes)).await;
             b.send(a.id, class, frame(&format!("to a {n}"), bytes)).await;
-            let (at_a, at_b) = (a.receive(class).await, b.receive(class).await);
+            let at_a = a.receive(class).await;
+            let at_b = b.receive(class).await;
             assert_eq!((at_a.from, at_b.from), (b.id, a.id));
             assert_eq!(at_a.frame, frame(&format!("to a {n}"), bytes));
             assert_eq!(at_b.frame, frame(&format!("to b {n}"), bytes));
@@ -54,7 +56,8 @@ async fn negotiates_noise_if_one_peer_lacks_aes() {
         ..PeerOptions::default()
     };
     for (dialler, listener) in [(slow(), fast()), (fast(), slow())] {
-        let (mut a, mut b) = (TestPeer::start(dialler).await, TestPeer::start(listener).await);
+        let mut a = TestPeer::start(dialler).await;
+        let mut b = TestPeer::start(listener).await;
         a.connect_as_member(&mut b).await;
         a.send(b.id, Class::Bulk, frame("block", 1 << 20)).await;
         assert_eq!(b.receive(Class::Bulk).await.frame, frame("block", 1 << 20));
@@ -65,7 +68,8 @@ async fn negotiates_noise_if_one_peer_lacks_aes() {
 async fn send_dials_a_known_address() {
     // The peer starts only after the first dial to its address has failed.
     let mut a = TestPeer::start(PeerOptions::default()).await;
-    let (key, listen) = (generate(), format!("/ip4/127.0.0.1/tcp/{}", free_port()));
+    let key = generate();
+    let listen = format!("/ip4/127.0.0.1/tcp/{}", free_port());
     a.admit(peer_id_of(&key), true);
     a.net.dial(peer_id_of(&key), vec![listen.clone()]);
     a.expect(NetEvent::Unreachable(peer_id_of(&key))).await;
@@ -81,7 +85,8 @@ async fn send_dials_a_known_address() {
 async fn discovers_an_address_through_another_peer() {
     // `b` restarts at a new address and reconnects to `a`.
     let mut a = TestPeer::start(PeerOptions::default()).await;
-    let (key, mut b) = (generate(), None);
+    let key = generate();
+    let mut b = None;
     for n in 0..2 {
         let mut restarted =
             TestPeer::start(PeerOptions { key: key.clone(), ..PeerOptions::default() }).await;
@@ -161,11 +166,13 @@ async fn backpressure_affects_only_its_class() {
     // Nothing reads `b`'s bulk inbox. The limit keeps all classes on one connection. With a second
     // one, blocks would move to a new stream during the test and could overtake earlier ones.
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
-    let (mut a, mut b) = (TestPeer::start(plan()).await, TestPeer::start(plan()).await);
+    let mut a = TestPeer::start(plan()).await;
+    let mut b = TestPeer::start(plan()).await;
     a.connect_as_member(&mut b).await;
     // Send more than the outbox, the streams and the sockets can buffer.
     let sender = {
-        let (net, to) = (a.net.clone(), b.id);
+        let net = a.net.clone();
+        let to = b.id;
         async move {
             for n in 0..400 {
                 net.send(to, Class::Bulk, frame(&n.to_string(), 1 << 20)).await.unwrap();
@@ -174,7 +181,8 @@ async fn backpressure_affects_only_its_class() {
     };
     let mut sender = Box::pin(sender);
     // Control frames keep flowing long after the bulk stream has stalled.
-    let (mut n, mut still) = (0, 0);
+    let mut n = 0;
+    let mut still = 0;
     while still < 100 {
         let received = b.net.metrics().frames_received(Class::Bulk);
         n += 1;

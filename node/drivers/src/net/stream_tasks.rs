@@ -97,7 +97,8 @@ impl StreamTasks {
         inboxes: PerClass<mpsc::Sender<Inbound>>,
     ) -> (Self, mpsc::Receiver<StreamFailure>) {
         let (failures, failures_out) = mpsc::channel(FAILURES_MAX);
-        let (writers, readers) = (BTreeMap::new(), BTreeMap::new());
+        let writers = BTreeMap::new();
+        let readers = BTreeMap::new();
         (Self { links, metrics, inboxes, failures, writers, readers }, failures_out)
     }
 

@@ -80,7 +80,8 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     counters: FrameCounters,
     mut on_failure: impl AsyncFnMut(),
 ) {
-    let (mut current, mut retiring) = (None, None);
+    let mut current = None;
+    let mut retiring = None;
     let mut gathered = Vec::with_capacity(2 * GATHER_BYTES_MAX);
     loop {
         tokio::select! {
@@ -270,7 +271,8 @@ mod tests {
         let (streams_in, streams) = mpsc::channel(2);
         frames.try_send(frame(10, 20_000)).unwrap();
         let stream = |name, newer| {
-            let (used, frames) = (Arc::clone(&used), frames.clone());
+            let used = Arc::clone(&used);
+            let frames = frames.clone();
             Flooded { name, used, frames, newer }
         };
         let newer = (Box::new(stream('b', None)), streams_in.clone());

@@ -172,7 +172,8 @@ impl TestPeer {
         } else {
             self.members.remove(&peer);
         }
-        let (cluster, members) = (self.cluster, self.members.clone());
+        let cluster = self.cluster;
+        let members = self.members.clone();
         self.net.set_membership(Some(Membership { cluster, members }));
     }
 

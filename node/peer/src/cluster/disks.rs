@@ -31,7 +31,8 @@ pub(crate) async fn follow_disks<E: Env>(
 ) {
     let env = &context.env;
     let mut saved = store.saved_weight().await.ok().flatten();
-    let (mut seen, mut changed_at) = (None, env.now());
+    let mut seen = None;
+    let mut changed_at = env.now();
     let is_several = store.has_several_disks();
     while is_several || saved.is_some() {
         if let Err(err) = store.check_disks().await {
@@ -73,7 +74,8 @@ async fn set_weight<E: Env>(context: &ClusterContext<E>, weight: u64) -> Result<
     let member =
         member.ok_or_else(|| Fault::new(Kind::Unavailable, "this peer is not a member"))?;
     // Only an operator sets or changes a weight of zero, which makes the peer a gateway.
-    let (old, new) = (member.capacity_bytes, weight.max(1));
+    let old = member.capacity_bytes;
+    let new = weight.max(1);
     if old > 0 && differs(old, new) {
         let op = Op::SetMember { raft_id, name: None, zone: None, capacity_bytes: Some(new) };
         context.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await?;

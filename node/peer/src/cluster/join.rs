@@ -137,7 +137,8 @@ async fn admit<E: Env>(
         joined: protocol_base::WallTime::default(),
     };
     check_level(meta, options.level).await?;
-    let (secret_hash, raft_id) = (secret_hash(&request.secret), member.raft_id);
+    let secret_hash = secret_hash(&request.secret);
+    let raft_id = member.raft_id;
     check_room(meta, from, secret_hash).await?;
     if options.rejoin {
         remove_predecessor(meta, secret_hash, &mut member, encrypted.is_some()).await?;

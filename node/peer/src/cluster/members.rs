@@ -228,7 +228,8 @@ async fn publish_addresses<E: Env>(context: &ClusterContext<E>, snapshot: &Membe
 
 /// Proposes a new topology if the members require one.
 async fn update_topology<E: Env>(context: &ClusterContext<E>, snapshot: &MemberSnapshot) {
-    let (members, replicas) = (snapshot.members.clone(), snapshot.replicas);
+    let members = snapshot.members.clone();
+    let replicas = snapshot.replicas;
     let current = snapshot.topology.clone();
     let base = current.as_ref().map_or(Epoch(0), Topology::epoch);
     let placements = context.peers.placements();

@@ -47,7 +47,8 @@ pub fn read_peer_key(data_dir: &Path) -> anyhow::Result<Option<SecretKey>> {
 /// # Errors
 /// [`Kind::Corrupt`] if they differ.
 pub(crate) async fn verify_peer_key<E: Env>(env: &E, meta: &Meta<E>) -> Result<(), Fault> {
-    let (raft_id, actual) = (meta.raft_id().0, env.net().local_peer());
+    let raft_id = meta.raft_id().0;
+    let actual = env.net().local_peer();
     let member = meta.read(Freshness::Local, move |state| query::member(state, raft_id)).await?;
     let Some(member) = member.filter(|member| member.peer != actual) else { return Ok(()) };
     let detail = format!(

@@ -180,7 +180,9 @@ pub(crate) async fn ensure_member<E: Env>(
                 };
                 let mut request = [0; 16];
                 env.fill_secret(&mut request);
-                let (request, at, actor) = (RequestId(request), env.wall(), Actor::System);
+                let request = RequestId(request);
+                let at = env.wall();
+                let actor = Actor::System;
                 let founded = meta.found(Command { request, at, actor, op }).await;
                 // An interrupted start may have logged its command without applying it. That one
                 // then takes effect first, and this one is refused.

@@ -17,7 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the store stalls, then marks it failed.
 pub(crate) async fn watchdog<E: Env>(context: ClusterContext<E>, store: Store<E>) {
-    let (mut seen, mut stalled) = (None, Duration::ZERO);
+    let mut seen = None;
+    let mut stalled = Duration::ZERO;
     while stalled < STORE_STALL_MAX || !context.can_stop_safely() {
         context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
         let step = store.writer_progress();

@@ -209,7 +209,8 @@ impl<E: Env> FetchTask<E> {
             let path = self.paths.to(wanted.cid).map_err(|error| fault_of(self.root, &error))?;
             let handles = (self.context.clone(), self.catalogs.clone());
             let get = get(handles, self.sources.clone(), self.root, path);
-            let (context, target) = (self.context.clone(), self.target.clone());
+            let context = self.context.clone();
+            let target = self.target.clone();
             self.in_flight.push(Box::pin(async move {
                 let fetched = get.await;
                 let (Ok(bytes), Some(target)) = (&fetched, target) else {
@@ -237,7 +238,9 @@ pub(super) async fn get<E: Env>(
 ) -> Result<Bytes, Fault> {
     let cid = path.last().copied().unwrap_or(root);
     let request = OverlayRequest::Block { root, path };
-    let (mut is_missing, mut tried, mut looked_up) = (false, BTreeSet::new(), false);
+    let mut is_missing = false;
+    let mut tried = BTreeSet::new();
+    let mut looked_up = false;
     for attempt in 1..=ATTEMPTS_MAX {
         let next = sources.lock().next_contact();
         let is_first = next.as_ref().is_some_and(|contact| !tried.contains(contact));

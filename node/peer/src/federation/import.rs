@@ -89,7 +89,8 @@ impl<E: Env> Import<'_, E> {
     }
 
     async fn file(&self) -> Result<u64, Fault> {
-        let (handles, target) = ((self.context, self.catalogs), Some(self.target.clone()));
+        let handles = (self.context, self.catalogs);
+        let target = Some(self.target.clone());
         let all = ByteRange { start: 0, end: None };
         let mut pieces = open(handles, self.root, all, self.sources.clone(), target).await?;
         self.check_size(|listed| listed == pieces.size())?;

@@ -231,7 +231,8 @@ pub(super) async fn signed<E: Env>(
 ) -> Result<(Vec<SignedEntry>, usize), Fault> {
     let Some(key) = key_of(context).await? else { return Ok((Vec::new(), versions.len())) };
     let read = context.meta.read(Freshness::Local, move |state| {
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for (at, version) in versions.iter().enumerate() {
             let Some(entry) = entry(state, epoch, *version)? else { continue };
             bytes += entry.bytes().len() + SIGNATURE_BYTES;
@@ -275,7 +276,8 @@ async fn read_all<E: Env>(
     known: Option<Arc<EntryList>>,
 ) -> Result<Vec<EntryRow>, Fault> {
     let known = known.filter(|known| known.catalog.epoch == epoch);
-    let (mut all, mut after) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut after = None;
     loop {
         let known = known.clone();
         let page = context.meta.read(Freshness::Local, move |state| {
@@ -283,7 +285,8 @@ async fn read_all<E: Env>(
             let last = page.last().map(|(version, _)| *version);
             let mut entries = Vec::with_capacity(page.len());
             for (version, published) in &page {
-                let (version, sequence) = (*version, published.sequence);
+                let version = *version;
+                let sequence = published.sequence;
                 let id = match known.as_ref().and_then(|known| known.known(version, sequence)) {
                     Some(id) => query::is_listed(state, published)?.then_some(id),
                     None => entry(state, epoch, version)?.map(|entry| entry.id()),

@@ -108,7 +108,8 @@ async fn build<E: Env>(
     catalog: Catalog,
 ) -> Result<CachedSummary, Fault> {
     let began = context.env.now();
-    let (mut builder, mut after) = (SummaryBuilder::default(), None);
+    let mut builder = SummaryBuilder::default();
+    let mut after = None;
     loop {
         let epoch = catalog.epoch;
         let page = context.meta.read(Freshness::Local, move |state| {

@@ -98,7 +98,9 @@ impl Catalogs {
         let cached_sources = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
         let missed = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
         let remote_hit = Arc::new(Mutex::new(LruCache::new(REMOTE_HITS_MAX)));
-        let (snapshot, own, used) = (Arc::default(), LocalCatalog::default(), Arc::default());
+        let snapshot = Arc::default();
+        let own = LocalCatalog::default();
+        let used = Arc::default();
         let lookups = Arc::new(Semaphore::new(PROVIDER_SEARCHES_MAX));
         let probe_slots = Arc::new(Semaphore::new(PROBE_ROUNDS_MAX));
         let summaries = Arc::default();
@@ -235,7 +237,9 @@ impl Catalogs {
     }
 
     fn publish(&self, known: Vec<ClusterStatus>, clusters: usize, heads: Vec<Bytes>, all: Heads) {
-        let (known, heads, all) = (Arc::new(known), Arc::new(heads), Some(Arc::new(all)));
+        let known = Arc::new(known);
+        let heads = Arc::new(heads);
+        let all = Some(Arc::new(all));
         *self.snapshot() = RegistrySnapshot { known, clusters, heads, all };
     }
 

@@ -73,7 +73,8 @@ impl ProvideRound {
             return Ok(RoundStep::Root(root));
         }
         if self.is_read {
-            let (now, due) = (context.env.now(), self.started.after(PROVIDE_EVERY));
+            let now = context.env.now();
+            let due = self.started.after(PROVIDE_EVERY);
             if now < due {
                 return Ok(RoundStep::Rest(due));
             }
@@ -104,63 +105,65 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
     let now = context.env.now();
     let mut round = ProvideRound::first(now);
     // The earliest times for the next announcement and for the round's next step.
-    let (mut free_at, mut round_at) = (now, now);
+    let mut free_at = now;
+    let mut round_at = now;
     loop {
         let next = if fresh.is_empty() { free_at.max(round_at) } else { free_at };
         tokio::select! {
-            biased; // completions free slots; then events; then the pacing timer
-            Some(((root, tries), announced)) = in_flight.next(), if !in_flight.is_empty() => {
-                context.metrics.roots_announced.inc_by(u64::from(announced));
-                if !announced && tries > 1 && fresh.len() < FRESH_MAX {
-                    fresh.push_back((root, tries - 1));
-                }
-            }
-            change = effects.next() => match change {
-                Some(EffectEvent::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
-                    // Include new roots when pacing the next round.
-                    round.count += 1;
-                    fresh.push_back((root, ATTEMPTS_MAX));
-                }
-                Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
-                    round = ProvideRound::first(context.env.now());
-                    round_at = free_at;
-                }
-                None => return,
-            },
-            () = context.env.sleep_until(next), if in_flight.len() < PROVIDING_MAX => {
-                let now = context.env.now();
-                if context.env.net().strangers().is_empty() {
-                    // Start a full round once a remote peer appears.
-                    fresh.clear();
-                    (round, free_at, round_at) = (ProvideRound::first(now), now.after(IDLE_INTERVAL), now);
-                    continue;
-                }
-                let root = match fresh.pop_front() {
-                    Some(root) => Some(root),
-                    None => {
-                        let (root, at) = match round.next(&context).await {
-                            Ok(RoundStep::Root(root)) => (Some((root, ATTEMPTS_MAX)), now.after(round.pause)),
-                            Ok(RoundStep::Page) => (None, now),
-                            Ok(RoundStep::Rest(until)) => (None, until),
-                            Err(err) => {
-                                debug!(%err, "cannot read public roots");
-                                (None, now.after(IDLE_INTERVAL))
+                    biased; // completions free slots; then events; then the pacing timer
+                    Some(((root, tries), announced)) = in_flight.next(), if !in_flight.is_empty() => {
+                        context.metrics.roots_announced.inc_by(u64::from(announced));
+                        if !announced && tries > 1 && fresh.len() < FRESH_MAX {
+                            fresh.push_back((root, tries - 1));
+                        }
+                    }
+                    change = effects.next() => match change {
+                        Some(EffectEvent::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
+                            // Include new roots when pacing the next round.
+                            round.count += 1;
+                            fresh.push_back((root, ATTEMPTS_MAX));
+                        }
+                        Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
+                            round = ProvideRound::first(context.env.now());
+                            round_at = free_at;
+                        }
+                        None => return,
+                    },
+                    () = context.env.sleep_until(next), if in_flight.len() < PROVIDING_MAX => {
+                        let now = context.env.now();
+                        if context.env.net().strangers().is_empty() {
+                            // Start a full round once a remote peer appears.
+                            fresh.clear();
+                            (round, free_at, round_at) = (ProvideRound::first(now), now.after(IDLE_INTERVAL), now);
+                            continue;
+                        }
+                        let root = match fresh.pop_front() {
+                            Some(root) => Some(root),
+                            None => {
+                                let (root, at) = match round.next(&context).await {
+                                    Ok(RoundStep::Root(root)) => (Some((root, ATTEMPTS_MAX)), now.after(round.pause)),
+                                    Ok(RoundStep::Page) => (None, now),
+                                    Ok(RoundStep::Rest(until)) => (None, until),
+                                    Err(err) => {
+                                        debug!(%err, "cannot read public roots");
+                                        (None, now.after(IDLE_INTERVAL))
+                                    }
+                                };
+                                round_at = at;
+                                root
                             }
                         };
-                        round_at = at;
-                        root
+                        if let Some((root, tries)) = root
+                            && should_announce(&context, root).await
+                        {
+                            free_at = now.after(PROVIDE_PAUSE);
+        let net = context.env.net().clone();
+        let name = ProviderKey::of(&root);
+                            let announce = async move { ((root, tries), net.provide(name).await) };
+                            in_flight.push(Box::pin(announce));
+                        }
                     }
-                };
-                if let Some((root, tries)) = root
-                    && should_announce(&context, root).await
-                {
-                    free_at = now.after(PROVIDE_PAUSE);
-                    let (net, name) = (context.env.net().clone(), ProviderKey::of(&root));
-                    let announce = async move { ((root, tries), net.provide(name).await) };
-                    in_flight.push(Box::pin(announce));
                 }
-            }
-        }
     }
 }
 

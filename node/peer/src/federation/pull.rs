@@ -104,7 +104,8 @@ pub(super) async fn pull<E: Env>(
 ) -> PullResult {
     let cluster = pull.cluster;
     let deadline = context.env.now().after(TIMEOUT_BASE);
-    let (held, pending) = (cursor.map(|cursor| cursor.tally.count), Vec::new());
+    let held = cursor.map(|cursor| cursor.tally.count);
+    let pending = Vec::new();
     let mut puller = CatalogPull {
         context,
         index,
@@ -188,7 +189,8 @@ impl<E: Env> CatalogPull<E> {
         debug!(%cluster, missing = differs.missing.len(), gone = differs.surplus.len(), "catalog reconciled");
         self.queue_removals(held.iter().filter(|(_, id)| differs.surplus.contains(id)));
         let missing: Vec<EntryId> = differs.missing.into_iter().collect();
-        let (mut rest, mut delivered) = (&missing[..], 0);
+        let mut rest = &missing[..];
+        let mut delivered = 0;
         while !rest.is_empty() {
             let page = rest.get(..OVERLAY_IDS_MAX).unwrap_or(rest);
             let found = self.fetch(page).await?;
@@ -222,7 +224,9 @@ impl<E: Env> CatalogPull<E> {
     async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, PullError> {
         let (mut all, (mut after, last)) = (Vec::new(), Id::range_of(self.pull.cluster));
         loop {
-            let (index, from, until) = (self.index.clone(), after.clone(), last.clone());
+            let index = self.index.clone();
+            let from = after.clone();
+            let until = last.clone();
             let page = move || guarded(|| index.ids(Some(&from), Some(&until), LIST_ROWS_MAX));
             let page = self.context.env.compute(page).await?;
             let is_last = page.len() < LIST_ROWS_MAX;
@@ -423,9 +427,11 @@ pub(super) async fn clusters_of<E: Env>(
     context: &FederationContext<E>,
     index: &Index,
 ) -> Result<BTreeSet<ClusterId>, Fault> {
-    let (mut found, mut after) = (BTreeSet::new(), None);
+    let mut found = BTreeSet::new();
+    let mut after = None;
     loop {
-        let (index, from) = (index.clone(), after.clone());
+        let index = index.clone();
+        let from = after.clone();
         let page = move || guarded(|| index.ids(from.as_ref(), None, 1));
         let Some((id, _)) = context.env.compute(page).await?.pop() else { return Ok(found) };
         let Ok(cluster) = id.parts().0.parse::<ClusterId>() else { return Ok(found) };

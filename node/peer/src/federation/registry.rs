@@ -220,9 +220,11 @@ impl<E: Env> RegistryTask<E> {
             }
             let Some(mut next) = self.catalog_registry.next_pull(now) else { return };
             self.pulls += 1;
-            let (context, index) = (self.context.clone(), self.index.clone());
+            let context = self.context.clone();
+            let index = self.index.clone();
             let cursor = self.cursors.remove(&next.cluster);
-            let (write_lock, registry) = (Arc::clone(&self.write_lock), self.events.clone());
+            let write_lock = Arc::clone(&self.write_lock);
+            let registry = self.events.clone();
             let catalogs = self.catalogs.clone();
             self.spawn("catalog.pull", async move {
                 context.env.prng().shuffle(&mut next.contacts);
@@ -325,7 +327,8 @@ impl<E: Env> RegistryTask<E> {
         let gone = std::mem::take(&mut self.to_evict);
         // This includes clusters that lost their entries but remain registered.
         self.cursors.retain(|cluster, _| !gone.contains(cluster));
-        let (context, index) = (self.context.clone(), self.index.clone());
+        let context = self.context.clone();
+        let index = self.index.clone();
         let write_lock = Arc::clone(&self.write_lock);
         self.spawn("catalog.forget", async move {
             let changes = gone.into_iter().map(IndexChange::RemoveCluster).collect();

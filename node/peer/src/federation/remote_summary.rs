@@ -37,7 +37,8 @@ pub(super) async fn fetch_summary<E: Env>(
     pull: Pull,
 ) -> PullResult {
     let cluster = pull.cluster;
-    let (started, mut pulled) = (context.env.now(), PullOutcome::Unreached);
+    let started = context.env.now();
+    let mut pulled = PullOutcome::Unreached;
     for contact in &pull.contacts {
         if let Some(ended) = fetch(&context, &catalogs, cluster, contact, started).await {
             pulled = ended;

@@ -65,7 +65,9 @@ pub(crate) async fn serve<E: Env>(
             drop(busy.encode().map(|busy| reply.send(busy)));
             continue;
         };
-        let (context, catalogs, search) = (context.clone(), catalogs.clone(), search.clone());
+        let context = context.clone();
+        let catalogs = catalogs.clone();
+        let search = search.clone();
         let comparing = Arc::clone(&comparing);
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();

@@ -135,7 +135,8 @@ async fn probe_sources<E: Env>(env: &E, catalogs: &Catalogs, sources: &SharedSou
     }
     contacts.truncate(PROBES_MAX);
     let (found, first) = oneshot::channel();
-    let (own, sources) = (env.clone(), sources.clone());
+    let own = env.clone();
+    let sources = sources.clone();
     let mut end = env.now().after(PROBE_TIMEOUT);
     env.spawn("catalog.meet", async move {
         let mut found = Some(found);

@@ -144,7 +144,8 @@ impl<E: Env> Node<E> {
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
         let (summary, failed_jobs) = self.objects().work.inspect().await?;
-        let (own, now) = (self.objects().peers.view().own(), self.objects().env.wall());
+        let own = self.objects().peers.view().own();
+        let now = self.objects().env.wall();
         Ok(api::Queue::of(own, now, &summary, &failed_jobs))
     }
 

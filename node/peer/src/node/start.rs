@@ -153,7 +153,8 @@ impl<E: Env> Node<E> {
         opened_at: Option<StateId>,
     ) -> Result<(), Fault> {
         let Subsystems { objects, repair, cluster, search, .. } = &*self.subsystems;
-        let (env, meta) = (self.env(), self.meta());
+        let env = self.env();
+        let meta = self.meta();
         let guests = env.net().take_guests(GuestProtocol::Join).ok_or_else(taken)?;
         env.spawn("members", cluster::follow_members(cluster.clone(), self.cluster, first));
         env.spawn("guests", cluster::serve_joins(env.clone(), meta.clone(), self.cluster, guests));
@@ -173,7 +174,8 @@ impl<E: Env> Node<E> {
     /// Starts the tasks that exchange catalogs with remote clusters.
     fn start_federation(&self, federation: Option<Federation>) -> Result<(), Fault> {
         let context = &self.subsystems.federation;
-        let (env, net) = (&context.env, context.env.net());
+        let env = &context.env;
+        let net = context.env.net();
         let requests = net.take_guests(GuestProtocol::Overlay).ok_or_else(taken)?;
         let gossip = net.take_gossip().ok_or_else(taken)?;
         // With federation off, dropping the receivers rejects remote requests.
@@ -225,7 +227,8 @@ impl<E: Env> Node<E> {
         inbox: work::Inbox,
         tasks: mpsc::Receiver<Vec<work::Task>>,
     ) {
-        let (context, copied) = (&self.subsystems.repair, self.heal.metrics().clone());
+        let context = &self.subsystems.repair;
+        let copied = self.heal.metrics().clone();
         context.env.spawn("work", repair::run_queue(context.clone(), inbox, settings.steals));
         context.env.spawn("work.peers", repair::follow_peers(context.clone()));
         let executor = repair::run_executor(context.clone(), settings.budget, copied, tasks);

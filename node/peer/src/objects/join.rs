@@ -43,7 +43,9 @@ pub async fn join_parts<E: Env>(
     }
     let joining = async {
         let confined = confined_user(context, actor).await?;
-        let (mut builder, mut is_ended, mut blocks) = (FileBuilder::new(), false, 0_u64);
+        let mut builder = FileBuilder::new();
+        let mut is_ended = false;
+        let mut blocks = 0_u64;
         for &(root, size) in parts {
             if let Some(user) = &confined {
                 require_uploaded(context, user, root, None, None).await?;
@@ -73,7 +75,8 @@ async fn confined_user<E: Env>(
     actor: &Actor,
 ) -> Result<Option<UserName>, Fault> {
     let Some(user) = actor.user().cloned() else { return Ok(None) };
-    let (name, client) = (user.clone(), write::client_of(context));
+    let name = user.clone();
+    let client = write::client_of(context);
     let read = move |state: &dyn Source| match Principal::named(state, &name)? {
         Some(principal) => principal.with_context(Arc::clone(&client)).may_read_any_cid(state),
         None => Ok(false),
@@ -89,7 +92,9 @@ async fn leaves<E: Env>(
     size: u64,
 ) -> Result<Vec<(Cid, u32)>, Fault> {
     let invalid = |error: DagError| Fault::new(Kind::Invalid, format!("part {root}: {error}"));
-    let (mut walk, mut leaves, mut end) = (Leaves::new(root, size), Vec::new(), 0);
+    let mut walk = Leaves::new(root, size);
+    let mut leaves = Vec::new();
+    let mut end = 0;
     while end <= size {
         match walk.step().map_err(invalid)? {
             LeafStep::Leaf(leaf) if end.is_multiple_of(u64::from(CHUNK_BYTES)) => {

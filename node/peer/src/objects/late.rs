@@ -62,7 +62,9 @@ pub async fn put_object_late<E: Env, R: From<Fault>>(
             return Err(error);
         }
     };
-    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
+    let root = staged.root();
+    let size = staged.size();
+    let upload = staged.owner();
     let content = Content { root, size, content_type, upload };
     let op =
         Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: false };

@@ -111,7 +111,9 @@ async fn find_roots_within<E: Env>(
     roots: &BTreeSet<Cid>,
     pages_max: usize,
 ) -> Result<(BTreeMap<Cid, bool>, bool), Fault> {
-    let (mut found, mut after, mut pages) = (BTreeMap::new(), None, 0);
+    let mut found = BTreeMap::new();
+    let mut after = None;
+    let mut pages = 0;
     while found.values().filter(|is_live| **is_live).count() < roots.len() {
         if pages == pages_max {
             return Ok((found, false));
@@ -191,12 +193,14 @@ pub(crate) async fn explain_below<E: Env>(
 
 /// Returns an error if no reachable member has `block` although the metadata needs `root`.
 async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) -> Option<Fault> {
-    let (lost, cid) = (&context.state.lost, root.cid());
+    let lost = &context.state.lost;
+    let cid = root.cid();
     let presence = probe(context, &[block]).await.ok()?;
     if presence.holders.iter().any(Holders::can_read) {
         return None;
     }
-    let (is_named, is_certain) = (matches!(root, Root::Named(_)), presence.unreachable.is_empty());
+    let is_named = matches!(root, Root::Named(_));
+    let is_certain = presence.unreachable.is_empty();
     let is_live = if lost.roots().contains_key(&cid) || (is_named && !is_certain) {
         true
     } else {

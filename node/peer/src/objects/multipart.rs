@@ -173,7 +173,8 @@ pub async fn refer_with_base<E: Env>(
     base: Option<Base>,
 ) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &RequestParams::Change(&op))?;
-    let (user, client) = (actor.user().cloned(), write::client_of(context));
+    let user = actor.user().cloned();
+    let client = write::client_of(context);
     let read = move |state: &dyn Source| {
         let principal = user.as_ref().map(|user| Principal::named(state, user)).transpose()?;
         let principal = principal.flatten().map(|it| it.with_context(Arc::clone(&client)));
@@ -188,7 +189,8 @@ pub async fn refer_with_base<E: Env>(
         })?;
         let adopting = async {
             if let Some(principal) = principal {
-                let (user, root) = (&principal.user().name, reference.root);
+                let user = &principal.user().name;
+                let root = reference.root;
                 let meter = UploadMeter::of(context, &actor, reference.upload).await?;
                 let metered = meter.as_ref().map(|_| reference.upload);
                 let reused = require_uploaded(context, user, root, metered, base).await?;

@@ -103,7 +103,8 @@ async fn query_members<E: Env>(
         return Err(Fault::new(Kind::Unavailable, "this peer is still joining the cluster"));
     }
     let requests = members.into_iter().map(|member| {
-        let (context, keys) = (context.clone(), forms.concat());
+        let context = context.clone();
+        let keys = forms.concat();
         let parts = Vec::from_iter(keys.chunks(HAS_CIDS_MAX).map(<[Cid]>::to_vec));
         async move {
             let requests = parts.into_iter().map(|keys| held_by(&context, member.peer, keys));

@@ -61,9 +61,12 @@ pub(super) async fn require_uploaded<E: Env>(
     let _permit = context.admit()?;
     let uploads = uploads_of(context, user).await?;
 
-    let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
-    let (mut links, mut reused) = (vec![root], Reused::default());
-    let (mut unsent, mut failure) = (BTreeSet::new(), None);
+    let mut nodes = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut links = vec![root];
+    let mut reused = Reused::default();
+    let mut unsent = BTreeSet::new();
+    let mut failure = None;
     let unsent_max = if base.is_some() { BASE_LINKS_MAX } else { 0 };
     loop {
         for batch in links.chunks(HAS_CIDS_MAX) {
@@ -143,7 +146,9 @@ async fn remove_blocks_of<E: Env>(
     root: Cid,
     cids: &mut BTreeSet<Cid>,
 ) -> Result<(), Fault> {
-    let (mut links, mut nodes, mut seen) = (vec![root], Vec::new(), BTreeSet::new());
+    let mut links = vec![root];
+    let mut nodes = Vec::new();
+    let mut seen = BTreeSet::new();
     loop {
         for cid in links {
             cids.remove(&cid);

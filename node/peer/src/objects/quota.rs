@@ -71,7 +71,8 @@ impl<E: Env> UploadMeter<E> {
             if chunk.is_empty() {
                 return Ok(None);
             }
-            let (upload, bytes) = (meter.upload, chunk.len() as u64);
+            let upload = meter.upload;
+            let bytes = chunk.len() as u64;
             let op = Op::Quota(QuotaOp::ChargeUpload { upload, bytes, is_shared: false });
             meter.meta.propose(op, meter.actor.clone(), COMMIT_TIMEOUT).await?;
             Ok::<_, Fault>(Some((chunk.freeze(), (meter, source))))
@@ -89,7 +90,8 @@ pub fn within_quota<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
 ) -> BoxStream<'static, Result<Bytes, Fault>> {
     let Some(user) = actor.user().cloned() else { return source.boxed() };
-    let (meta, mut size) = (context.meta.clone(), 0_u64);
+    let meta = context.meta.clone();
+    let mut size = 0_u64;
     let checked = source.and_then(move |piece| {
         let intervals = size / CHECK_INTERVAL_BYTES;
         size += piece.len() as u64;

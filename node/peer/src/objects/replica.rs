@@ -118,7 +118,8 @@ pub(crate) async fn find<E: Env>(
     timeout: Duration,
 ) -> Option<Candidate> {
     let timeout = context.rpc.timeouts().scale(timeout);
-    let (mut left, mut responses) = (candidates.into_iter(), FuturesUnordered::new());
+    let mut left = candidates.into_iter();
+    let mut responses = FuturesUnordered::new();
     loop {
         for candidate in left.by_ref().take(FANOUT_MAX - responses.len()) {
             let request = has(context, cid, candidate.peer, Class::Control);

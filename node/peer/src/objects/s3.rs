@@ -79,7 +79,8 @@ async fn leaves<E: Env>(
     size: u64,
 ) -> Result<Vec<Result<Piece, Fault>>, Fault> {
     let to_fault = |error: DagError| Fault::new(error.kind(), error.to_string());
-    let (mut walk, mut pieces) = (Leaves::new(root, size), Vec::new());
+    let mut walk = Leaves::new(root, size);
+    let mut pieces = Vec::new();
     loop {
         match walk.step().map_err(to_fault)? {
             LeafStep::Leaf(leaf) => {

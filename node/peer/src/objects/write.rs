@@ -116,9 +116,11 @@ async fn precheck<E: Env>(
         return Ok(None);
     }
     for freshness in [Freshness::Local, Freshness::Latest] {
-        let (name, requester, request) =
-            (change.name.clone(), change.actor.clone(), change.request);
-        let (description, client) = (description.clone(), client_of(context));
+        let name = change.name.clone();
+        let requester = change.actor.clone();
+        let request = change.request;
+        let description = description.clone();
+        let client = client_of(context);
         let read = move |state: &dyn Source| {
             let object = query::object(state, &name.bucket, &name.key)?;
             let rights = rights(state, &requester, &client, &name.bucket)?;
@@ -150,7 +152,9 @@ pub(super) fn put_op(
     Description { content_type, tags, public }: Description,
     staged: &Staged,
 ) -> Op {
-    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
+    let root = staged.root();
+    let size = staged.size();
+    let upload = staged.owner();
     let content = Content { root, size, content_type, upload };
     Op::Put { bucket, key, content, tags, public, precondition, create_bucket: true }
 }

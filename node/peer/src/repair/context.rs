@@ -61,7 +61,8 @@ impl<E: Env> RepairContext<E> {
 
     /// Returns the client load and latency on this peer.
     pub(super) fn foreground(&self) -> ClientLatency {
-        let (objects, rpc) = (&self.objects.metrics, self.rpc.metrics());
+        let objects = &self.objects.metrics;
+        let rpc = self.rpc.metrics();
         ClientLatency {
             fetched: objects.block_responses.tally(),
             read: rpc.reads_served.tally(),

@@ -133,7 +133,8 @@ async fn collect_batch<E: Env>(
 
 /// Sweeps at startup, on request, and once per [`FULL_SCAN_INTERVAL`].
 async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
-    let (env, mut is_periodic) = (&context.env, false);
+    let env = &context.env;
+    let mut is_periodic = false;
     loop {
         let started = env.now();
         let mut pacer = ScanPacer::default();
@@ -270,7 +271,8 @@ pub(super) async fn dead_and_uncommitted<E: Env>(
     let collects_uploads = context.bugs.has(Bug::CollectUploads);
     let is_restored = context.recovery.may_collect();
     let sorted = context.meta.read(Freshness::Local, move |state| {
-        let (mut dead, mut uncommitted) = (Vec::new(), Vec::new());
+        let mut dead = Vec::new();
+        let mut uncommitted = Vec::new();
         if !is_restored && query::recovery(state)?.is_some() {
             return Ok((dead, uncommitted));
         }

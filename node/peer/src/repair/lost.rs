@@ -26,7 +26,8 @@ const PAUSE_FACTOR: u32 = 20;
 
 /// Runs until the peer stops. It is idle while nothing is lost.
 pub(crate) async fn track_lost_content<E: Env>(context: RepairContext<E>) {
-    let (env, lost) = (&context.env, &context.objects.state.lost);
+    let env = &context.env;
+    let lost = &context.objects.state.lost;
     let mut saved = context.store.lost_content(LOST_ROOTS_MAX).await.unwrap_or_else(|err| {
         warn!(%err, "cannot load the record of lost content; run `shoal fsck`");
         BTreeMap::new()

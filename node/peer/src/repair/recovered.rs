@@ -63,7 +63,8 @@ pub(crate) async fn restore_after_recovery<E: Env>(context: RepairContext<E>, he
     if context.bugs.has(Bug::SkipReferenceRestore) {
         return context.recovery.open();
     }
-    let (env, mut last_reason) = (&context.env, String::new());
+    let env = &context.env;
+    let mut last_reason = String::new();
     loop {
         let mut cost = Duration::ZERO;
         match attempt(&context, &heal, &mut cost).await {
@@ -85,7 +86,8 @@ async fn attempt<E: Env>(
     heal: &Heal,
     cost: &mut Duration,
 ) -> Result<bool, Fault> {
-    let (env, gate) = (&context.env, &context.recovery);
+    let env = &context.env;
+    let gate = &context.recovery;
     let read = |state: &dyn Source| {
         Ok((query::settings(state)?.is_some(), query::recovery(state)?, query::gc_paused(state)?))
     };

@@ -53,7 +53,9 @@ pub(crate) async fn restore_references<E: Env>(context: RepairContext<E>, heal: 
         return;
     }
     info!("restoring block references after an index rebuild");
-    let (env, mut last_session, mut last_reason) = (&context.env, None, String::new());
+    let env = &context.env;
+    let mut last_session = None;
+    let mut last_reason = String::new();
     loop {
         let started = env.now();
         let Err(fault) = attempt(&context, &mut last_session).await else { break };

@@ -44,7 +44,8 @@ pub(crate) async fn refill<E: Env>(context: RepairContext<E>) {
 }
 
 async fn refill_segment<E: Env>(context: &RepairContext<E>, number: u32) -> Result<(), StoreError> {
-    let (env, store) = (&context.env, &context.store);
+    let env = &context.env;
+    let store = &context.store;
     let mut from = 0;
     loop {
         let page = store.records_in(number, from).await?;
@@ -55,7 +56,8 @@ async fn refill_segment<E: Env>(context: &RepairContext<E>, number: u32) -> Resu
         for (_, cid) in &page {
             store.report_corrupt(*cid).await?;
         }
-        let (mut left, mut advanced_at) = (page.len(), env.now());
+        let mut left = page.len();
+        let mut advanced_at = env.now();
         while left > 0 && env.now().since(advanced_at) < PAGE_TIMEOUT {
             env.sleep_until(env.now().after(PAGE_POLL_INTERVAL)).await;
             let remaining = store.records_in(number, from).await?;

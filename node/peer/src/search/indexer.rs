@@ -45,7 +45,8 @@ pub(crate) async fn run_indexer<E: Env>(
     if opened_at.is_none_or(|state| sealed_at != Some(state.to_string())) {
         changes.add(Backlog::All);
     }
-    let (env, progress) = (&context.env, &*search.progress);
+    let env = &context.env;
+    let progress = &*search.progress;
     let mut indexer = Indexer { env, changes, progress, updater, uncommitted: Backlog::empty() };
     indexer.run().await;
     if let Err(err) = indexer.seal().await {
@@ -107,7 +108,8 @@ impl<E: Env> Indexer<'_, E> {
     /// Indexes the changes so far, and commits them unless that can be deferred.
     async fn update(&mut self) -> Result<(), Fault> {
         // Read the position first, so that the changes include everything below it.
-        let (began, position) = (self.env.now(), self.updater.context.meta.applied());
+        let began = self.env.now();
+        let position = self.updater.context.meta.applied();
         let taken = self.changes.take();
         self.uncommitted.put_back(taken.clone());
         match taken {

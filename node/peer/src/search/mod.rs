@@ -187,7 +187,8 @@ impl Search {
                 BUSY_PAUSE,
             )
         })?;
-        let (now, wall) = (context.env.now(), context.env.wall());
+        let now = context.env.now();
+        let wall = context.env.wall();
         self.progress.prepare_search(&context.env).await;
         let known = catalogs.known();
         let here = self.own_part(context).await?;
@@ -240,7 +241,8 @@ impl Search {
                 asked => Part { asked, ..part },
             })
             .collect();
-        let (total, own) = (found.total, context.meta.cluster());
+        let total = found.total;
+        let own = context.meta.cluster();
         let hits = found.hits.into_iter().filter_map(|hit| {
             let cluster = hit.document.listed.as_ref().map_or(own, |(cluster, _)| *cluster);
             // Skip hits from a cluster that was just evicted.
@@ -338,7 +340,8 @@ impl Search {
         if !self.progress.status().is_built {
             return Err(Fault::busy("the search index is being built; retry later", BUSY_PAUSE));
         }
-        let (page, wall) = (Page { after: 0, limit }, context.env.wall());
+        let page = Page { after: 0, limit };
+        let wall = context.env.wall();
         let search = move || guarded(|| index.search_public(&query, page, wall));
         let found = context.env.compute(search).await?;
         Ok(found.hits.into_iter().map(|hit| hit.document.version).collect())

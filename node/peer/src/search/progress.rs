@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn commits_are_deferred_for_a_bounded_time_and_only_without_searches() {
-        let (progress, start) = (IndexProgress::default(), Instant::from_nanos(0));
+        let progress = IndexProgress::default();
+        let start = Instant::from_nanos(0);
         progress.status().waits_since = Some(start);
         assert!(!progress.try_defer(start), "the first update is committed");
         progress.status().is_built = true;

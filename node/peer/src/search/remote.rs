@@ -107,7 +107,8 @@ pub(super) async fn search_remote<E: Env>(
     // Request the same hits for every page, because a page's position depends on all of them.
     let limit = u32::try_from(SEARCH_HITS_MAX).unwrap_or(u32::MAX);
     let sent_at = context.env.now();
-    let (mut remote_query, mut silent) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut remote_query = FuturesUnordered::new();
+    let mut silent = BTreeSet::new();
     for (known, promised) in chosen {
         parts.insert(known.cluster, QueryOutcome::Late);
         silent.insert(known.cluster);
@@ -122,7 +123,8 @@ pub(super) async fn search_remote<E: Env>(
             (known.cluster, promised, responded_at, results)
         });
     }
-    let (mut documents, mut promises) = (Vec::new(), Vec::new());
+    let mut documents = Vec::new();
+    let mut promises = Vec::new();
     loop {
         let (cluster, promised, responded_at, results) = tokio::select! {
             biased; // accept responses that arrived before the deadline
@@ -156,7 +158,9 @@ pub(super) async fn search_remote<E: Env>(
     let mut found = if documents.is_empty() {
         SearchResults::default()
     } else {
-        let (index, query, wall) = (index.clone(), query.clone(), context.env.wall());
+        let index = index.clone();
+        let query = query.clone();
+        let wall = context.env.wall();
         let rank = move || guarded(|| index.search_beside(documents, &query, wall));
         context.env.compute(rank).await?
     };
@@ -181,7 +185,9 @@ async fn checked<E: Env>(
     known: &ClusterStatus,
     entries: Vec<SignedEntry>,
 ) -> Result<Vec<Document>, CatalogError> {
-    let (cluster, key, wall) = (known.cluster, known.key, context.env.wall());
+    let cluster = known.cluster;
+    let key = known.key;
+    let wall = context.env.wall();
     let check = move || {
         let checked = entries.into_iter().map(|entry| entry.checked(&key));
         let put = |(id, entry): (_, Entry)| Document::listed(cluster, id, entry.clipped(wall));

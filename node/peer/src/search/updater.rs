@@ -47,7 +47,8 @@ impl<E: Env> IndexUpdater<E> {
 
     /// Indexes the current state of these objects. Returns whether any of them is public.
     pub(super) async fn reindex(&self, names: BTreeSet<ObjectName>) -> Result<bool, Fault> {
-        let (mut names, mut has_public) = (names.into_iter(), false);
+        let mut names = names.into_iter();
+        let mut has_public = false;
         while names.len() > 0 {
             has_public |= self.reindex_page(names.by_ref().take(LIST_ROWS_MAX).collect()).await?;
         }
@@ -131,14 +132,16 @@ impl<E: Env> IndexUpdater<E> {
     ) -> Result<usize, Fault> {
         let mut touched = 0;
         loop {
-            let (from, until) = (after.clone(), last.clone());
+            let from = after.clone();
+            let until = last.clone();
             let held = self.on_index(move |index| {
                 index.ids_with_visibility(from.as_ref(), until.as_ref(), LIST_ROWS_MAX)
             });
             let held = held.await?;
             let is_last = held.len() < LIST_ROWS_MAX;
             after = held.last().map(|(id, ..)| id.clone());
-            let (mut changes, mut names) = (Vec::new(), BTreeSet::new());
+            let mut changes = Vec::new();
+            let mut names = BTreeSet::new();
             for (id, version, public) in held {
                 match current.remove(&id) {
                     // A bucket changes the visibility of its objects without renumbering them.

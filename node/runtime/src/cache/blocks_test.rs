@@ -104,7 +104,8 @@ const EXCESS_BYTES_MAX: u64 = 300_000;
 #[test]
 fn memory_stays_within_the_bound_after_every_block() {
     const CAPACITY: u64 = 8 << 20;
-    let (cache, live_bytes) = (BlockCache::new(CAPACITY), Arc::default());
+    let cache = BlockCache::new(CAPACITY);
+    let live_bytes = Arc::default();
     let mut prng = Prng::new(1);
     let mut fullest = 0;
     for number in 0..2_000_u64 {
@@ -130,10 +131,12 @@ fn memory_stays_within_the_bound_after_every_block() {
 fn memory_stays_within_the_bound_under_concurrent_puts() {
     const CAPACITY: u64 = 8 << 20;
     const THREADS: u64 = 4;
-    let (cache, live_bytes) = (BlockCache::new(CAPACITY), Arc::default());
+    let cache = BlockCache::new(CAPACITY);
+    let live_bytes = Arc::default();
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
-            let (cache, live_bytes) = (&cache, &live_bytes);
+            let cache = &cache;
+            let live_bytes = &live_bytes;
             scope.spawn(move || {
                 for number in 0..500_u64 {
                     let mut bytes = vec![0; 200_000];
@@ -152,12 +155,14 @@ fn memory_stays_within_the_bound_under_concurrent_puts() {
 
 #[test]
 fn small_block_does_not_pin_its_frame() {
-    let (cache, live_bytes) = (BlockCache::new(1 << 20), Arc::default());
+    let cache = BlockCache::new(1 << 20);
+    let live_bytes = Arc::default();
     let frame = counted(vec![3; 70_000], &live_bytes);
     let block = verified(frame.slice(69_000..));
     drop(frame);
     cache.put(&block);
-    let (cid, bytes) = (block.cid(), block.into_bytes());
+    let cid = block.cid();
+    let bytes = block.into_bytes();
     assert_eq!(cache.get(&cid), Some(bytes.clone()));
     drop(bytes);
     assert_eq!(live_bytes.load(Ordering::Relaxed), 0);
@@ -195,7 +200,8 @@ fn newly_popular_blocks_displace_old_ones() {
 #[test]
 fn eviction_is_deterministic() {
     let enabled = || {
-        let (cache, mut prng) = (BlockCache::new(100_000), Prng::new(7));
+        let cache = BlockCache::new(100_000);
+        let mut prng = Prng::new(7);
         for _ in 0..20_000 {
             let number = prng.below(20) * prng.below(20);
             read(&cache, &block(number));
@@ -221,7 +227,8 @@ fn full_cache_keeps_popular_blocks() {
     // default sketch size, only 140,525 of 200,000 reads hit.
     let blocks: Vec<VerifiedBlock> = (0..2_000).map(block).collect();
     let cache = BlockCache::new(400 * (1_024 + u64::from(ENTRY_OVERHEAD_BYTES)));
-    let (mut prng, mut found) = (Prng::new(1), 0);
+    let mut prng = Prng::new(1);
+    let mut found = 0;
     for _ in 0..200_000 {
         let among = if prng.chance(4, 5) { 0..400 } else { 400..2_000 };
         let at = among.start + prng.below(among.end - among.start);

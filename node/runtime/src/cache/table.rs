@@ -90,7 +90,8 @@ impl Table {
         };
         (1..blocks).for_each(|number| fill(number, 0));
         self.blocks.run_pending_tasks();
-        let (mut next, mut left) = (blocks, self.capacity);
+        let mut next = blocks;
+        let mut left = self.capacity;
         while left > 0 {
             let weight = u32::try_from(left).unwrap_or(u32::MAX);
             fill(next, weight);

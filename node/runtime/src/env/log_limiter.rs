@@ -45,7 +45,8 @@ mod tests {
     fn logs_each_peer_once_a_minute() {
         let mut limiter = LogLimiter::new();
         let start = Instant::ZERO;
-        let (a, b) = (PeerId::from_public_key([1; 32]), PeerId::from_public_key([2; 32]));
+        let a = PeerId::from_public_key([1; 32]);
+        let b = PeerId::from_public_key([2; 32]);
         assert!(limiter.may_log(a, start));
         assert!(!limiter.may_log(a, start.after(LOG_INTERVAL - Duration::from_millis(1))));
         assert!(limiter.may_log(b, start));

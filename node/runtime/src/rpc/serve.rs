@@ -138,7 +138,8 @@ pub async fn dispatch<E: Env>(
                 match admission.admit(from) {
                     Admitted::Serve(permits) => {
                         metrics.requests_served.inc();
-                        let (env, handler) = (env.clone(), handler.clone());
+                        let env = env.clone();
+                        let handler = handler.clone();
                         let served = foreground_counters(rpc.metrics(), class, &request);
                         env.clone().spawn("rpc.serve", async move {
                             let started = env.now();
@@ -226,7 +227,8 @@ mod tests {
     fn excess_requests_are_refused_then_dropped() {
         for class in Class::ALL {
             let mut admission = Admission::new(class);
-            let (mut served, mut refused) = (Vec::new(), Vec::new());
+            let mut served = Vec::new();
+            let mut refused = Vec::new();
             let peers = 2 * REQUESTS_SERVED_MAX / REQUESTS_IN_FLIGHT_MAX;
             for number in 0..peers {
                 for request in 0..2 * REQUESTS_IN_FLIGHT_MAX {

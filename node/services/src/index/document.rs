@@ -219,7 +219,8 @@ impl Fields {
             bucket: schema.add_text_field(&format!("{of}bucket"), STRING),
             size: schema.add_u64_field(&format!("{of}size"), INDEXED | FAST),
         };
-        let (all, published) = (searched(""), searched("published_"));
+        let all = searched("");
+        let published = searched("published_");
         Self {
             all,
             published,

@@ -92,8 +92,10 @@ impl Index {
         fields: Fields,
         memory: &MemoryBudget,
     ) -> Self {
-        let (storage, writer) = (RwLock::new(Arc::new(storage)), Mutex::new(None));
-        let (health, writer_bytes) = (Arc::default(), memory.search_writer_bytes);
+        let storage = RwLock::new(Arc::new(storage));
+        let writer = Mutex::new(None);
+        let health = Arc::default();
+        let writer_bytes = memory.search_writer_bytes;
         Self(Arc::new(Inner { folder, storage, health, fields, writer, writer_bytes }))
     }
 

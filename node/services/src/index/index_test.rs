@@ -284,7 +284,8 @@ fn local_and_remote_scores_share_statistics() {
     };
     let others = index_of((0..1_000).map(theirs));
     let query = Query::parse("invoice").expect("valid query");
-    let (page, now) = (Page { after: 0, limit: 5 }, WallTime::from_unix_millis(NOW_MS));
+    let page = Page { after: 0, limit: 5 };
+    let now = WallTime::from_unix_millis(NOW_MS);
     let found = own.search_both((&others, None), &query, page, now).expect("read succeeds");
     let [own, others] = found.map(|found| (found.total, found.hits[0].score));
     assert_eq!((own.0, others.0), (1, 40));
@@ -358,7 +359,8 @@ fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
                 tags: Tags::new(tags).unwrap(),
                 modified: WallTime::from_unix_millis(NOW_MS),
             };
-            let (cluster, id) = (ClusterId::from_bytes([1; 16]), EntryId([7; 32]));
+            let cluster = ClusterId::from_bytes([1; 16]);
+            let id = EntryId([7; 32]);
             let now = WallTime::from_unix_millis(NOW_MS);
             let document = Document::listed(cluster, id, entry.clipped(now));
             index.change(vec![put(document)]).expect("change succeeds");
@@ -427,7 +429,8 @@ fn limits_expansion_only_for_remote_entries() {
         .collect();
     let count = variants.len() as u64;
     let index = index_of(variants.iter().map(|word| document(word, &[])));
-    let (page, now) = (Page { after: 0, limit: 1 }, WallTime::from_unix_millis(NOW_MS));
+    let page = Page { after: 0, limit: 1 };
+    let now = WallTime::from_unix_millis(NOW_MS);
     for query in [word.to_owned(), "p*".to_owned()] {
         let query = Query::parse(&query).expect("valid query");
         let own = index.search(&query, page, now).expect("read succeeds").total;

@@ -39,7 +39,8 @@ impl Index {
         if self.0.folder.is_none() {
             return;
         }
-        let (weak, health) = (Arc::downgrade(&self.0), Arc::clone(&self.0.health));
+        let weak = Arc::downgrade(&self.0);
+        let health = Arc::clone(&self.0.health);
         let task_env = env.clone();
         env.spawn("index.verify", async move {
             let env = task_env;

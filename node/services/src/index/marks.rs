@@ -88,7 +88,8 @@ impl<'a> Highlighter<'a> {
         if self.matches_filter(part, tag, text) {
             found.push((0, text.len()));
         }
-        let (words, parts) = (self.words.tokens(text), self.words.part_tokens(text));
+        let words = self.words.tokens(text);
+        let parts = self.words.part_tokens(text);
         for (phrases, tokens) in [(&self.phrases, words), (&self.part_phrases, parts)] {
             let positions: Vec<&[Token]> =
                 tokens.chunk_by(|a, b| a.position == b.position).collect();

@@ -60,7 +60,8 @@ pub(super) fn boundaries(word: &str) -> Vec<usize> {
     let mut rest = word.char_indices().filter(|(_, c)| !is_continuation(*c));
     let Some((_, first)) = rest.next() else { return Vec::new() };
     let mut previous = CharClass::of(first);
-    let (mut found, mut digit_boundaries) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut digit_boundaries = 0;
     while let Some((at, c)) = rest.next() {
         let class = CharClass::of(c);
         let is_boundary = match (previous, class) {

@@ -90,7 +90,8 @@ fn words_and_their_parts_are_found_highlighted_and_routed() {
         assert_eq!(highlights(key, query), [highlight], "{query}");
         assert!(is_routed(key, query) && !is_routed("x", query), "{query}");
         let parsed = Query::parse(query).unwrap();
-        let (page, now) = (Page { after: 0, limit: 1 }, WallTime::from_unix_millis(0));
+        let page = Page { after: 0, limit: 1 };
+        let now = WallTime::from_unix_millis(0);
         assert_eq!(index.search_public(&parsed, page, now).unwrap().total, 1, "{query}");
         assert_eq!(index.search_others(None, &parsed, page, now).unwrap().total, 1, "{query}");
     }

@@ -108,7 +108,8 @@ impl Weight for PhrasePrefixQuery {
         let index = reader.inverted_index(self.field)?;
         let mut found = BitSet::with_max_value(reader.max_doc());
         let mut words = index.terms().range().ge(&self.prefix).into_stream()?;
-        let (mut left, mut budget) = (self.expansions_max.unwrap_or(u32::MAX), self.budget());
+        let mut left = self.expansions_max.unwrap_or(u32::MAX);
+        let mut budget = self.budget();
         while left > 0 && words.advance() && words.key().starts_with(self.prefix.as_bytes()) {
             left -= 1;
             let option = IndexRecordOption::WithFreqsAndPositions;

@@ -62,7 +62,8 @@ fn compile(
     searched: &SearchFields,
     expansions_max: Option<u32>,
 ) -> BoxedQuery {
-    let (owner, words) = (fields.owner, Words::default());
+    let owner = fields.owner;
+    let words = Words::default();
     let mut compiler = Compiler { owner, fields: searched, words, expansions_max };
     let mut clauses: Vec<(Occur, BoxedQuery)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
@@ -117,7 +118,8 @@ impl Compiler<'_> {
                 (false, _) => Box::new(PhraseQuery::new(terms(field, &parts))),
                 (true, []) => self.fuzzy(field, FuzzyTermQuery::new_prefix(term, 0, true)),
                 (true, _) => {
-                    let (words, prefix) = (terms(field, leading), last.clone());
+                    let words = terms(field, leading);
+                    let prefix = last.clone();
                     Box::new(PhrasePrefixQuery {
                         field,
                         words,
@@ -154,7 +156,8 @@ impl Compiler<'_> {
                         any(fields.map(|(field, boost)| self.prefix(field, word, boost)))
                     }
                     Some((last, words)) => any(fields.map(|(field, boost)| -> BoxedQuery {
-                        let (words, prefix) = (terms(field, words), last.clone());
+                        let words = terms(field, words);
+                        let prefix = last.clone();
                         let phrase = PhrasePrefixQuery {
                             field,
                             words,

@@ -178,7 +178,8 @@ impl Index {
             let searcher = self.searcher();
             let others = self.search_in(&BooleanQuery::new(compiled), &searcher, page, 0);
             let others = others?.hits;
-            let (is_last, before) = (others.len() < LISTED_PAGE, found.len());
+            let is_last = others.len() < LISTED_PAGE;
+            let before = found.len();
             for document in others.into_iter().map(|hit| hit.document) {
                 if let Some((cluster, _)) = document.listed {
                     found.entry(cluster).or_insert(document);

@@ -62,7 +62,8 @@ impl Query for AllowedKeys {
 
 impl Weight for AllowedKeys {
     fn scorer(&self, segment: &SegmentReader, boost: Score) -> tantivy::Result<Box<dyn Scorer>> {
-        let (index, mut documents) = (segment.inverted_index(self.id)?, Vec::new());
+        let index = segment.inverted_index(self.id)?;
+        let mut documents = Vec::new();
         for rights in self.buckets.iter() {
             let first = Id::of(rights.bucket().name.as_str(), "");
             let mut ids = index.terms().range().ge(first.as_str()).into_stream()?;

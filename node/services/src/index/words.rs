@@ -124,7 +124,8 @@ fn word_spans(text: &str) -> Vec<Span> {
 /// so that `youtube` finds `MyYouTubeClip`.
 fn part_spans(text: &str) -> Vec<Span> {
     let is_letters = |part: &Range<usize>| parts::is_letters(&text[part.clone()]);
-    let (mut spans, mut position) = (Vec::new(), 0);
+    let mut spans = Vec::new();
+    let mut position = 0;
     for word in word_ranges(text) {
         let parts = parts::split(text, word);
         for (at, part) in parts.iter().enumerate() {

@@ -36,7 +36,8 @@ async fn purge_once<E: Env>(meta: &Meta<E>) -> Result<bool, Fault> {
     if has_history {
         meta.propose(Op::Trash(TrashOp::ExpireHistory), Actor::System, PROPOSAL_TIMEOUT).await?;
     }
-    let (wall, reading) = (meta.env().wall(), meta.clock_reading());
+    let wall = meta.env().wall();
+    let reading = meta.clock_reading();
     // Local state suffices, because the state machine checks each entry again.
     let plan = meta.read(Freshness::Local, move |state| plan(state, wall, reading));
     let Some(entries) = plan.await? else { return Ok(has_history) };
@@ -52,7 +53,8 @@ fn plan(
     wall: WallTime,
     reading: Option<ClockReading>,
 ) -> Result<Option<Vec<DueEntry>>, SourceError> {
-    let (mut now, mut needs_tick) = (wall, false);
+    let mut now = wall;
+    let mut needs_tick = false;
     if let Some(reading) = reading {
         let clock = query::cluster_clock(state)?;
         let unrecorded = clock.and_then(|clock| reading.since(clock.reading?));

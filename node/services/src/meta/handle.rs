@@ -352,7 +352,8 @@ impl<E: Env> Meta<E> {
         let mut leader = None;
         loop {
             let current = {
-                let (metrics, counts) = (watch.value(), self.metrics());
+                let metrics = watch.value();
+                let counts = self.metrics();
                 counts.term.set(metrics.current_term);
                 counts.applied.set(metrics.last_applied.map_or(0, |at| at.index + 1));
                 counts.is_leader.set(u64::from(metrics.state.is_leader()));

@@ -125,7 +125,8 @@ async fn commit_hint_is_kept_only_if_its_entry_exists() {
 
 #[tokio::test]
 async fn flushed_entries_and_votes_survive_a_power_cut() {
-    let (mut with_tail, mut lost_votes) = (0, 0);
+    let mut with_tail = 0;
+    let mut lost_votes = 0;
     for seed in 0..200 {
         for skip_sync in [false, true] {
             let mut prng = Prng::new(seed);

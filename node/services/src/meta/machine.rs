@@ -200,7 +200,8 @@ impl<E: Env> Machine<E> {
         let encoded = encode("progress", &progress).map_err(|error| error.to_string())?;
         let mut tries = 0;
         let step = loop {
-            let (entries, encoded) = (Arc::clone(&entries), encoded.clone());
+            let entries = Arc::clone(&entries);
+            let encoded = encoded.clone();
             let rows = Arc::clone(&self.view.rows);
             // A long batch makes progress with each entry, but a retry on a full disk makes none.
             let timer = (tries == 0).then(|| self.view.stall_timer.clone());
@@ -310,7 +311,8 @@ fn apply_all(
 ) -> Result<AppliedBatch, String> {
     let mut draft = Draft::new(source);
     let mut results = Vec::with_capacity(entries.len());
-    let (mut effects, mut records) = (Vec::new(), Vec::new());
+    let mut effects = Vec::new();
+    let mut records = Vec::new();
     for entry in entries {
         let Record { at, content } = convert::record(entry);
         let result = match content {
@@ -347,7 +349,9 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
         loop {
-            let (mut batch, mut responders, mut bytes) = (Vec::new(), Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut responders = Vec::new();
+            let mut bytes = 0;
             while batch.len() < BATCH_ENTRIES_MAX && bytes < BATCH_BYTES_MAX {
                 let Some(item) = entries.next().await else { break };
                 let (entry, responder) = item?;

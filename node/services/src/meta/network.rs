@@ -135,7 +135,8 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
     type Network = MemberClient<E>;
 
     async fn new_client(&mut self, target: u64, node: &RaftNode) -> MemberClient<E> {
-        let (transport, rollback_check) = (self.transport.clone(), self.rollback_check.clone());
+        let transport = self.transport.clone();
+        let rollback_check = self.rollback_check.clone();
         MemberClient {
             transport,
             rollback_check,
@@ -228,7 +229,8 @@ impl<E: Env> MemberClient<E> {
         let transfer = self.transport.env.prng().next_u64();
         let mut pages = Pages::new(&view, generation);
         let mut number = 0;
-        let (started, mut sent_bytes) = (self.transport.env.now(), 0);
+        let started = self.transport.env.now();
+        let mut sent_bytes = 0;
         loop {
             let page = pages.next_within(self.batch.bytes()).await.map_err(broken)?;
             // Always send the first page, even if the state is empty.

@@ -101,7 +101,8 @@ impl<E: Env> Meta<E> {
         &self,
         query_fn: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
     ) -> Result<T, Fault> {
-        let (rows, began) = (Arc::clone(self.machine().rows()), self.machine().rows().epoch());
+        let rows = Arc::clone(self.machine().rows());
+        let began = self.machine().rows().epoch();
         let outcome = self.env().disk().query(Database::Metadata, move |reader| {
             let state = Generation::current(reader)?;
             let result = query_fn(&rows.over(&state, began));
@@ -285,7 +286,8 @@ impl<E: Env> Meta<E> {
     /// If this leader holds the same vote now and the two form a quorum, then no later leader was
     /// elected before the read began. A round of heartbeats would prove no more, so it is skipped.
     pub(super) async fn read_index_for(&self, follower: u64, ballot: Ballot) -> RaftResponse {
-        let (own, vote) = (self.raft_id().0, convert::vote(ballot));
+        let own = self.raft_id().0;
+        let vote = convert::vote(ballot);
         let confirmed = self.raft().with_raft_state(move |state| {
             let is_quorum = |voters: &BTreeSet<u64>| {
                 let present = voters.iter().filter(|id| [own, follower].contains(id)).count();

@@ -170,7 +170,8 @@ fn recovery_batch(
     if let Some(known) = query::member_of(&state, member.peer).map_err(failed)? {
         member = Member { raft_id: member.raft_id, ..known };
     }
-    let (raft_id, key) = (member.raft_id, *member.peer.public_key());
+    let raft_id = member.raft_id;
+    let key = *member.peer.public_key();
     let id = LogId {
         term: last.map_or(0, |last| last.term) + 1,
         leader: raft_id,
@@ -247,7 +248,8 @@ fn settings_of(state: &dyn Source) -> Result<Settings, Fault> {
 }
 
 fn count_objects(state: &dyn Source) -> Result<u64, SourceError> {
-    let (mut objects, mut after) = (0, None);
+    let mut objects = 0;
+    let mut after = None;
     loop {
         let mut page = query::buckets(state, after.as_ref(), LIST_ROWS_MAX)?;
         objects += page.iter().map(|bucket| bucket.objects).sum::<u64>();

@@ -142,7 +142,8 @@ impl<E: Env> RollbackCheck<E> {
         let batch = batch_of(&own).map_err(|fault| corrupt(&fault))?;
         write_retrying_if_full(&env, batch, Durability::Synced).await?;
         let (participating, participation) = channel(false);
-        let (began, start) = (env.now(), own.latest.number);
+        let began = env.now();
+        let start = own.latest.number;
         let state = Mutex::new(MarkerState { own, remembered, recorded_by: BTreeMap::new() });
         let recording = tokio::sync::Mutex::default();
         let inner = Inner {
@@ -389,7 +390,8 @@ impl<E: Env> Meta<E> {
         let rollback_check = self.rollback_check();
         let mut renewal = self.env().now().after(self.settings().mark_pause);
         let mut pause = PAUSE_MIN;
-        let (mut contacted, mut responses) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut contacted = BTreeSet::new();
+        let mut responses = FuturesUnordered::new();
         loop {
             for (raft_id, peer) in self.voters_without_latest_marker() {
                 if contacted.insert(raft_id) {

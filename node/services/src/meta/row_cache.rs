@@ -61,7 +61,8 @@ pub(super) struct CachedGeneration<'a> {
 
 impl RowCache {
     pub(super) fn new() -> Self {
-        let (epoch, rows) = (Epoch(0), LruCache::unbounded());
+        let epoch = Epoch(0);
+        let rows = LruCache::unbounded();
         let cache = CacheState { generation: 0, epoch, is_writing: false, rows, bytes: 0 };
         Self { cache: Mutex::new(cache) }
     }

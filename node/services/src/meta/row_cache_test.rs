@@ -50,10 +50,13 @@ type Reader = (Epoch, Option<(Counted, u32)>);
 #[test]
 fn every_reader_sees_its_own_snapshot_however_the_steps_interleave() {
     for seed in 0..200 {
-        let (mut prng, rows, mut disk) = (Prng::new(seed), RowCache::new(), Counted::default());
+        let mut prng = Prng::new(seed);
+        let rows = RowCache::new();
+        let mut disk = Counted::default();
         let mut readers: [Reader; 3] = std::array::from_fn(|_| (rows.epoch(), None));
         // The write that has begun, and whether it is on disk.
-        let (mut generation, mut write) = (0, None);
+        let mut generation = 0;
+        let mut write = None;
         for step in 0..1_000 {
             let key = Bytes::from(vec![b'k', u8::try_from(prng.below(4)).unwrap()]);
             let reader = &mut readers[usize::try_from(prng.below(3)).unwrap()];
@@ -94,7 +97,8 @@ fn every_reader_sees_its_own_snapshot_however_the_steps_interleave() {
 
 #[test]
 fn one_reader_inserts_few_rows() {
-    let (rows, disk) = (RowCache::new(), Counted::default());
+    let rows = RowCache::new();
+    let disk = Counted::default();
     let disk = Generation::new(&disk, 0);
     let state = rows.over(&disk, rows.epoch());
     (0..1_000_u32).for_each(|number| assert_eq!(state.get(&number.to_be_bytes()), Ok(None)));
@@ -103,7 +107,8 @@ fn one_reader_inserts_few_rows() {
 
 #[test]
 fn a_row_is_read_from_the_disk_once() {
-    let (rows, mut disk) = (RowCache::new(), Counted::default());
+    let rows = RowCache::new();
+    let mut disk = Counted::default();
     disk.set(0, b"there", Some(Bytes::from_static(b"value")));
     for _ in 0..5 {
         let disk = Generation::new(&disk, 0);
@@ -116,7 +121,8 @@ fn a_row_is_read_from_the_disk_once() {
 
 #[test]
 fn cache_size_is_bounded() {
-    let (rows, mut disk) = (RowCache::new(), Counted::default());
+    let rows = RowCache::new();
+    let mut disk = Counted::default();
     let value = Bytes::from(vec![7; 1 << 10]);
     for number in 0..20_000_u32 {
         disk.set(0, &number.to_be_bytes(), Some(value.clone()));

@@ -73,7 +73,8 @@ impl<E: Env> Host for EnvHost<E> {
     }
 
     fn sleep_until(&self, at: Instant) -> Boxed {
-        let (env, at) = (self.env.clone(), self.clock().machine_time(at));
+        let env = self.env.clone();
+        let at = self.clock().machine_time(at);
         Box::pin(async move { env.sleep_until(at).await })
     }
 

@@ -63,7 +63,8 @@ impl<V: DiskSnapshot> Pages<V> {
         &mut self,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let (from, until) = (self.next.clone(), Some(self.until.clone()));
+        let from = self.next.clone();
+        let until = Some(self.until.clone());
         let page = self.view.scan(Map::Metadata, from, until, PAGE_ENTRIES_MAX, bytes);
         let page = page.await?;
         if let Some((last, _)) = page.last() {

@@ -14,7 +14,8 @@ async fn waiters_wake_in_the_order_in_which_they_began_to_wait() {
         let woken = Arc::new(Mutex::new(Vec::new()));
         let tasks = tokio::task::LocalSet::new();
         for number in 0..count {
-            let (mut receiver, woken) = (receiver.clone(), Arc::clone(&woken));
+            let mut receiver = receiver.clone();
+            let woken = Arc::clone(&woken);
             tasks.spawn_local(async move {
                 receiver.next().await.unwrap();
                 woken.lock().unwrap().push(number);

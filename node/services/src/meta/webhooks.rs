@@ -49,22 +49,23 @@ async fn run_senders<E: Env>(meta: &Meta<E>, client: &Arc<dyn WebhookClient>) {
     let mut poll = Box::pin(outboxes_after(meta, Duration::ZERO));
     loop {
         tokio::select! {
-            biased; // a sender that has ended can then restart in the same poll
-            Some(id) = senders.next() => {
-                busy.remove(&id);
-            }
-            outboxes = &mut poll => {
-                let pause = if outboxes.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL };
-                poll = Box::pin(outboxes_after(meta, pause));
-                for outbox in outboxes {
-                    if outbox.backlog() > 0 && busy.insert(outbox.id) {
-                        let Outbox { name, id, .. } = outbox;
-                        let (meta, client) = (meta.clone(), Arc::clone(client));
-                        senders.push(WebhookSender { meta, client, name, id }.run());
+                    biased; // a sender that has ended can then restart in the same poll
+                    Some(id) = senders.next() => {
+                        busy.remove(&id);
+                    }
+                    outboxes = &mut poll => {
+                        let pause = if outboxes.is_empty() { IDLE_INTERVAL } else { POLL_INTERVAL };
+                        poll = Box::pin(outboxes_after(meta, pause));
+                        for outbox in outboxes {
+                            if outbox.backlog() > 0 && busy.insert(outbox.id) {
+                                let Outbox { name, id, .. } = outbox;
+        let meta = meta.clone();
+        let client = Arc::clone(client);
+                                senders.push(WebhookSender { meta, client, name, id }.run());
+                            }
+                        }
                     }
                 }
-            }
-        }
     }
 }
 
@@ -132,7 +133,8 @@ impl<E: Env> WebhookSender<E> {
     /// Runs until the backlog is delivered or the webhook is removed, and returns its id.
     async fn run(self) -> u64 {
         let env = self.meta.env();
-        let (mut failures, mut prng) = (0_u32, env.prng());
+        let mut failures = 0_u32;
+        let mut prng = env.prng();
         loop {
             let progress = self.deliver_page().await.unwrap_or_else(|fault| {
                 debug!(webhook = %self.name, err = %fault, "cannot update the outbox");
@@ -150,7 +152,8 @@ impl<E: Env> WebhookSender<E> {
     }
 
     async fn deliver_page(&self) -> Result<DeliveryProgress, Fault> {
-        let (name, id) = (self.name.clone(), self.id);
+        let name = self.name.clone();
+        let id = self.id;
         // Local state has only committed events. At worst it has some that were delivered.
         let page =
             self.meta.read(Freshness::Local, move |state| OutboxPage::read(state, &name, id));
@@ -158,7 +161,8 @@ impl<E: Env> WebhookSender<E> {
             return Ok(DeliveryProgress::CaughtUp);
         };
         let deadline = self.meta.env().now().after(ACKNOWLEDGE_INTERVAL);
-        let (mut delivered, mut error) = (outbox.first, None);
+        let mut delivered = outbox.first;
+        let mut error = None;
         for batch in events.chunks(webhook.batch_size.max(1) as usize) {
             error = self.post(&webhook, authorization.as_ref(), delivered, batch).await.err();
             if error.is_none() || self.meta.bugs().has(Bug::AckBeforeDelivery) {

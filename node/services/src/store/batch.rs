@@ -24,7 +24,9 @@ impl<E: Env> Store<E> {
         let disk = self.shared.env.disk();
         let locations = disk.get_many(Map::Blocks, cids.iter().map(block_key).collect()).await;
         let locations = locations.map_err(|error| self.shared.disk_error(error))?;
-        let (mut keys, mut expected, mut room) = (Vec::new(), Vec::new(), REPAIR_BATCH_BYTES_MAX);
+        let mut keys = Vec::new();
+        let mut expected = Vec::new();
+        let mut room = REPAIR_BATCH_BYTES_MAX;
         for (position, (cid, location)) in cids.iter().zip(locations).enumerate() {
             if let Some(BlockLocation::Small { bytes, checksum: sum }) =
                 location.and_then(|location| BlockLocation::decode(&location))
@@ -93,13 +95,15 @@ mod tests {
     #[tokio::test]
     async fn a_corrupt_block_is_rejected_and_the_rest_of_its_batch_is_stored() {
         let store = store(&MemoryDisk::new(64 << 20)).await;
-        let (good, large) = (block(1, 100), block(2, 100_000));
+        let good = block(1, 100);
+        let large = block(2, 100_000);
         let corrupt = OwnedBlock { bytes: "wrong".into(), ..block(3, 5) };
         let cids = [good.cid, corrupt.cid, large.cid];
 
         let outcomes = store.put_batch(vec![good.clone(), corrupt, large, good.clone()]).await;
 
-        let (stored, held) = (Some(BlockOutcome::Stored), Some(BlockOutcome::AlreadyHeld));
+        let stored = Some(BlockOutcome::Stored);
+        let held = Some(BlockOutcome::AlreadyHeld);
         assert_eq!(outcomes, [stored, None, stored, held]);
         assert_eq!(store.has(cids.to_vec()).await.unwrap(), [true, false, true]);
         assert_eq!(store.get_batch(&cids).await.unwrap(), [Some(good.bytes), None, None]);

@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn too_many_new_owners_are_reported_as_an_overflow() {
-        let (tracker, cid) = (ChangeTracker::new(), Cid::of(Codec::Raw, b""));
+        let tracker = ChangeTracker::new();
+        let cid = Cid::of(Codec::Raw, b"");
         let add_reference = |number: u64| {
             let mut batch = Batch::default();
             for key in index::reference_keys(&cid, &upload_in(1, number)) {

@@ -210,7 +210,8 @@ impl<E: Env> Writer<E> {
             self.shared.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
         let candidates = found.into_iter().filter_map(|(key, value)| {
-            let (cid, offset) = (block_in(&value)?, index::offset_in(&key)?);
+            let cid = block_in(&value)?;
+            let offset = index::offset_in(&key)?;
             Some(RecordToMove {
                 key,
                 cid,
@@ -233,7 +234,9 @@ impl<E: Env> Writer<E> {
         };
         let start = self.table.segment(number).indexed;
         let mut update = IndexUpdate::new(&self.table);
-        let (mut parts, mut moved_bytes, mut corrupt) = (Vec::new(), 0, Vec::new());
+        let mut parts = Vec::new();
+        let mut moved_bytes = 0;
+        let mut corrupt = Vec::new();
         for RecordToMove { key, cid, offset, verified } in candidates {
             let entry = self.shared.lookup(&cid).await?;
             let Some(entry) = entry.filter(|entry| {

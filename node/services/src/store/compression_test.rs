@@ -21,7 +21,8 @@ async fn restart(env: &TestEnv<MemoryDisk>) -> TestStore {
 
 /// Blocks with an even seed compress to about a quarter.
 fn block(seed: u64) -> (Cid, Bytes) {
-    let (mut prng, mask) = (Prng::new(seed), if seed.is_multiple_of(2) { 0x03 } else { 0xFF });
+    let mut prng = Prng::new(seed);
+    let mask = if seed.is_multiple_of(2) { 0x03 } else { 0xFF };
     let bytes: Bytes = (0..BLOCK_BYTES).map(|_| prng.next_u64().to_le_bytes()[0] & mask).collect();
     (Cid::of(Codec::Raw, &bytes), bytes)
 }

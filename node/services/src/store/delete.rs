@@ -173,7 +173,8 @@ impl<E: Env> Store<E> {
         &self,
         whole: &ConfirmedRange,
     ) -> Result<Option<Vec<ConfirmedRange>>, StoreError> {
-        let (mut pieces, mut total) = (Vec::new(), Bucket::default());
+        let mut pieces = Vec::new();
+        let mut total = Bucket::default();
         let mut next = Some(whole.from.clone());
         while let Some(from) = next {
             let rest = ConfirmedRange { from, ..whole.clone() };
@@ -197,12 +198,15 @@ impl<E: Env> Shared<E> {
         range: &ConfirmedRange,
         limit: usize,
     ) -> Result<ReferencePage, StoreError> {
-        let (from, until) = (range.from.clone(), range.until.clone());
+        let from = range.from.clone();
+        let until = range.until.clone();
         let found = self.env.disk().scan(Map::References, from, until, limit + 1).await;
         let found = found.map_err(|error| self.disk_error(error))?;
-        let (class, partition) = (range.class, range.partition);
+        let class = range.class;
+        let partition = range.partition;
         let keys = found.iter().take(limit);
-        let (scanned, rows) = (keys.len(), keys.filter_map(|(key, _)| index::reference_in(key)));
+        let scanned = keys.len();
+        let rows = keys.filter_map(|(key, _)| index::reference_in(key));
         let mut references: Vec<RowKey> = rows.filter(|row| row.cid.class() == class).collect();
         // Otherwise a peer that lost a disk could free nothing until it had refilled all of it.
         let held = self.held_entries(references.iter().map(|it| it.cid).collect()).await?;
@@ -231,7 +235,9 @@ impl<E: Env> Writer<E> {
     ) -> Result<DeletionStep, StoreError> {
         self.shared.check()?;
         let mut update = IndexUpdate::new(&self.table);
-        let (mut step, mut references, mut freed_small_bytes) = (DeletionStep::default(), 0, 0);
+        let mut step = DeletionStep::default();
+        let mut references = 0;
+        let mut freed_small_bytes = 0;
         let mut partitions = BTreeSet::new();
         for range in wanted {
             // Reads do not see the pending `update`, so two ranges that may share a block need

@@ -91,11 +91,15 @@ impl<E: Env> Store<E> {
             join_all((0..volumes.list.len()).map(measure)),
             env.within(REPORT_TIMEOUT, env.disk().database_space()),
         );
-        let (figures, usage) = (self.shared.figures(), self.usage());
+        let figures = self.shared.figures();
+        let usage = self.usage();
         let room_on = |space: Space| space.free_bytes.saturating_sub(settings.reserve_on(space));
-        let (mut disks, mut sum, mut room) = (Vec::new(), None, 0);
+        let mut disks = Vec::new();
+        let mut sum = None;
+        let mut room = 0;
         for (index, (volume, space)) in volumes.list.iter().zip(spaces).enumerate() {
-            let (space, own) = (space.and_then(Result::ok).flatten(), figures.volumes[index]);
+            let space = space.and_then(Result::ok).flatten();
+            let own = figures.volumes[index];
             let mut disk = DiskStatus::default();
             disk.path.clone_from(&volume.path);
             disk.error = volumes.failure(index);
@@ -137,7 +141,8 @@ impl<E: Env> Store<E> {
     /// Returns the capacity of the volumes that take new records, and what it would be if none had
     /// failed.
     pub fn disk_capacity(&self) -> (u64, u64) {
-        let (volumes, capacity_bytes) = (&self.shared.volumes, self.shared.settings.capacity_bytes);
+        let volumes = &self.shared.volumes;
+        let capacity_bytes = self.shared.settings.capacity_bytes;
         if !volumes.are_several() {
             return (capacity_bytes, capacity_bytes);
         }

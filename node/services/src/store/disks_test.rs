@@ -69,9 +69,10 @@ async fn put_all(store: &TestStore, seeds: std::ops::Range<u64>, owner: OwnerId)
 /// Returns the blocks that are not held, and checks that every way of asking agrees.
 async fn missing(store: &TestStore, blocks: &[Block]) -> Vec<Block> {
     let all = InventoryQuery { partitions: None, after: None, limit: 1000 };
-    let (rows, listed) =
-        (store.rows(all).await.unwrap().rows, store.blocks_after(None, 1000).await);
-    let (listed, mut missing) = (listed.unwrap(), Vec::new());
+    let rows = store.rows(all).await.unwrap().rows;
+    let listed = store.blocks_after(None, 1000).await;
+    let listed = listed.unwrap();
+    let mut missing = Vec::new();
     for (cid, bytes) in blocks {
         let is_held = store.has(vec![*cid]).await.unwrap()[0];
         assert_eq!(rows.iter().any(|row| row.cid == *cid), is_held);
@@ -186,7 +187,8 @@ async fn puts_avoid_full_volumes_until_all_are_full() {
 async fn a_missing_volume_returns_with_the_blocks_that_are_still_referenced() {
     let fixture = Fixture::new(&[MIB; 2]);
     let store = fixture.restart().await;
-    let (mut kept, freed) = (put_all(&store, 0..8, A).await, put_all(&store, 8..16, B).await);
+    let mut kept = put_all(&store, 0..8, A).await;
+    let freed = put_all(&store, 8..16, B).await;
     store.stop().await;
     fixture.set_missing(0, true);
     let store = fixture.restart().await;

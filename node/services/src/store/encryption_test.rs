@@ -32,7 +32,8 @@ async fn restart(env: &TestEnv<MemoryDisk>) -> Result<TestStore, StoreError> {
 
 /// Blocks with an even seed are compressible.
 fn block(seed: u64) -> (Cid, Bytes) {
-    let (mut prng, mask) = (Prng::new(seed), if seed.is_multiple_of(2) { 0x03 } else { 0xFF });
+    let mut prng = Prng::new(seed);
+    let mask = if seed.is_multiple_of(2) { 0x03 } else { 0xFF };
     let bytes: Bytes = (0..BLOCK_BYTES).map(|_| prng.next_u64().to_le_bytes()[0] & mask).collect();
     (Cid::of(Codec::Raw, &bytes), bytes)
 }
@@ -68,7 +69,8 @@ async fn encrypted_records_survive_compaction_a_crash_and_an_index_rebuild() {
     for seed in 0..12 {
         put(&store, seed, if seed < 4 { A } else { B }).await;
     }
-    let (file, plain) = (first_segment(&disk), block(1).1);
+    let file = first_segment(&disk);
+    let plain = block(1).1;
     assert!(!file.windows(16).any(|bytes| *bytes == plain[..16]));
     store.release(B).await.unwrap();
     let stored = assert_holds(&store, 4).await;

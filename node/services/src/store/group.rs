@@ -216,7 +216,8 @@ impl<E: Env> Writer<E> {
         let keys = cids.iter().map(block_key).collect();
         let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
         let values = values.map_err(|error| self.shared.disk_error(error))?;
-        let (absent, mut blocks) = (self.shared.volumes.absent(), KnownBlocks::default());
+        let absent = self.shared.volumes.absent();
+        let mut blocks = KnownBlocks::default();
         for (cid, value) in cids.into_iter().zip(values) {
             let Some(entry) = value.and_then(|value| BlockEntry::decode(&value)) else { continue };
             if absent.covers(entry.location()) {
@@ -341,7 +342,8 @@ impl<E: Env> Writer<E> {
         if !self.fits(plan.stored_bytes + taken) {
             return WriteOutcome::Full;
         }
-        let (payload, original_bytes) = (&put.payload, put.payload.original_bytes());
+        let payload = &put.payload;
+        let original_bytes = put.payload.original_bytes();
         // Unreachable in practice: `Store::put` rejects oversized blocks.
         let (Ok(mut header), Ok(bytes)) = (
             StoredHeader::of(
@@ -421,7 +423,8 @@ impl<E: Env> Writer<E> {
         let Some(active) = self.active.as_ref().filter(|_| !parts.is_empty()) else {
             return Ok(());
         };
-        let (end, volume) = (self.table.segment(active.number).indexed, active.volume);
+        let end = self.table.segment(active.number).indexed;
+        let volume = active.volume;
         match active.file.write_at(end, parts).await {
             Ok(()) => {}
             Err(DiskError::Full) => {

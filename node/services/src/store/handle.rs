@@ -346,7 +346,8 @@ impl<E: Env> Store<E> {
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn release(&self, owner: OwnerId) -> Result<(u64, u64), StoreError> {
-        let (mut blocks, mut bytes) = (0, 0);
+        let mut blocks = 0;
+        let mut bytes = 0;
         loop {
             let step = self.call_writer(|reply| Command::Release { owner, reply }).await?;
             blocks += step.blocks;

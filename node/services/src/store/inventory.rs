@@ -118,7 +118,8 @@ pub(super) fn read(
     let (_, until) = index::range_of(index::REFERENCES);
     let scan_rows = if wanted.partitions.is_some() { PARTITION_SCAN_ROWS } else { FULL_SCAN_ROWS };
     let mut found = InventoryPage::default();
-    let (mut examined, mut last) = (0, wanted.after);
+    let mut examined = 0;
+    let mut last = wanted.after;
     let mut from = wanted.begin();
     while let Some(begin) = from.take() {
         let keys = reader.scan(Map::References, &begin, until.as_deref(), scan_rows)?;

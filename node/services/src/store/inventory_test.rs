@@ -148,10 +148,12 @@ impl MapReader for CountedIndex {
 
 #[test]
 fn listing_seeks_per_batch_and_not_per_row() {
-    let (mut counted, mut rows) = (CountedIndex::default(), Vec::new());
+    let mut counted = CountedIndex::default();
+    let mut rows = Vec::new();
     for number in 0..4_000_u32 {
         let cid = Cid::of(Codec::Raw, &number.to_be_bytes());
-        let (is_stored, is_referenced) = (number % 7 != 0, number % 5 != 0);
+        let is_stored = number % 7 != 0;
+        let is_referenced = number % 5 != 0;
         if is_stored {
             let location = BlockLocation::Small { bytes: number, checksum: 0 };
             counted.blocks.insert(index::block_key(&cid), location.encode());

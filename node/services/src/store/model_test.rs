@@ -74,7 +74,8 @@ impl Run {
         settings.small_block_bytes = 512;
         settings.reserve_bytes = Some(1000);
         let store = start(env.clone(), settings.clone()).await.unwrap();
-        let (certain, possible) = (BTreeSet::new(), BTreeSet::new());
+        let certain = BTreeSet::new();
+        let possible = BTreeSet::new();
         Self { prng: Prng::new(seed), disk, env, store, settings, certain, possible }
     }
 

@@ -96,7 +96,8 @@ async fn many_writers_share_few_syncs() {
         }
     });
     futures::future::join_all(writers).await;
-    let (puts, syncs) = (running.store.metrics().puts.get(), running.store.metrics().syncs.get());
+    let puts = running.store.metrics().puts.get();
+    let syncs = running.store.metrics().syncs.get();
     assert_eq!(puts, 32 * 31);
     assert!(syncs * 8 < puts, "{syncs} syncs for {puts} puts");
     running.stop().await;
@@ -178,7 +179,8 @@ async fn transaction_sees_completed_writes_and_follows_queued_ones() {
         // Queue a write that waits for its sync.
         let mut queued = std::pin::pin!(disk.write(put("queued"), Durability::Synced));
         assert!(futures::poll!(&mut queued).is_pending());
-        let (value, batch) = (format!("last {round}"), put(&format!("last {round}")));
+        let value = format!("last {round}");
+        let batch = put(&format!("last {round}"));
         let transaction = disk.transact(Database::Blocks, move |reader| {
             let found = reader.get(Map::Peers, b"key")?;
             Ok((batch.clone(), found.is_some_and(|found| found == "read" || found == "queued")))
@@ -209,7 +211,8 @@ async fn queries_agree_with_a_cold_or_warm_cache() {
     let disk = RealDisk::open(dir.path()).unwrap();
     let mut prng = Prng::new(1);
     for _ in 0..300 {
-        let (first, rows) = (prng.below(ROWS), prng.below(100));
+        let first = prng.below(ROWS);
+        let rows = prng.below(100);
         let query = move |reader: &dyn MapReader| {
             let row = reader.get(Map::Metadata, &key_of(2 * first))?;
             let gap = reader.get(Map::Metadata, &key_of(2 * first + 1))?;

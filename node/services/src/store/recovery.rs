@@ -168,7 +168,8 @@ impl<E: Env> Writer<E> {
 
     /// Finds the segment files on the working volumes.
     async fn segment_files(&self) -> Result<BTreeMap<u32, SegmentFile>, StoreError> {
-        let (disk, volumes) = (self.shared.env.disk(), &self.shared.volumes);
+        let disk = self.shared.env.disk();
+        let volumes = &self.shared.volumes;
         let mut files: BTreeMap<u32, SegmentFile> = BTreeMap::new();
         for volume in volumes.working() {
             let listed = match disk.volume(volume).list().await {
@@ -284,7 +285,9 @@ impl<E: Env> Writer<E> {
 
     /// Indexes every intact record in a segment's tail, and truncates anything after the last one.
     async fn recover_tail<F: DiskFile>(&mut self, tail: &Tail<F>) -> Result<(), StoreError> {
-        let (mut at, mut end, mut records) = (tail.from, tail.from, 0);
+        let mut at = tail.from;
+        let mut end = tail.from;
+        let mut records = 0;
         let mut false_records = 0;
         loop {
             let mut step = Vec::new();
@@ -332,7 +335,8 @@ impl<E: Env> Writer<E> {
         let Ok(header) = StoredHeader::decode(&head) else { return Ok(None) };
         // Only the first header is certain not to be part of a block.
         if offset == 0 && header.seal.is_some() != self.shared.env.is_encrypted() {
-            let (name, state) = (segment::name_of(tail.number), header.seal.map_or("not ", |_| ""));
+            let name = segment::name_of(tail.number);
+            let state = header.seal.map_or("not ", |_| "");
             let detail = format!(
                 "the segment {name} is {state}encrypted, so it does not belong to this data \
                  directory; move it away"

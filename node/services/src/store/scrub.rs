@@ -32,8 +32,8 @@ impl<E: Env> Store<E> {
             after.map_or_else(Bytes::new, |after| index::key_after(&index::block_key(&after)));
         let found = self.shared.env.disk().scan(Map::Blocks, from, None, limit).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
-        let (absent, header_bytes) =
-            (self.shared.volumes.absent(), self.shared.header_bytes() as u64);
+        let absent = self.shared.volumes.absent();
+        let header_bytes = self.shared.header_bytes() as u64;
         let indexed = found.into_iter().filter_map(|(key, value)| {
             let entry = BlockEntry::decode(&value)?;
             let bytes =

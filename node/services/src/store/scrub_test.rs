@@ -15,7 +15,8 @@ async fn store(env: &TestEnv<MemoryDisk>) -> Store<TestEnv<MemoryDisk>> {
 }
 
 async fn all(store: &Store<TestEnv<MemoryDisk>>, limit: usize) -> Vec<IndexedBlock> {
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let page = store.blocks_after(after, limit).await.unwrap();
         assert!(page.len() <= limit);

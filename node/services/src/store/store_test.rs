@@ -161,7 +161,8 @@ async fn corrupt_block_is_never_served_and_can_be_rewritten() {
 async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
     let fixture = Fixture::new();
     let store = fixture.start().await;
-    let (damaged, unknown) = (block(1, 4000), block(2, 4000));
+    let damaged = block(1, 4000);
+    let unknown = block(2, 4000);
     put(&store, &damaged, A).await.unwrap();
     let refused = put(&store, &unknown, OwnerId::REPAIR).await;
     assert!(matches!(refused, Err(StoreError::Unreferenced { .. })), "{refused:?}");
@@ -182,7 +183,8 @@ async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
 async fn draining_store_accepts_only_repairs() {
     let fixture = Fixture::new();
     let store = fixture.start().await;
-    let (held, new) = (block(1, 4000), block(2, 4000));
+    let held = block(1, 4000);
+    let new = block(2, 4000);
     put(&store, &held, A).await.unwrap();
     store.set_accepting(false).await.unwrap();
     assert!(matches!(put(&store, &new, A).await, Err(StoreError::Leaving)));
@@ -301,7 +303,8 @@ async fn idle_store_keeps_little_garbage_even_if_every_segment_is_mostly_live() 
         tokio::task::yield_now().await;
     }
     let files = fixture.disk.list().await.unwrap();
-    let (size, live) = (files.iter().map(|(_, length)| length).sum::<u64>(), 110 * 4080);
+    let size = files.iter().map(|(_, length)| length).sum::<u64>();
+    let live = 110 * 4080;
     assert!(size <= live + live / 32, "{size} bytes of files for {live}");
 }
 

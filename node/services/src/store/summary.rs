@@ -102,7 +102,8 @@ impl<E: Env> Store<E> {
         bugs: Bugs,
         rows_read: &Counter,
     ) -> Result<Summary, StoreError> {
-        let (mut summary, mut after) = (Summary::with_bugs(bugs), None);
+        let mut summary = Summary::with_bugs(bugs);
+        let mut after = None;
         loop {
             let wanted = InventoryQuery { partitions: partitions.clone(), after, limit: PAGE_ROWS };
             let InventoryPage { rows, next } = self.rows_in(class, wanted).await?;

@@ -239,7 +239,8 @@ impl MemoryDisk {
     }
 
     fn own_files(&self) -> Vec<(String, u64)> {
-        let (state, prefix) = (self.lock(), self.key(""));
+        let state = self.lock();
+        let prefix = self.key("");
         let files = state.files.iter().filter_map(|(key, id)| {
             let name = key.strip_prefix(&prefix).filter(|name| !name.contains('/'))?;
             Some((name.to_owned(), state.contents[id].now.len() as u64))

@@ -98,7 +98,9 @@ impl IfHeader {
 }
 
 fn lists(text: &str) -> Option<Vec<ConditionList>> {
-    let (mut rest, mut url, mut lists) = (text.trim_start(), None, Vec::new());
+    let mut rest = text.trim_start();
+    let mut url = None;
+    let mut lists = Vec::new();
     while !rest.is_empty() {
         if let Some(tag) = enclosed(&mut rest, '<', '>') {
             if tag.len() > URL_BYTES_MAX {

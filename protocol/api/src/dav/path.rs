@@ -135,7 +135,8 @@ impl DavPath {
     /// Returns whether the paths are equal or one is inside the other, ignoring trailing slashes.
     #[must_use]
     pub fn overlaps(&self, other: &Self) -> bool {
-        let (one, other) = (self.as_folder(), other.as_folder());
+        let one = self.as_folder();
+        let other = other.as_folder();
         one.bucket == other.bucket
             && (one.key.starts_with(&other.key) || other.key.starts_with(&one.key))
     }

@@ -131,7 +131,8 @@ fn entry_of(name: &PropertyName) -> String {
 fn decode(entry: &str, value: &str) -> Option<(PropertyName, String)> {
     let bytes: Vec<u8> = percent_decode_str(value).collect();
     let document = xml::parse(&bytes).ok()?;
-    let (name, mut element) = (PropertyName::of(document.root_element()), String::new());
+    let name = PropertyName::of(document.root_element());
+    let mut element = String::new();
     xml::write_element(document.root_element(), &mut element);
     (name.in_dav().is_none() && entry_of(&name) == entry).then_some((name, element))
 }

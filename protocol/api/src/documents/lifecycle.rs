@@ -165,8 +165,8 @@ fn parse_rule(id: String, rule: LifecycleRuleDocument) -> Result<LifecycleRule> 
             ));
         }
     };
-    let (noncurrent, abort) =
-        (rule.noncurrent_version_expiration, rule.abort_incomplete_multipart_upload);
+    let noncurrent = rule.noncurrent_version_expiration;
+    let abort = rule.abort_incomplete_multipart_upload;
     if rule.expiration.is_none() && noncurrent.is_none() && abort.is_none() {
         return Err(rejection("InvalidRequest", "a rule needs at least one action"));
     }
@@ -284,7 +284,8 @@ fn format_filter(filter: RuleFilter) -> LifecycleFilter {
     let others = tags.len() + object_size_greater_than.iter().chain(&object_size_less_than).count();
     let prefix = Some(filter.prefix).filter(|prefix| !prefix.is_empty() || others == 0);
     if others + usize::from(prefix.is_some()) == 1 {
-        let (tag, and) = (tags.pop(), None);
+        let tag = tags.pop();
+        let and = None;
         return LifecycleFilter {
             prefix,
             tag,

@@ -62,7 +62,8 @@ impl NotificationFilter {
     }
 
     fn into_prefix_and_suffix(self) -> Result<(String, String)> {
-        let (mut prefix, mut suffix) = (None, None);
+        let mut prefix = None;
+        let mut suffix = None;
         for KeyFilterRule { name, value } in self.key.filter_rules {
             let slot = match name.to_ascii_lowercase().as_str() {
                 "prefix" => &mut prefix,

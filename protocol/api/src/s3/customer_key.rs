@@ -84,7 +84,8 @@ impl CustomerKey {
         secret: [u8; KEY_BYTES],
         nonce: [u8; aead::NONCE_LEN],
     ) -> Result<(ObjectKey, String), Fault> {
-        let (mut sealed, unique) = (secret.to_vec(), aead::Nonce::assume_unique_for_key(nonce));
+        let mut sealed = secret.to_vec();
+        let unique = aead::Nonce::assume_unique_for_key(nonce);
         self.cipher()?
             .seal_in_place_append_tag(unique, aead::Aad::from(PURPOSE), &mut sealed)
             .map_err(failed)?;

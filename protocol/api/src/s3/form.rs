@@ -140,7 +140,8 @@ impl FormReader {
 
     /// Returns whether the line ends the headers of the file.
     fn end_line(&mut self) -> Result<bool> {
-        let (content, boundary) = (&self.pending[..self.pending.len() - 2], &self.delimiter[2..]);
+        let content = &self.pending[..self.pending.len() - 2];
+        let boundary = &self.delimiter[2..];
         self.state = match &self.state {
             FormState::Start if content == boundary => FormState::Headers,
             FormState::Start if content.is_empty() => FormState::Start,
@@ -273,7 +274,8 @@ fn disposition(headers: &str) -> Option<(String, &str)> {
 /// Parses `a=1; b="2"` into values by lower-case name. Browsers do not escape backslashes, so a
 /// quoted value ends at the first quote that precedes a semicolon or the end.
 fn parameters(text: &str) -> Option<BTreeMap<String, &str>> {
-    let (mut rest, mut parameters) = (text.trim(), BTreeMap::new());
+    let mut rest = text.trim();
+    let mut parameters = BTreeMap::new();
     while !rest.is_empty() {
         let (name, value) = rest.split_once('=')?;
         let (value, next) = match value.strip_prefix('"') {

@@ -42,7 +42,8 @@ pub(super) fn of_query(head: &Head, provided: &str, now: WallTime) -> Result<Sig
 
 fn signature(head: &Head, access_key: &str, provided: &str, date: &str) -> Result<Signature> {
     let header = |name: &str| head.header(name).unwrap_or_default();
-    let (md5, content_type) = (header("content-md5"), header("content-type"));
+    let md5 = header("content-md5");
+    let content_type = header("content-type");
     let mut text = format!("{}\n{md5}\n{content_type}\n{date}\n", head.method);
     for (name, value) in head.headers.iter().filter(|(name, _)| name.starts_with("x-amz-")) {
         text.extend([name.as_str(), ":", value.as_str(), "\n"]);

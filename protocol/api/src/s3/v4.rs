@@ -133,7 +133,8 @@ fn signature(
     let signed: BTreeSet<String> = names.split(';').map(str::to_ascii_lowercase).collect();
     check_coverage(head, &signed)?;
     let signed = Vec::from_iter(signed);
-    let (method, names) = (&head.method, signed.join(";"));
+    let method = &head.method;
+    let names = signed.join(";");
     let mut queries = BTreeSet::from([head.canonical_query(&["X-Amz-Signature"])]);
     // MinIO's clients do not sort the values of a repeated parameter.
     queries.extend(head.param("events").map(|_| head.query_sorted_by_name(&["X-Amz-Signature"])));

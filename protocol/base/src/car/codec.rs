@@ -65,7 +65,8 @@ fn encode_header(roots: &[Vec<u8>]) -> Bytes {
 fn decode_header(bytes: &[u8]) -> Result<Vec<VersionedCid>, CarError> {
     let invalid = |_| CarError::Header("the header is not a map of roots and version");
     let mut reader = SliceReader::new(bytes);
-    let (mut roots, mut version) = (None, None);
+    let mut roots = None;
+    let mut version = None;
     for _ in 0..Map::len(&mut reader).map_err(invalid)?.unwrap_or(0) {
         match <&str>::decode(&mut reader).map_err(invalid)? {
             "roots" if roots.is_none() => {

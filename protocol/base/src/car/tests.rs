@@ -20,7 +20,8 @@ fn archive(root: Cid, blocks: &[Block]) -> Vec<u8> {
 }
 
 fn check(input: &[u8], piece_len: usize) -> Result<CarSummary, CarError> {
-    let (mut decoder, mut inventory) = (CarDecoder::default(), CarInventory::new(Vec::new()));
+    let mut decoder = CarDecoder::default();
+    let mut inventory = CarInventory::new(Vec::new());
     for piece in input.chunks(piece_len) {
         decoder.push(piece);
         while let Some(item) = decoder.next_item()? {
@@ -49,8 +50,8 @@ fn sample() -> (Cid, Vec<Block>) {
 #[test]
 fn version_0_archives_have_the_specified_bytes() {
     let root: VersionedCid = EMPTY_DIRECTORY.parse().unwrap();
-    let (multihash, block) =
-        ([&[0x12, 32], &root.cid().digest()[..]].concat(), b"\x0a\x02\x08\x01");
+    let multihash = [&[0x12, 32], &root.cid().digest()[..]].concat();
+    let block = b"\x0a\x02\x08\x01";
     let start = [&b"\x38\xa2\x65roots\x81\xd8\x2a\x58\x23\x00"[..], &multihash, b"\x67version\x01"];
     assert_eq!(header(&[root]), start.concat());
     assert_eq!(block_prefix(root, block.len()), [&[38], &multihash[..]].concat());

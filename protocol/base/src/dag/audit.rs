@@ -360,7 +360,8 @@ impl Audit {
 
 impl OpenNode {
     fn new(cid: Cid, shape: Shape, file_bytes: Option<u64>, dag_bytes: u64) -> Self {
-        let (nodes, leaves) = (Vec::new(), Vec::new());
+        let nodes = Vec::new();
+        let leaves = Vec::new();
         Self { cid, shape, file_bytes, nodes, leaves, measuring: 0, dag_bytes, height: 0 }
     }
 
@@ -407,7 +408,8 @@ impl OpenNode {
                 return invalid(edge.cid, DagError::NotAFile);
             };
             if found != declared {
-                let (parent, child) = (self.cid, edge.cid);
+                let parent = self.cid;
+                let child = edge.cid;
                 return Err(AuditError::Sizes { parent, child, said: declared, found });
             }
             self.height = self.height.max(below.height + 1);

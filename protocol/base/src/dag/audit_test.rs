@@ -129,7 +129,8 @@ fn audit(
     prng: &mut Prng,
 ) -> Result<(AuditResult, RequestCounts), AuditError> {
     let mut audit = Audit::new(root);
-    let (mut in_flight, mut asked) = (Vec::new(), RequestCounts::default());
+    let mut in_flight = Vec::new();
+    let mut asked = RequestCounts::default();
     let mut seen = std::collections::BTreeSet::new();
     while audit.found().is_none() {
         while in_flight.len() < window
@@ -171,7 +172,8 @@ proptest! {
     fn measures_a_correct_dag_in_any_response_order(
         seed in any::<u64>(), window in 1..9usize,
     ) {
-        let (mut prng, mut dag) = (Prng::new(seed), DagBuilder::default());
+let mut prng = Prng::new(seed);
+let mut dag = DagBuilder::default();
         let root = dag.random(&mut prng);
         let (found, asked) = audit(root.cid, &dag.blocks, window, &mut prng).unwrap();
         prop_assert_eq!(found.dag_bytes, root.dag_bytes);
@@ -203,9 +205,11 @@ proptest! {
 
     #[test]
     fn accepts_dags_from_our_own_builders(counts in proptest::collection::vec(0..40_000_usize, 1..5)) {
-        let (mut dag, mut entries) = (DagBuilder::default(), Vec::new());
+let mut dag = DagBuilder::default();
+let mut entries = Vec::new();
         for (number, count) in counts.into_iter().enumerate() {
-            let (mut builder, mut nodes) = (super::FileBuilder::new(), Vec::new());
+let mut builder = super::FileBuilder::new();
+let mut nodes = Vec::new();
             for at in 0..count.div_ceil(16) {
                 let leaf = dag.leaf(Bytes::from((at % 300).to_string()));
                 builder.leaf(leaf.cid, u32::try_from(leaf.dag_bytes).unwrap(), &mut nodes);

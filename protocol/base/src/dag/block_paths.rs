@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn path_length_is_bounded() {
-        let (mut at, mut all) = (leaf(1), Vec::new());
+        let mut at = leaf(1);
+        let mut all = Vec::new();
         for _ in 0..=DAG_DEPTH_MAX + 1 {
             let (cid, bytes) = node(&[at]);
             all.push((cid, bytes));

@@ -150,8 +150,10 @@ mod tests {
     }
 
     fn split(chunker: Chunker, bytes: &Bytes, piece: impl Fn(&mut Prng) -> usize) -> Vec<Bytes> {
-        let (mut splitter, mut out) = (Splitter::new(chunker), Vec::new());
-        let (mut rest, mut prng) = (bytes.clone(), Prng::new(1));
+        let mut splitter = Splitter::new(chunker);
+        let mut out = Vec::new();
+        let mut rest = bytes.clone();
+        let mut prng = Prng::new(1);
         while !rest.is_empty() {
             let piece = piece(&mut prng).clamp(1, rest.len());
             splitter.push(rest.split_to(piece), &mut out);

@@ -29,7 +29,8 @@ fn numbered(count: usize) -> Vec<Entry> {
 fn list(root: Cid, blocks: &[Block]) -> Result<Vec<Entry>, DagError> {
     let blocks: BTreeMap<Cid, &Bytes> =
         blocks.iter().map(|block| (block.cid, &block.bytes)).collect();
-    let (mut listing, mut entries) = (Listing::new(root), Vec::new());
+    let mut listing = Listing::new(root);
+    let mut entries = Vec::new();
     while !listing.is_finished() {
         let cid = listing.next_wanted().expect("an unfinished listing requests a block");
         entries.extend(listing.supply(cid, blocks[&cid])?);
@@ -61,7 +62,8 @@ fn is_malformed<T>(result: &Result<T, DagError>) -> bool {
 
 #[test]
 fn the_order_of_entries_does_not_matter() {
-    let (mut a, mut b) = (Vec::new(), Vec::new());
+    let mut a = Vec::new();
+    let mut b = Vec::new();
     let root = build(entries(&["b", "a", "B"]), &mut a).unwrap();
     assert_eq!(build(entries(&["a", "B", "b"]), &mut b).unwrap(), root);
     assert_eq!((a.len(), a[0].cid), (1, root.cid));

@@ -125,7 +125,8 @@ mod tests {
     #[test]
     fn one_leaf_more_than_two_full_levels_adds_a_third_level() {
         let leaf = Cid::of(Codec::Raw, b"leaf");
-        let (mut builder, mut nodes) = (FileBuilder::new(), Vec::new());
+        let mut builder = FileBuilder::new();
+        let mut nodes = Vec::new();
         for _ in 0..NODE_LINKS_MAX * NODE_LINKS_MAX {
             builder.leaf(leaf, 4, &mut nodes);
             nodes.clear();
@@ -149,7 +150,9 @@ mod tests {
         for leaves in
             [2, NODE_LINKS_MAX - 1, NODE_LINKS_MAX, NODE_LINKS_MAX + 1, 2 * NODE_LINKS_MAX]
         {
-            let (mut builder, mut before, mut last) = (FileBuilder::new(), Vec::new(), Vec::new());
+            let mut builder = FileBuilder::new();
+            let mut before = Vec::new();
+            let mut last = Vec::new();
             for _ in 0..leaves {
                 builder.leaf(leaf, 4, &mut before);
             }

@@ -104,7 +104,8 @@ impl Shard {
         }
         let slot_bits = fanout.trailing_zeros();
         let digits = usize::try_from(slot_bits.div_ceil(4)).unwrap_or(0);
-        let (mut entries, mut shards) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut shards = Vec::new();
         let mut slot_next = 0;
         for link in links {
             let (prefix, name) =

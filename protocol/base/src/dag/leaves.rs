@@ -142,7 +142,9 @@ mod tests {
 
     /// Returns a file whose leaves have these lengths, and its nodes.
     fn file(lengths: &[u32]) -> (Root, Vec<Cid>, BTreeMap<Cid, Block>) {
-        let (mut builder, mut blocks, mut leaves) = (FileBuilder::new(), Vec::new(), Vec::new());
+        let mut builder = FileBuilder::new();
+        let mut blocks = Vec::new();
+        let mut leaves = Vec::new();
         for (number, len) in lengths.iter().enumerate() {
             let cid = Cid::of(Codec::Raw, &number.to_le_bytes());
             builder.leaf(cid, *len, &mut blocks);
@@ -153,7 +155,8 @@ mod tests {
     }
 
     fn walk(root: Root, blocks: &BTreeMap<Cid, Block>) -> Vec<Leaf> {
-        let (mut walk, mut found) = (Leaves::new(root.cid, root.size), Vec::new());
+        let mut walk = Leaves::new(root.cid, root.size);
+        let mut found = Vec::new();
         loop {
             match walk.step().unwrap() {
                 LeafStep::Leaf(leaf) => found.push(leaf),

@@ -110,7 +110,9 @@ impl Link {
 
     /// Decodes a link from `bytes`, which is a slice of `block`.
     fn decode(block: &Bytes, bytes: &[u8]) -> Result<Self, DagError> {
-        let (mut cid, mut name, mut dag_bytes) = (None, None, None);
+        let mut cid = None;
+        let mut name = None;
+        let mut dag_bytes = None;
         let mut fields = ProtobufFields::new(bytes);
         while let Some((number, value)) = fields.next()? {
             match (number, value) {
@@ -290,7 +292,8 @@ mod tests {
     #[test]
     fn data_before_links_is_read_but_not_between_them() {
         let data = Node { links: Vec::new(), data: Some(Bytes::from_static(b"data")) };
-        let (a, b) = (link("a", 1), link("b", 2));
+        let a = link("a", 1);
+        let b = link("b", 2);
         let part = |link: &Link| Node { links: vec![link.clone()], data: None }.encode();
         let decode = |parts: &[Bytes]| Node::decode(&parts.concat().into(), 9);
         let whole = Node { links: vec![a.clone(), b.clone()], data: data.data.clone() };

@@ -22,7 +22,9 @@ const ALL: ByteRange = ByteRange { start: 0, end: None };
 
 /// Builds a file from `leaves`. Returns its root, blocks and content.
 fn build(leaves: &[Bytes]) -> (Root, Blocks, Vec<u8>) {
-    let (mut builder, mut nodes, mut blocks) = (FileBuilder::new(), Vec::new(), Blocks::new());
+    let mut builder = FileBuilder::new();
+    let mut nodes = Vec::new();
+    let mut blocks = Blocks::new();
     for leaf in leaves {
         let cid = Cid::of(Codec::Raw, leaf);
         builder.leaf(cid, u32::try_from(leaf.len()).unwrap(), &mut nodes);
@@ -118,7 +120,8 @@ proptest! {
         seed in any::<u64>(), a in 0..200usize, b in 0..200usize, ahead in 1..9usize,
     ) {
         let mut prng = Prng::new(seed);
-        let (mut blocks, mut bytes) = (Blocks::new(), Vec::new());
+let mut blocks = Blocks::new();
+let mut bytes = Vec::new();
         let cid = grow(&mut prng, 3, &mut blocks, &mut bytes);
         let root = Root { cid, size: 0, dag_bytes: 0 };
         check_range(&root, &blocks, &bytes, (a, b), ahead, seed)?;
@@ -157,7 +160,8 @@ fn check_range(
     ahead: usize,
     seed: u64,
 ) -> Result<(), TestCaseError> {
-    let (start, end) = (a.min(b), a.max(b));
+    let start = a.min(b);
+    let end = a.max(b);
     let range = ByteRange { start: start as u64, end: Some(end as u64) };
     let read = read(root.cid, range, blocks, ahead, &mut Prng::new(seed));
     if start > bytes.len() {
@@ -178,7 +182,8 @@ fn a_file_of_three_levels_is_read_whole_and_by_ranges() {
         assert_eq!(read(root.cid, ALL, &blocks, ahead, &mut prng).unwrap(), bytes);
     }
     for seed in 0..50 {
-        let (a, b) = (prng.index(bytes.len()).unwrap(), prng.index(bytes.len()).unwrap());
+        let a = prng.index(bytes.len()).unwrap();
+        let b = prng.index(bytes.len()).unwrap();
         check_range(&root, &blocks, &bytes, (a, b), 5, seed).unwrap();
     }
 }
@@ -250,7 +255,8 @@ fn one_block_serves_all_requested_occurrences() {
 
 /// Builds the interior nodes of a file with `leaves` fictitious 1 MiB leaves.
 fn build_large(leaves: u32) -> (Root, Blocks) {
-    let (mut builder, mut nodes) = (FileBuilder::new(), Vec::new());
+    let mut builder = FileBuilder::new();
+    let mut nodes = Vec::new();
     for index in 0..leaves {
         let mut digest = [0; 32];
         digest[..4].copy_from_slice(&index.to_be_bytes());
@@ -398,7 +404,9 @@ fn rejects_non_files() {
 fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
     // Given children that are small enough to be leaves but each have the maximum number of links.
     let parts = 3 * READ_LINKS_AHEAD_MAX / READ_LINKS_MAX;
-    let (mut blocks, mut bytes, mut children) = (Blocks::new(), Vec::new(), Vec::new());
+    let mut blocks = Blocks::new();
+    let mut bytes = Vec::new();
+    let mut children = Vec::new();
     for index in 0..parts {
         let leaf = Bytes::from(vec![u8::try_from(index).unwrap()]);
         let cid = Cid::of(Codec::Raw, &leaf);
@@ -412,7 +420,9 @@ fn nodes_disguised_as_leaves_do_not_fill_the_memory() {
     // When nodes arrive before leaves, in reverse order.
     let mut reader = Reader::new(root, ALL);
     let (mut in_flight, mut read): (Vec<Cid>, Vec<u8>) = (Vec::new(), Vec::new());
-    let (mut nodes_count, mut leaves_count, mut links_max) = (0, 0, 0);
+    let mut nodes_count = 0;
+    let mut leaves_count = 0;
+    let mut links_max = 0;
     while !reader.is_finished() {
         while in_flight.len() < parts {
             let Some(wanted) = reader.next_wanted() else { break };

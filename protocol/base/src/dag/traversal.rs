@@ -186,10 +186,12 @@ fn select(
         }
         Selection::Bytes { start, end } => {
             let node = FileNode::decode(block)?;
-            let (mut selected, mut offset) = (Vec::new(), node.data.len() as u64);
+            let mut selected = Vec::new();
+            let mut offset = node.data.len() as u64;
             for (link, child) in links.zip(&node.children) {
                 let size = child.file_bytes;
-                let (start, end) = (start.saturating_sub(offset), end.saturating_sub(offset));
+                let start = start.saturating_sub(offset);
+                let end = end.saturating_sub(offset);
                 if start < end.min(size) {
                     let is_whole = start == 0 && end >= size;
                     let part = Selection::Bytes { start, end };
@@ -258,7 +260,8 @@ mod tests {
         /// Supplies the latest request first.
         fn traverse(&self, root: Cid, selection: Selection, duplicates: bool) -> Vec<Cid> {
             let mut traversal = Traversal::new(&[], root.into(), selection, duplicates);
-            let (mut order, mut wanted) = (Vec::new(), Vec::new());
+            let mut order = Vec::new();
+            let mut wanted = Vec::new();
             loop {
                 while let Some((cid, _)) = traversal.next_block().unwrap() {
                     order.push(cid.cid());
@@ -331,7 +334,8 @@ mod tests {
         assert_eq!(blocks.traverse(root, Selection::Shards, false).len(), blocks.0.len());
         for number in (0..2400).step_by(37) {
             let Entry { name, cid, .. } = entry(number);
-            let (mut lookup, mut at) = (Lookup::new(&name), root);
+            let mut lookup = Lookup::new(&name);
+            let mut at = root;
             let found = loop {
                 match lookup.step(at, &blocks.0[&at]).unwrap() {
                     LookupStep::Shard(shard) => at = shard.cid(),

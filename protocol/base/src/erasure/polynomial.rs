@@ -47,7 +47,8 @@ fn logarithm(element: u16) -> u16 {
 /// Writes the value at `point` to `value`, which must be zero. `block` holds the coefficients,
 /// lowest first and each as long as `value`. Missing bytes at its end count as zero.
 pub(super) fn evaluate(block: &[u8], point: Point, value: &mut [Lane]) {
-    let (engine, factor) = (DefaultEngine::new(), logarithm(point.0));
+    let engine = DefaultEngine::new();
+    let factor = logarithm(point.0);
     // Horner's rule.
     for (step, coefficient) in block.chunks(value.len() * LANE_BYTES).rev().enumerate() {
         if step > 0 {
@@ -63,7 +64,8 @@ pub(super) fn evaluate(block: &[u8], point: Point, value: &mut [Lane]) {
 /// Replaces the values at `points`, which must be distinct, with the polynomial's coefficients.
 /// `vectors` holds one value per point, all of the same length.
 pub(super) fn interpolate(points: &[Point], vectors: &mut [Lane]) {
-    let (engine, count) = (DefaultEngine::new(), points.len());
+    let engine = DefaultEngine::new();
+    let count = points.len();
     let lanes = vectors.len() / count;
     let mut scratch = [[0; LANE_BYTES]; STRIPE_LANES];
     for start in (0..lanes).step_by(STRIPE_LANES) {

@@ -57,7 +57,10 @@ impl Membership {
         own.incarnation = own.incarnation.min(INCARNATION_MAX);
         let mut table = PeerTable::default();
         table.insert(now, PeerInfo::new(own, Liveness::Alive, now));
-        let (unidentified, listed, cursor, last_round) = (BTreeSet::new(), None, None, None);
+        let unidentified = BTreeSet::new();
+        let listed = None;
+        let cursor = None;
+        let last_round = None;
         let round_at = now;
         Ok(Self {
             own: id,
@@ -181,7 +184,8 @@ impl Membership {
         let incarnation_of =
             |table: &PeerTable| table.records.get(&from).map(|r| r.info.incarnation);
         let before = incarnation_of(&self.table);
-        let (mut topology, mut outdated) = (false, false);
+        let mut topology = false;
+        let mut outdated = false;
         for entry in entries {
             let peer = entry.peer;
             if peer == self.own {

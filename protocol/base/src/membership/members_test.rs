@@ -188,7 +188,9 @@ fn input(prng: &mut Prng) -> Input {
 #[test]
 fn table_matches_the_member_list_for_any_input() {
     for seed in 0..300 {
-        let (mut prng, mut machine, mut now) = (Prng::new(seed), machine(), ms(0));
+        let mut prng = Prng::new(seed);
+        let mut machine = machine();
+        let mut now = ms(0);
         let mut listed: Option<BTreeMap<PeerId, MemberFacts>> = None;
         for _ in 0..200 {
             now = now.after(Duration::from_millis(prng.below(3000)));

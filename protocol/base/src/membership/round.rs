@@ -74,7 +74,8 @@ impl Membership {
 
     /// Chooses the random targets of this round.
     fn targets(&mut self) -> Vec<PeerId> {
-        let (mut near, mut dead) = (Vec::new(), Vec::new());
+        let mut near = Vec::new();
+        let mut dead = Vec::new();
         for (id, record) in &self.table.records {
             match record.info.liveness {
                 Liveness::Alive | Liveness::Suspect if *id != self.own => near.push(*id),

@@ -292,6 +292,7 @@ impl PeerInfo {
 /// Scales a timeout to a cluster of `members` peers.
 fn scaled_timeout(base: Duration, members: usize) -> Duration {
     let members = members.clamp(PEERS_AT_FULL_SPEED, CLUSTER_PEERS_MAX);
-    let (members, speed) = (u32::try_from(members), u32::try_from(PEERS_AT_FULL_SPEED));
+    let members = u32::try_from(members);
+    let speed = u32::try_from(PEERS_AT_FULL_SPEED);
     base.saturating_mul(members.unwrap_or(u32::MAX)) / speed.unwrap_or(1)
 }

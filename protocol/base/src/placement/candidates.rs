@@ -177,7 +177,8 @@ fn bound_for(rendezvous: &Rendezvous, wanted: usize) -> i32 {
 /// Returns the largest draw that gives a member of this weight a score of at most `bound`.
 fn largest_draw(bound: i32, weight: i32) -> u64 {
     let target = bound.saturating_add(weight);
-    let (mut low, mut high) = (0u64, u64::MAX);
+    let mut low = 0u64;
+    let mut high = u64::MAX;
     while low < high {
         let middle = low + (high - low).div_ceil(2);
         if log_wait_time(middle) <= target { low = middle } else { high = middle - 1 }

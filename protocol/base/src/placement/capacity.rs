@@ -35,7 +35,8 @@ pub fn fit(peers: &[(u64, &str)], copies: usize) -> Fit {
         loads(data).all(|(room, least, _)| room >= least)
             && placed >= u128::from(data) * copies as u128
     };
-    let (mut bytes, mut high) = (0, u64::MAX);
+    let mut bytes = 0;
+    let mut high = u64::MAX;
     while bytes < high {
         let middle = bytes + (high - bytes).div_ceil(2);
         if fits(middle) { bytes = middle } else { high = middle - 1 }

@@ -38,7 +38,8 @@ impl Placement {
         let at = tuned.peers().partition_point(|other| other.id < peer.id);
         let mut peers = tuned.peers().to_vec();
         let mut weights = tuned.weights().to_vec();
-        let (id, has_capacity) = (peer.id, peer.capacity_bytes > 0);
+        let id = peer.id;
+        let has_capacity = peer.capacity_bytes > 0;
         peers.insert(at, peer);
         weights.insert(at, crate::topology::Weight(0));
         let topology = Topology::new(epoch, tuned.replicas(), peers);

@@ -158,7 +158,8 @@ impl Rendezvous {
     pub(super) fn choice_of(&self, row: &[u16], partition: u32) -> Selection {
         let mut scored = [ScoredMember::default(); REPLICAS_MAX as usize];
         for (entrant, member) in scored.iter_mut().zip(row) {
-            let (score, zone) = (self.score(*member, partition), self.zone(*member));
+            let score = self.score(*member, partition);
+            let zone = self.zone(*member);
             *entrant = ScoredMember { score, member: *member, zone };
         }
         self.choose(scored.get(..row.len()).unwrap_or_default(), None)

@@ -22,7 +22,8 @@ pub(super) struct ZoneBounds {
 
 /// Returns the bounds of each zone, given its number of peers.
 pub(super) fn zone_bounds(sizes: &[usize], copies: usize) -> Vec<ZoneBounds> {
-    let (mut turns, mut left) = (0, copies);
+    let mut turns = 0;
+    let mut left = copies;
     loop {
         let takers = sizes.iter().filter(|size| **size > turns).count();
         if takers == 0 || takers > left {
@@ -97,7 +98,8 @@ fn filled(part: u128, level: u128) -> u64 {
 /// Returns the lowest level that satisfies `is_enough`, which must be monotonic.
 fn lowest_level(is_enough: impl Fn(u128) -> bool) -> u128 {
     // The smallest fraction of the capacity is 2^-40.
-    let (mut low, mut high) = (0, u128::from(SHARE_MAX) << 41);
+    let mut low = 0;
+    let mut high = u128::from(SHARE_MAX) << 41;
     while low < high {
         let middle = low + (high - low) / 2;
         if is_enough(middle) { high = middle } else { low = middle + 1 }

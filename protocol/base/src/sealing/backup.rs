@@ -143,7 +143,8 @@ impl BackupDecryptor {
     /// Any [`DecryptError`].
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DecryptError> {
         self.pending.extend_from_slice(bytes);
-        let (mut output, mut done) = (Vec::new(), 0);
+        let mut output = Vec::new();
+        let mut done = 0;
         if self.key.is_none() {
             let Some(header) = self.pending.first_chunk() else { return Ok(output) };
             self.key = Some(self.open_header(header)?);

@@ -27,8 +27,8 @@ struct DerivedKey(LessSafeKey);
 
 impl DerivedKey {
     fn new(material: &[u8], salt: &[u8], purpose: &str) -> Self {
-        let (extracted, info) =
-            (Salt::new(HKDF_SHA256, salt).extract(material), [purpose.as_bytes()]);
+        let extracted = Salt::new(HKDF_SHA256, salt).extract(material);
+        let info = [purpose.as_bytes()];
         let key = extracted.expand(&info, &AES_256_GCM).expect("HKDF can produce 32 bytes");
         Self(LessSafeKey::new(key.into()))
     }
@@ -41,7 +41,8 @@ impl DerivedKey {
         plain: &[u8],
         spare_bytes: usize,
     ) -> (Vec<u8>, [u8; TAG_BYTES]) {
-        let (mut sealed, mut tag) = (vec![0; plain.len() + spare_bytes], [0; TAG_BYTES]);
+        let mut sealed = vec![0; plain.len() + spare_bytes];
+        let mut tag = [0; TAG_BYTES];
         sealed.truncate(plain.len());
         self.0
             .seal_out_of_place_scatter(

@@ -134,7 +134,8 @@ fn values_of_more_processes_than_the_cache_holds_all_open() {
 }
 
 fn record(original_bytes: Option<u32>) -> (StoredHeader, Bytes) {
-    let (cid, owner) = (Cid::of(Codec::Raw, b"shoal"), OwnerId::from_bytes([7; 16]));
+    let cid = Cid::of(Codec::Raw, b"shoal");
+    let owner = OwnerId::from_bytes([7; 16]);
     let (payload, seal) = cipher().seal_record(&cid, original_bytes, b"shoal");
     (StoredHeader::of(cid, owner, true, &payload, original_bytes, Some(seal)).unwrap(), payload)
 }
@@ -189,8 +190,8 @@ fn encrypt(mut encryptor: BackupEncryptor, plain: &[u8], step: usize) -> Vec<u8>
 }
 
 fn decrypt(file: &[u8], step: usize) -> Result<Vec<u8>, DecryptError> {
-    let (mut decryptor, mut plain) =
-        (BackupDecryptor::new(Some(secret()), Some(DATA_KEY)), Vec::new());
+    let mut decryptor = BackupDecryptor::new(Some(secret()), Some(DATA_KEY));
+    let mut plain = Vec::new();
     for part in file.chunks(step) {
         plain.extend(decryptor.push(part)?);
     }

@@ -137,11 +137,13 @@ fn encode_request(request: &Request, body: &mut Bytes) -> Result<RequestKind, Wi
     Ok(match request {
         Request::PutBlock { cid, owner, root, bytes } => {
             *body = bytes.clone();
-            let (cid, owner) = (encode_cid(cid), encode_owner(owner));
+            let cid = encode_cid(cid);
+            let owner = encode_owner(owner);
             RequestKind::PutBlock(schema::PutBlock { cid, owner, root: *root })
         }
         Request::Claim { cids, owner, root } => {
-            let (cids, owner) = (encode_cids(cids)?, encode_owner(owner));
+            let cids = encode_cids(cids)?;
+            let owner = encode_owner(owner);
             RequestKind::Claim(schema::Claim { cids, owner, root: *root })
         }
         Request::GetBlock { cid } => RequestKind::GetBlock(schema::OneCid { cid: encode_cid(cid) }),

@@ -220,7 +220,8 @@ impl GossipEntry {
         }
         let found = self.addresses.len();
         if found > PEER_ADDRESSES_MAX {
-            let (field, max) = ("entry.addresses", PEER_ADDRESSES_MAX);
+            let field = "entry.addresses";
+            let max = PEER_ADDRESSES_MAX;
             return Err(WireError::TooMany { field, found, max });
         }
         if !self.addresses.iter().all(|address| is_address(address)) {

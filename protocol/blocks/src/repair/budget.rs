@@ -271,7 +271,8 @@ impl Budget {
 
     fn refill(&mut self, now: Instant) {
         let elapsed = now.since(self.at);
-        let (bytes, requests) = (self.bytes_per_second(), self.request_rate());
+        let bytes = self.bytes_per_second();
+        let requests = self.request_rate();
         self.bytes.add(earned(bytes, elapsed), bytes, self.settings.burst);
         self.requests.add(earned(requests, elapsed), requests, self.settings.burst);
         self.at = self.at.max(now);

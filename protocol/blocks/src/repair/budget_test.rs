@@ -129,7 +129,8 @@ fn charges_the_bytes_actually_moved() {
     for (moved, expected) in [(0, 980..=1_030), (50_000, 195..=206), (100_000, 97..=104)] {
         let mut peer = Peer::new();
         peer.run_for(10, 0, |_| 0, 50_000);
-        let (end, mut count) = (peer.now.after(Duration::from_secs(10)), 0);
+        let end = peer.now.after(Duration::from_secs(10));
+        let mut count = 0;
         while peer.now < end {
             match peer.budget.start(peer.now, 50_000, false) {
                 Ok(()) => {
@@ -307,7 +308,9 @@ proptest! {
         let mut prng = Prng::new(seed);
         let mut budget = Budget::new(Instant::ZERO, SETTINGS);
         let mut seen = ClientLatency::default();
-        let (mut now, mut bytes, mut last) = (Instant::ZERO, 0, 0);
+let mut now = Instant::ZERO;
+let mut bytes = 0;
+let mut last = 0;
         for _ in 0..500 {
             match prng.below(3) {
                 0 => {

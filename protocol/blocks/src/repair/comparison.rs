@@ -52,7 +52,8 @@ impl View<'_> {
     /// Returns the digests of the non-empty groups. Cost: O(non-empty partitions).
     fn groups(&self, requester: PeerId, asked: PeerId) -> BTreeMap<u16, u128> {
         let mut groups: BTreeMap<u16, Bucket> = BTreeMap::new();
-        let (first, last) = (partition(0), partition(PARTITIONS - 1));
+        let first = partition(0);
+        let last = partition(PARTITIONS - 1);
         for (partition, bucket) in self.compared(requester, asked, first, last) {
             let group = groups.entry(group_of(partition)).or_default();
             *group = group.and(bucket);

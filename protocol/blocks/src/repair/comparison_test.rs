@@ -46,7 +46,8 @@ pub(super) struct Outcome {
 
 /// Compares the sorted rows of peers 1 and 2.
 pub(super) fn compared(desired: &ReplicaAssignment, ours: &[Row], theirs: &[Row]) -> Outcome {
-    let (our_summary, their_summary) = (summary(ours), summary(theirs));
+    let our_summary = summary(ours);
+    let their_summary = summary(theirs);
     let here = View { own: peer(1), desired, summary: &our_summary };
     let there = View { own: peer(2), desired, summary: &their_summary };
     let mut outcome = Outcome::default();
@@ -176,7 +177,8 @@ fn mismatched_response_aborts_the_comparison() {
     let placement = placement(2, 2);
     let desired = desired(&placement, &[]);
     let rows = [row(&mut Prng::new(1), 1)];
-    let (ours, nothing) = (summary(&rows), Summary::new());
+    let ours = summary(&rows);
+    let nothing = Summary::new();
     let view = View { own: peer(1), desired: &desired, summary: &ours };
     let start = || Comparison::new(&view, peer(2)).0;
     let far = Partition::new(5).unwrap();
@@ -224,7 +226,8 @@ fn check_reports_the_differing_partitions() {
     let mut prng = Prng::new(4);
     let mut rows: Vec<Row> = (0..20).map(|n| row(&mut prng, n)).collect();
     rows.sort();
-    let (ours, theirs) = (summary(&rows), summary(&rows[1..]));
+    let ours = summary(&rows);
+    let theirs = summary(&rows[1..]);
     let here = View { own: peer(1), desired: &desired, summary: &ours };
     let there = View { own: peer(2), desired: &desired, summary: &theirs };
     let partitions: Vec<Partition> = rows.iter().map(Row::partition).collect();

@@ -58,8 +58,10 @@ impl ReplicaAssignment {
     /// for each partition of a replaced peer.
     #[must_use]
     pub fn new(placement: Arc<Placement>, scope: Scope) -> Self {
-        let (topology, mut substitutes) = (placement.topology(), Vec::new());
-        let (members, copies) = (topology.peers(), topology.copies().get());
+        let topology = placement.topology();
+        let mut substitutes = Vec::new();
+        let members = topology.peers();
+        let copies = topology.copies().get();
         let replaced = members.iter().filter(|member| scope.is_replaced(member.id)).count();
         let width = replaced.min(copies).min(members.len().saturating_sub(copies));
         if width > 0 {
@@ -168,7 +170,8 @@ fn substitutes_of(placement: &Placement, partition: Partition, scope: &Scope) ->
     let zone = |peer: PeerId| topology.peer(peer).map(|found| &found.zone);
     let mut peers: Vec<PeerId> =
         placement.replica_set(partition).filter(|peer| !is_replaced(peer)).collect();
-    let (stayed, count) = (peers.len(), placement.replica_set(partition).len());
+    let stayed = peers.len();
+    let count = placement.replica_set(partition).len();
     let ranked = placement.ranked(partition, topology.peers().len());
     let mut spares: Vec<PeerId> =
         ranked.into_iter().skip(count).filter(|peer| !is_replaced(peer)).collect();

@@ -155,7 +155,8 @@ impl Findings {
             (true, false) => named(peer),
             (false, false) => !named(peer) && is_known(peer),
         };
-        let (mut sources, mut targets) = (Vec::new(), Vec::new());
+        let mut sources = Vec::new();
+        let mut targets = Vec::new();
         for peer in view.desired.live(partition) {
             if has(&peer) {
                 sources.push(peer);

@@ -139,7 +139,8 @@ fn keeps_the_lowest_rows_in_any_arrival_order() {
 
 #[test]
 fn former_holders_make_a_move_less_urgent_than_a_loss() {
-    let (before, now) = (placement(5, 3), placement(6, 3));
+    let before = placement(5, 3);
+    let now = placement(6, 3);
     let desired = desired(&now, &[]);
     let newcomer = peer(6);
     let moves = |partition: Partition| {

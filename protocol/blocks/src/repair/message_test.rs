@@ -72,7 +72,8 @@ fn encodings_match_golden_vectors() {
     ];
     let nine = "09".repeat(32);
     let zeros = "0".repeat(31);
-    let (block, owner) = ("ab".repeat(32) + "70", "cd".repeat(16));
+    let block = "ab".repeat(32) + "70";
+    let owner = "cd".repeat(16);
     let epoch = "0000000000000007";
     let expected = [
         format!("0101{epoch}0001{nine}02{zeros}5"),

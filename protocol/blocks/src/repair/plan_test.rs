@@ -62,7 +62,8 @@ proptest! {
 fn repair_starts_after_the_settle_time() {
     let mut prng = Prng::new(1);
     let mut plan = Plan::default();
-    let (young, old) = (repair(&mut prng, 1), repair(&mut prng, 2));
+    let young = repair(&mut prng, 1);
+    let old = repair(&mut prng, 2);
     plan.update(secs(10), |_| false, vec![old.clone()]);
     plan.update(secs(20), |_| false, vec![young.clone()]);
     let due = secs(10).after(REPAIR_SETTLE);
@@ -79,8 +80,9 @@ fn repair_starts_after_the_settle_time() {
 fn update_keeps_ages_and_drops_obsolete_repairs() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
-    let (stays, goes, elsewhere) =
-        (repair(&mut prng, 1), repair(&mut prng, 1), repair(&mut prng, 1));
+    let stays = repair(&mut prng, 1);
+    let goes = repair(&mut prng, 1);
+    let elsewhere = repair(&mut prng, 1);
     plan.update(secs(1), |_| true, vec![stays.clone(), goes, elsewhere.clone()]);
     let was_looked_at = |partition| partition != elsewhere.row.partition();
     let fewer = Repair { copies: 0, ..stays.clone() };
@@ -145,7 +147,8 @@ fn shared_block_is_counted_when_its_last_repair_ends() {
 fn obsolete_repairs_count_each_block_once_per_target() {
     let mut prng = Prng::new(1);
     let mut plan = plan();
-    let (one, stays) = (repair(&mut prng, 1), repair(&mut prng, 1));
+    let one = repair(&mut prng, 1);
+    let stays = repair(&mut prng, 1);
     let shared = Repair { row: Row { owner: owner(9), ..one.row }, ..one.clone() };
     let other = Repair { target: peer(3), ..one.clone() };
     plan.update(secs(1), |_| true, vec![one.clone(), shared.clone(), other, stays.clone()]);
@@ -183,7 +186,8 @@ fn slow_target_leaves_slots_for_others() {
 
 #[test]
 fn next_survey_starts_once_there_is_room() {
-    let (mut prng, mut plan) = (Prng::new(2), Plan::new(Duration::ZERO, REPAIR_ROWS_MAX));
+    let mut prng = Prng::new(2);
+    let mut plan = Plan::new(Duration::ZERO, REPAIR_ROWS_MAX);
     let repairs = (0..=REPAIR_SURVEYED_MAX).map(|_| repair(&mut prng, 2)).collect();
     plan.update(secs(1), |_| false, repairs);
     assert!(!plan.has_room());

@@ -110,8 +110,10 @@ impl RowComparison {
                 let (partitions, after) = self.rest(&self.here);
                 return RowStep::Read { partitions, after };
             }
-            let (here, there) = (self.here.rows.front(), self.there.rows.front());
-            let (here, there) = (here.copied(), there.copied());
+            let here = self.here.rows.front();
+            let there = self.there.rows.front();
+            let here = here.copied();
+            let there = there.copied();
             let order = match (here, there) {
                 (None, None) => return RowStep::Done,
                 (Some(_), None) => core::cmp::Ordering::Less,

@@ -22,7 +22,8 @@ fn blocks(count: usize) -> BTreeSet<Cid> {
 /// Runs one pass with random restarts. Returns its duration and the blocks read.
 fn pass(blocks: &BTreeSet<Cid>, prng: &mut Prng) -> (Duration, Vec<Cid>) {
     let held = BYTES * blocks.len() as u64;
-    let (mut now, mut read) = (secs(7), Vec::new());
+    let mut now = secs(7);
+    let mut read = Vec::new();
     let mut scrub = Scrub::new(now, SETTINGS);
     loop {
         now = now.max(scrub.next_deadline());
@@ -66,7 +67,9 @@ fn every_block_is_reread_within_about_one_pass() {
     let blocks = blocks(500);
     let held = BYTES * blocks.len() as u64;
     let mut read: std::collections::BTreeMap<Cid, Instant> = std::collections::BTreeMap::new();
-    let (mut now, mut longest, mut passes) = (secs(0), Duration::ZERO, 0);
+    let mut now = secs(0);
+    let mut longest = Duration::ZERO;
+    let mut passes = 0;
     let mut scrub = Scrub::new(now, SETTINGS);
     // The second pass is requested manually and ends early.
     while passes < 5 {

@@ -95,7 +95,8 @@ pub fn may_drop(
     partition: Partition,
     confirmations: &Confirmations,
 ) -> Result<DropEvidence, KeepReason> {
-    let (epoch, stamp) = (view.desired.epoch(), view.summary.stamp(partition));
+    let epoch = view.desired.epoch();
+    let stamp = view.summary.stamp(partition);
     let placement = view.desired.placement();
     if placement.is_replica(partition, view.own) {
         return Err(KeepReason::Member);
@@ -108,7 +109,8 @@ pub fn may_drop(
         let (at, asked) = confirmed?.get(peer)?;
         (*at == stamp && now.since(*asked) <= REPAIR_CONFIRMED_FOR).then_some(*asked)
     };
-    let (mut holders, mut until) = (Vec::new(), now.after(REPAIR_CONFIRMED_FOR));
+    let mut holders = Vec::new();
+    let mut until = now.after(REPAIR_CONFIRMED_FOR);
     for peer in placement.replica_set(partition).filter(|peer| view.desired.is_live(*peer)) {
         match confirmed_at(&peer) {
             Some(asked) => until = until.min(asked.after(REPAIR_CONFIRMED_FOR)),

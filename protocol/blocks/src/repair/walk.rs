@@ -125,7 +125,8 @@ mod tests {
         }
 
         fn walk(&self, roots: &[Cid]) -> Vec<DagBlock> {
-            let (mut walk, mut blocks) = (DagWalk::new(roots), Vec::new());
+            let mut walk = DagWalk::new(roots);
+            let mut blocks = Vec::new();
             loop {
                 let batch = walk.next_batch();
                 assert!(batch.len() <= HAS_CIDS_MAX);
@@ -163,7 +164,8 @@ mod tests {
         let mut nodes = Nodes::default();
         let mut root = nodes.add([leaf(0), leaf(0)]);
         for _ in 0..40 {
-            let (left, right) = (nodes.add([root, leaf(1)]), nodes.add([root, leaf(2)]));
+            let left = nodes.add([root, leaf(1)]);
+            let right = nodes.add([root, leaf(2)]);
             root = nodes.add([left, right]);
         }
         assert_eq!(nodes.walk(&[root]).len(), 2 + 40 * 5);

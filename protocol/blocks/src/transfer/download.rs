@@ -315,7 +315,8 @@ impl Download {
     }
 
     fn tick(&mut self, call: &mut DownloadContext<'_>) {
-        let (timeout, now) = (self.config.request_timeout, call.now);
+        let timeout = self.config.request_timeout;
+        let now = call.now;
         for fetch in self.fetches.values_mut() {
             fetch.expire(now, timeout, |peer| call.pace.record_lag(now, peer, timeout));
         }

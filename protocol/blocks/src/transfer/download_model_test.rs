@@ -411,7 +411,8 @@ fn read_from(latencies_ms: [u64; 3], leaves: usize, seed: u64) -> (usize, Durati
     let config = DownloadConfig { window_bytes: 16 * 100, ..DownloadConfig::new(None) };
     let mut download = Harness::new(config, world.object.root, ByteRange::default(), prng);
     let mut seen = Observer::default();
-    let (mut now, mut gets) = (Instant::ZERO, 0);
+    let mut now = Instant::ZERO;
+    let mut gets = 0;
     let mut input = Some(DownloadInput::Start);
     while seen.last.is_none() {
         if let Some(input) = input.take() {
@@ -443,7 +444,8 @@ fn read_from(latencies_ms: [u64; 3], leaves: usize, seed: u64) -> (usize, Durati
 fn slow_replica_costs_few_extra_reads_and_little_time() {
     const SLOW_MS: u64 = 1_500;
     for seed in 0..10 {
-        let (leaves, blocks) = (1_000, 1_001);
+        let leaves = 1_000;
+        let blocks = 1_001;
         let (gets, slow) = read_from([20, 20, SLOW_MS], leaves, seed);
         let extra = gets - blocks;
         assert!(extra <= blocks / 20 + 1, "seed {seed}: {extra} extra reads of {blocks}");

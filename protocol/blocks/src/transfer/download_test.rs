@@ -81,7 +81,8 @@ fn reads_the_local_replica_first() {
 fn cached_blocks_need_no_request() {
     let object = object(random_bytes(&mut Prng::new(1), 5_000), 1_000);
     let mut download = download(object.root);
-    let (mut asked, mut delivered) = (step(&mut download, ms(0), In::Start), Vec::new());
+    let mut asked = step(&mut download, ms(0), In::Start);
+    let mut delivered = Vec::new();
     while let Some(out) = asked.pop() {
         match out {
             Out::Locate { cid } => {

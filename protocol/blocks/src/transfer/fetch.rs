@@ -344,7 +344,8 @@ impl Fetch {
         eligibility: Eligibility,
     ) -> Option<PeerId> {
         let fits = |slot: &&ReadSlot| {
-            let (peer, usable) = (slot.candidate.peer, slot.candidate.usable);
+            let peer = slot.candidate.peer;
+            let usable = slot.candidate.usable;
             match eligibility {
                 Eligibility::Preferred => {
                     slot.state == ReadState::Untried && usable && pace.backoff_until(peer) <= now
@@ -378,7 +379,10 @@ impl Fetch {
 
     /// Returns the user-facing error for a block that no replica supplied.
     fn fault(&self, cid: Cid) -> Fault {
-        let (mut missing, mut corrupt, mut late, mut failed) = (0usize, 0usize, 0usize, 0usize);
+        let mut missing = 0usize;
+        let mut corrupt = 0usize;
+        let mut late = 0usize;
+        let mut failed = 0usize;
         for slot in &self.slots {
             match slot.state {
                 ReadState::Missing => missing += 1,

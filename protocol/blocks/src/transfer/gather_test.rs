@@ -59,7 +59,8 @@ fn requests_only_the_needed_fragments_local_first() {
 #[test]
 fn tries_former_and_then_offline_holders() {
     let mut read = read(&[2]);
-    let (local, remote) = (read.request(), read.request());
+    let local = read.request();
+    let remote = read.request();
     read.receive(local);
     read.fail(remote, Kind::NotFound);
     for next in [4, 2] {
@@ -105,7 +106,8 @@ fn hedges_a_slow_holder() {
     let mut read = read(&[]);
     // Earlier requests earn the hedge.
     (0..100).for_each(|_| read.pace.asked(peer(9), 0, false));
-    let (local, slow) = (read.request(), read.request());
+    let local = read.request();
+    let slow = read.request();
     read.receive(local);
     read.wait();
     let spare = read.request();
@@ -115,7 +117,8 @@ fn hedges_a_slow_holder() {
 #[test]
 fn retries_a_busy_holder_a_limited_number_of_times() {
     let mut read = read(&[3, 4]);
-    let (local, busy) = (read.request(), read.request());
+    let local = read.request();
+    let busy = read.request();
     read.receive(local);
     for _ in 0..BUSY_RETRIES_MAX {
         read.fail(busy, Kind::Busy);

@@ -191,7 +191,8 @@ impl LatencyTracker {
         let first = prng.index(peers.len())?;
         let Some(step) = prng.index(peers.len() - 1) else { return peers.get(first).copied() };
         let second = (first + 1 + step) % peers.len();
-        let (first, second) = (*peers.get(first)?, *peers.get(second)?);
+        let first = *peers.get(first)?;
+        let second = *peers.get(second)?;
         Some(if self.expected_cost(now, second) < self.expected_cost(now, first) {
             second
         } else {

@@ -30,7 +30,8 @@ struct Read {
 
 impl Reader {
     fn new(seed: u64) -> Self {
-        let (pace, prng) = (LatencyTracker::default(), Prng::new(seed));
+        let pace = LatencyTracker::default();
+        let prng = Prng::new(seed);
         Self { local: None, pace, prng, now: ms(0), gets: 0, hedges: 0 }
     }
 
@@ -45,7 +46,8 @@ impl Reader {
             (self.now, In::Start),
             (self.now, In::Holders { cid, candidates: candidates.to_vec() }),
         ];
-        let (began, mut asked) = (self.now, Vec::new());
+        let began = self.now;
+        let mut asked = Vec::new();
         while !download.is_over() {
             inputs.sort_by_key(|(at, _)| *at);
             let tick = download.next_deadline(&self.pace);
@@ -207,7 +209,8 @@ fn unassigned_candidates_are_tried_last() {
 
 #[test]
 fn abandoned_requests_no_longer_count_as_load() {
-    let (mut pace, mut prng) = (LatencyTracker::default(), Prng::new(1));
+    let mut pace = LatencyTracker::default();
+    let mut prng = Prng::new(1);
     let mut asked = [0, 0];
     for number in 0..100 {
         let cid = block(number);

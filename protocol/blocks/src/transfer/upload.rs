@@ -280,7 +280,8 @@ impl Upload {
             return;
         }
         let candidates = distinct(candidates);
-        let (quorum, known) = (self.config.replicas.write_quorum(), candidates.len());
+        let quorum = self.config.replicas.write_quorum();
+        let known = candidates.len();
         if known < quorum {
             let detail = format!(
                 "{} replicas need at least {quorum} peers with storage capacity, but the cluster has {known}; \
@@ -318,7 +319,8 @@ impl Upload {
         out.extend(copies.outstanding().map(|peer| UploadOutput::Cancel { cid, peer }));
         self.recent.insert(cid, copies.stored_count());
         if copies.stored_count() < self.config.replicas.get() {
-            let (bytes_len, stored) = (copies.bytes_len, copies.stored_peers().collect());
+            let bytes_len = copies.bytes_len;
+            let stored = copies.stored_peers().collect();
             out.push(UploadOutput::CopiesLack { cid, bytes_len, stored });
         }
         out.push(UploadOutput::BlockDone { cid, copies: copies.stored_count() });
@@ -431,7 +433,8 @@ impl Upload {
     /// Returns whether the window has room for a maximum-size block beside `blocks`. An empty
     /// window always does.
     fn has_room<'a>(&self, blocks: impl Iterator<Item = &'a BlockReplicas>) -> bool {
-        let (mut count, mut bytes) = (0, 0u64);
+        let mut count = 0;
+        let mut bytes = 0u64;
         for copies in blocks {
             count += 1;
             bytes += u64::from(copies.bytes_len);

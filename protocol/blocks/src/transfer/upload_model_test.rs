@@ -56,8 +56,10 @@ impl World {
         let zones = 1 + prng.below(peers);
         let has_faults = prng.chance(4, 5);
         let mut percent = |most: u64| if has_faults { prng.below(most + 1) } else { 0 };
-        let (lost_percent, repeated_percent) = (percent(10), percent(30));
-        let (corrupt_percent, busy_percent) = (percent(5), percent(20));
+        let lost_percent = percent(10);
+        let repeated_percent = percent(30);
+        let corrupt_percent = percent(5);
+        let busy_percent = percent(20);
         let mut world = Self {
             holders: BTreeMap::new(),
             events: BTreeMap::new(),

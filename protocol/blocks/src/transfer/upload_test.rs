@@ -263,7 +263,8 @@ fn a_lost_peer_fails_all_its_puts_at_once() {
 #[test]
 fn nothing_is_acknowledged_when_one_block_lacks_its_quorum() {
     let mut upload = upload(3);
-    let (one, two) = (block(1), block(2));
+    let one = block(1);
+    let two = block(2);
     step(&mut upload, ms(0), feed(one, in_distinct_zones(&[A, B, C])));
     step(&mut upload, ms(0), feed(two, in_distinct_zones(&[A, B, C])));
     for peer in [A, B, C] {

@@ -117,7 +117,8 @@ impl World {
             world.later(Duration::from_millis(at), Event::Enqueue);
         }
         for _ in 0..world.prng.below(8) {
-            let (peer, at) = (world.prng.index(count).unwrap(), world.prng.below(50_000));
+            let peer = world.prng.index(count).unwrap();
+            let at = world.prng.below(50_000);
             world.later(Duration::from_millis(at), Event::Crash { peer });
         }
         world
@@ -186,7 +187,8 @@ impl World {
 
     fn input(&mut self, peer: usize, input: Input) {
         let is_gone = matches!(input, Input::Gone { .. });
-        let (mut ended, mut renewed) = (Vec::new(), Vec::new());
+        let mut ended = Vec::new();
+        let mut renewed = Vec::new();
         if let Input::Message { message: Message::Report { done, held }, .. } = &input {
             ended.extend(done.iter().map(|done| done.lease));
             renewed.clone_from(held);
@@ -405,7 +407,8 @@ fn outcome(seed: u64, bug: Option<Bug>) -> World {
 
 #[test]
 fn every_accepted_job_completes_despite_crashes() {
-    let (mut stolen, mut jobs) = (0, 0);
+    let mut stolen = 0;
+    let mut jobs = 0;
     for seed in 1..=SEEDS {
         let world = outcome(seed, None);
         assert!(world.violations.is_empty(), "seed {seed}: {:#?}", world.violations);

@@ -173,7 +173,8 @@ impl Queue {
             job.spec.priority = priority;
         }
         if let Some(entry) = self.table.get(id) {
-            let (job, row) = (entry.job.clone(), entry.row());
+            let job = entry.job.clone();
+            let row = entry.row();
             self.wait(&job);
             out.push(Output::Store(Change::Update(row)));
         }
@@ -225,7 +226,8 @@ impl Queue {
         }
         self.table.set(id, OwnJobState::Ready);
         if let Some(entry) = self.table.get(id) {
-            let (job, row) = (entry.job.clone(), entry.row());
+            let job = entry.job.clone();
+            let row = entry.row();
             self.wait(&job);
             out.push(Output::Store(Change::Update(row)));
         }

@@ -81,7 +81,8 @@ impl Queue {
         rows: impl IntoIterator<Item = Row>,
     ) -> Self {
         let thief = Thief::new(own, policy.clone(), prng.fork());
-        let (mut table, mut ready) = (JobTable::default(), Ready::default());
+        let mut table = JobTable::default();
+        let mut ready = Ready::default();
         for row in rows {
             if row.job.id.origin != own || table.get(row.job.id).is_some() {
                 continue;

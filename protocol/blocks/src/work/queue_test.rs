@@ -18,7 +18,8 @@ use super::{
 fn jobs_start_by_priority_then_age() {
     for seed in 1..=100 {
         // Given jobs queued in random order behind a running job.
-        let (mut prng, mut harness) = (Prng::new(seed), Harness::new());
+        let mut prng = Prng::new(seed);
+        let mut harness = Harness::new();
         let mut lease = harness.begin();
         for _ in 0..50 {
             let all = [Priority::Urgent, Priority::Normal, Priority::Idle];

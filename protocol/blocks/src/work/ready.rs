@@ -289,7 +289,8 @@ fn divide(class: &[GrantCandidate], quota: u64, chosen: &mut Vec<JobId>) -> u64 
     }
     let wanted = i128::from(quota).min(total);
     // Bytes still owed to the thief, and bytes selected so far.
-    let (mut owed, mut given) = (0i128, 0i128);
+    let mut owed = 0i128;
+    let mut given = 0i128;
     for equals in class.chunk_by(|one, next| one.rank == next.rank) {
         owed += total_of(equals) * wanted / total;
         let mut queues: BTreeMap<PeerId, Vec<GrantCandidate>> = BTreeMap::new();
@@ -310,7 +311,8 @@ fn spread(candidates: &[GrantCandidate], wanted: i128, chosen: &mut Vec<JobId>) 
     let total = total_of(candidates);
     let wanted = wanted.clamp(0, total);
     // `owed` is scaled by `total`. A job is selected if that brings `owed` closer to zero.
-    let (mut owed, mut given) = (0i128, 0i128);
+    let mut owed = 0i128;
+    let mut given = 0i128;
     for candidate in candidates {
         let bytes = i128::from(candidate.bytes);
         owed += bytes * wanted;

@@ -285,7 +285,8 @@ impl Thief {
         let rank = self.peers.binary_search(&peer).ok()? as u64;
         let own = self.peers.partition_point(|other| *other < self.own) as u64;
         // `peers` omits this peer, so later ranks shift by one.
-        let (rank, count) = (rank + u64::from(rank >= own), self.peers.len() as u64 + 1);
+        let rank = rank + u64::from(rank >= own);
+        let count = self.peers.len() as u64 + 1;
         Some((rank + count - own) % count)
     }
 

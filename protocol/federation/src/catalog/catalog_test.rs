@@ -90,7 +90,8 @@ fn rejects_too_many_or_invalid_contacts() {
 fn contacts_list_one_address_per_peer_first() {
     let peer = |byte| PeerId::from_public_key([byte; 32]);
     let at = |host: u8, port: u16| format!("/ip4/10.0.0.{host}/tcp/{port}");
-    let (one, two) = ([at(1, 1), at(1, 2), at(2, 1)], [at(3, 1), "nowhere".to_owned()]);
+    let one = [at(1, 1), at(1, 2), at(2, 1)];
+    let two = [at(3, 1), "nowhere".to_owned()];
     let named = Head::contacts_of(&[(peer(1), &one), (peer(2), &two), (peer(3), &[])]);
     let contact = |peer: PeerId, address: &str| format!("{address}/p2p/{peer}");
     let expected = [(peer(1), &one[0]), (peer(2), &two[0]), (peer(1), &one[2])];
@@ -223,7 +224,8 @@ proptest! {
         let add = |prng: &mut Prng, count: u64, from: u64| -> BTreeSet<u64> {
             common.iter().copied().chain((0..count).map(|_| from + prng.below(10_000))).collect()
         };
-        let (mine, theirs) = (add(&mut prng, mine, 10_000), add(&mut prng, theirs, 20_000));
+let mine = add(&mut prng, mine, 10_000);
+let theirs = add(&mut prng, theirs, 20_000);
         let (differs, _) = reconcile(&mine, &theirs);
         let ids = |of: &BTreeSet<u64>, without: &BTreeSet<u64>| -> BTreeSet<EntryId> {
             of.difference(without).map(|n| entry(*n).id()).collect()

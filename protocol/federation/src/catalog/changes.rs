@@ -76,7 +76,9 @@ impl RemainingEntries {
             Self::Runs { runs, tally } => (runs, tally),
             Self::Unsaid => return None,
         };
-        let (mut runs, mut run, mut end) = (runs.iter(), 0..0, 0_u64);
+        let mut runs = runs.iter();
+        let mut run = 0..0;
+        let mut end = 0_u64;
         let (left, gone): (Vec<_>, Vec<_>) = has.iter().copied().partition(|(sequence, _)| {
             while run.end <= *sequence
                 && let Some((gap, length)) = runs.next()
@@ -93,7 +95,8 @@ impl RemainingEntries {
 
 /// Run-length encodes the sequence numbers. Returns `None` if that takes more than `runs_max` runs.
 fn runs_of(entries: &[(u64, EntryId)], runs_max: usize) -> Option<Vec<(u32, u32)>> {
-    let (mut runs, mut end) = (Vec::<(u32, u32)>::new(), 0);
+    let mut runs = Vec::<(u32, u32)>::new();
+    let mut end = 0;
     for (sequence, _) in entries {
         let gap = u32::try_from(sequence.checked_sub(end)?).ok()?;
         if gap == 0

@@ -67,7 +67,8 @@ pub(super) fn give_way(
     }
     held.retain(|one| one.is_evictable(now) || is_active && one.is_on_trial(now));
     held.sort_by_key(|one| (!one.is_silent, core::cmp::Reverse(one.idle(now))));
-    let (mut evicted, mut room) = (Vec::new(), 0_u64);
+    let mut evicted = Vec::new();
+    let mut room = 0_u64;
     for one in held {
         if room >= lacking {
             break;

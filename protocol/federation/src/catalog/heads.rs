@@ -167,7 +167,8 @@ mod tests {
         let mut before = all.clone();
         before[70] = of(70, 1);
         let lacking = before.remove(4_990);
-        let (one, other) = (heads(limits(), &before), heads(limits(), &all));
+        let one = heads(limits(), &before);
+        let other = heads(limits(), &all);
         let (missed, bytes) = compare(&one, &other);
         assert_eq!(
             BTreeSet::from_iter(missed),
@@ -206,7 +207,8 @@ mod tests {
     fn higher_epoch_wins_over_issue_time() {
         let (later, signed) = of(1, 5);
         let later = Head { standing: CatalogVersion { epoch: 2, sequence: 1 }, ..later };
-        let (one, other) = (heads(limits(), &[of(1, 9)]), heads(limits(), &[(later, signed)]));
+        let one = heads(limits(), &[of(1, 9)]);
+        let other = heads(limits(), &[(later, signed)]);
         assert_eq!((compare(&one, &other).0.len(), compare(&other, &one).0.len()), (1, 0));
     }
 }

@@ -109,7 +109,8 @@ impl Reconciler {
         missing_max: usize,
     ) -> Result<Option<Bytes>, CatalogError> {
         self.rounds += 1;
-        let (mut have, mut need) = (Vec::new(), Vec::new());
+        let mut have = Vec::new();
+        let mut need = Vec::new();
         let next = {
             let mut side = Self::side(&self.items)?;
             side.set_initiator();

@@ -80,7 +80,8 @@ impl Relay {
     /// Records a head of an untracked cluster and returns whether to forward it. `clusters` is the
     /// number of known clusters.
     pub(super) fn hear(&mut self, now: Instant, head: &Head, clusters: usize) -> bool {
-        let (cluster, order) = (head.cluster(), head.order());
+        let cluster = head.cluster();
+        let order = head.order();
         let Some(known) = self.untracked.get(&cluster).copied() else {
             let is_taken = self.new.take(now);
             if is_taken {

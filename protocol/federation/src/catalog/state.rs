@@ -197,7 +197,9 @@ impl ClusterState {
     /// Returns the record to persist.
     pub(super) fn kept(&self) -> ClusterRecord {
         let Self { signed, standing, held, current_at, since, used_at, .. } = self;
-        let (head, standing, held) = (signed.clone(), *standing, *held);
+        let head = signed.clone();
+        let standing = *standing;
+        let held = *held;
         ClusterRecord {
             head,
             standing,

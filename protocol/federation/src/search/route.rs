@@ -47,7 +47,8 @@ pub fn route(estimates: &[Estimate], at_most: usize) -> Vec<usize> {
         let worth = |one: &ClusterCandidate| one.above + one.equal.min(open);
         // Break ties by the best score, so that near misses come next in case an estimate is wrong.
         let most = (0..left.len()).max_by(|a, b| {
-            let (a, b) = (&left[*a], &left[*b]);
+            let a = &left[*a];
+            let b = &left[*b];
             let order = worth(a).cmp(&worth(b)).then(a.first.total_cmp(&b.first));
             order.then(b.at.cmp(&a.at))
         });

@@ -125,7 +125,8 @@ impl Summaries {
         let mut others: Vec<_> =
             others.filter(|(_, cached)| idle(cached) >= EVICTABLE_AFTER).collect();
         others.sort_by_key(|(_, cached)| core::cmp::Reverse(idle(cached)));
-        let (mut evicted, mut freed) = (Vec::new(), 0);
+        let mut evicted = Vec::new();
+        let mut freed = 0;
         for (other, cached) in others {
             if freed >= lacking {
                 break;
@@ -157,7 +158,8 @@ impl Summaries {
         let Some(evicted) = self.room(cluster, summary.memory(), now) else { return false };
         evicted.iter().for_each(|other| drop(self.kept.remove(other)));
         let summary = Arc::new(summary);
-        let (penalty, delay) = (Penalty::default(), DelayBudget::default());
+        let penalty = Penalty::default();
+        let delay = DelayBudget::default();
         let cached = match self.kept.remove(&cluster) {
             Some(before) => CachedSummary { summary, ..before },
             None => CachedSummary { summary, penalty, delay, last_useful: now },
@@ -259,13 +261,15 @@ mod tests {
         for answers_after in
             [FREE_DELAY * 2, REMOTE_SEARCH_TIMEOUT * 19 / 20, REMOTE_SEARCH_TIMEOUT]
         {
-            let (slow, quick) = (cluster(1), cluster(2));
+            let slow = cluster(1);
+            let quick = cluster(2);
             let mut summaries = Summaries::default();
             let mut now = Instant::from_millis(60_000);
             for one in [slow, quick] {
                 assert!(summaries.keep(one, summary(1), now));
             }
-            let (start, mut delay) = (now, Duration::ZERO);
+            let start = now;
+            let mut delay = Duration::ZERO;
             while now.since(start) < Duration::from_secs(24 * 3_600) {
                 let waits = !summaries.is_late(slow, now);
                 let took = if waits { answers_after } else { FREE_DELAY };
@@ -311,7 +315,8 @@ mod tests {
 
     #[test]
     fn evicts_a_summary_that_stays_unused() {
-        let (one, most) = (summary(8), 6);
+        let one = summary(8);
+        let most = 6;
         let mut summaries = Summaries::new(usize::from(most) * one.memory());
         let mut now = Instant::from_millis(60_000);
         for number in 0..most {

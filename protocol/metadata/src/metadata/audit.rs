@@ -94,7 +94,8 @@ impl AuditEntry {
                 ("token.create", format!("create token {id} for {user}"))
             }
             Op::CreateS3Key(key) => {
-                let (access_key, user) = (key.credentials.access_key, &key.user);
+                let access_key = key.credentials.access_key;
+                let user = &key.user;
                 let lifetime = key.ttl_ms.map(|ms| format!(", valid for {}", duration(ms)));
                 let lifetime = lifetime.unwrap_or_default();
                 (
@@ -117,7 +118,9 @@ impl AuditEntry {
             Op::Invite { .. } => ("ticket.create", format!("create join ticket {id}")),
             Op::RevokeTicket { id } => ("ticket.revoke", format!("revoke join ticket {id}")),
             Op::Join { member, .. } => {
-                let (name, raft_id, peer) = (&member.name, member.raft_id, member.peer);
+                let name = &member.name;
+                let raft_id = member.raft_id;
+                let peer = member.peer;
                 ("peer.join", format!("add peer {name} ({peer}) as member {raft_id:x}"))
             }
             Op::SetMember { raft_id, name, zone, capacity_bytes } => {

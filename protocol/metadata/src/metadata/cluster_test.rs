@@ -113,7 +113,8 @@ fn tokens_of_a_user_are_bounded() {
         let label = Label::default();
         world.user("ann", Op::CreateToken { user: user("ann"), hash, label }).unwrap();
     }
-    let (what, limit) = (Bounded::Tokens, USER_TOKENS_MAX.into());
+    let what = Bounded::Tokens;
+    let limit = USER_TOKENS_MAX.into();
     assert_eq!(world.user("ann", token("ann", 9)), Err(Refusal::TooMany { what, limit }));
 }
 

@@ -18,7 +18,8 @@ fn pause_gc(paused: bool) -> Op {
 }
 
 fn invite(world: &mut World, secret: u8) {
-    let (expires, label) = (world.at.after_millis(1_000_000), super::Label::default());
+    let expires = world.at.after_millis(1_000_000);
+    let label = super::Label::default();
     world.system(Op::Invite { secret_hash: [secret; 32], expires, label }).unwrap();
 }
 
@@ -64,7 +65,8 @@ fn recovery_leaves_one_member_and_keeps_unknown_uploads_until_gc_resumes() {
     invite(&mut world, 7);
     let name = object("docs", "kept");
     world.user("ann", put(&name, upload(session, 1), Precondition::default())).unwrap();
-    let (epoch, catalog) = (query::topology(&world.map), query::catalog(&world.map).unwrap());
+    let epoch = query::topology(&world.map);
+    let catalog = query::catalog(&world.map).unwrap();
     let lost = upload(world.index + 50, 1);
 
     let survivor = super::Member { raft_id: 9, ..member(1) };
@@ -95,7 +97,8 @@ fn recovery_leaves_one_member_and_keeps_unknown_uploads_until_gc_resumes() {
 #[test]
 fn a_later_restore_of_the_same_backup_continues_above_the_earlier_one() {
     let now = WallTime::from_unix_millis(1_900_000_000_000);
-    let (first, second) = (recovery_index(500, now), recovery_index(500, now.after_millis(60_000)));
+    let first = recovery_index(500, now);
+    let second = recovery_index(500, now.after_millis(60_000));
     assert!(second > first + 1_000_000 && second < 1 << 53);
     assert!(recovery_index(first, WallTime::default()) > first + 1_000_000_000);
 }

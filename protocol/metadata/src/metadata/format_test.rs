@@ -50,9 +50,14 @@ fn topology() -> Topology {
 }
 
 fn ops() -> Vec<Op> {
-    let (bucket, key, upload) = (bucket("docs"), key("a/b"), upload(300, 2));
-    let (name, owner, ttl_ms) = (lock_name("nightly"), lock_name("host:1"), 30_000);
-    let (from, to) = (object("docs", "a"), object("pics", "b"));
+    let bucket = bucket("docs");
+    let key = key("a/b");
+    let upload = upload(300, 2);
+    let name = lock_name("nightly");
+    let owner = lock_name("host:1");
+    let ttl_ms = 30_000;
+    let from = object("docs", "a");
+    let to = object("pics", "b");
     vec![
         found(),
         Op::SetCluster {
@@ -196,8 +201,13 @@ fn outcomes() -> Vec<Outcome> {
 
 /// Returns a sample of each refusal that `golden.txt` covers.
 pub(super) fn refusals() -> Vec<Refusal> {
-    let (user, bucket, key) = (user("ann"), bucket("docs"), key("a/b"));
-    let (upload, root, raft_id, id) = (upload(300, 2), root(1), 300, 300);
+    let user = user("ann");
+    let bucket = bucket("docs");
+    let key = key("a/b");
+    let upload = upload(300, 2);
+    let root = root(1);
+    let raft_id = 300;
+    let id = 300;
     let denied = |need: Need| Refusal::Denied { actor: "bob".to_owned(), need };
     let many = |what: Bounded| Refusal::TooMany { what, limit: 300 };
     vec![
@@ -280,7 +290,9 @@ fn variant(value: &impl core::fmt::Debug) -> String {
 }
 
 fn values(golden: &mut Golden) {
-    let (name, count, user_name) = (lock_name("nightly"), 300, user("ann"));
+    let name = lock_name("nightly");
+    let count = 300;
+    let user_name = user("ann");
     golden.value(&Settings {
         cluster: ClusterId::from_bytes([7; 16]),
         name: DisplayName::new("reef").unwrap(),
@@ -288,9 +300,11 @@ fn values(golden: &mut Golden) {
         grace_ms: 300,
         founded: at(300),
     });
-    let (created, role) = (at(300), Role::Admin);
+    let created = at(300);
+    let role = Role::Admin;
     golden.value(&User { name: user_name.clone(), role, created, buckets: 1, tokens: 2 });
-    let (user, label) = (user_name, Label::new("pc").unwrap());
+    let user = user_name;
+    let label = Label::new("pc").unwrap();
     golden.value(&Token { id: 300, user: user.clone(), hash: [1; 32], label, created });
     golden.value(&Bucket {
         name: bucket("docs"),
@@ -315,7 +329,8 @@ fn values(golden: &mut Golden) {
     version.content = None;
     golden.value(&version);
     golden.value(&Upload { root: root(1), size: 300, count });
-    let (root, upload) = (root(1), upload(300, 2));
+    let root = root(1);
+    let upload = upload(300, 2);
     golden.value(&Pin { root, user: user.clone(), size: 300, upload, created });
     for id in leases() {
         golden.value(&Lease { id, ttl_ms: 300, renewals: 301, user: Some(user.clone()) });
@@ -328,7 +343,9 @@ fn values(golden: &mut Golden) {
         golden.value(&super::Member { state, ..member(300) });
     }
     for state in [TicketState::Open, TicketState::Used { raft_id: 300 }, TicketState::Revoked] {
-        let (secret_hash, expires, label) = ([2; 32], at(300), Label::default());
+        let secret_hash = [2; 32];
+        let expires = at(300);
+        let label = Label::default();
         golden.value(&Ticket { id: 300, secret_hash, expires, label, created, state });
     }
     dues().iter().for_each(|entry| golden.value(entry));
@@ -345,8 +362,12 @@ fn values(golden: &mut Golden) {
 }
 
 fn keys(golden: &mut Golden) {
-    let (docs, object_key, ann, name) = (bucket("docs"), key("a/b"), user("ann"), lock_name("l"));
-    let (upload, owner) = (upload(300, 2), lock_name("o"));
+    let docs = bucket("docs");
+    let object_key = key("a/b");
+    let ann = user("ann");
+    let name = lock_name("l");
+    let upload = upload(300, 2);
+    let owner = lock_name("o");
     let mut add = |what: &str, key: Vec<u8>| golden.line(&format!("key {what}"), &key);
     add("settings", keys::SETTINGS.to_vec());
     add("totals", keys::TOTALS.to_vec());
@@ -444,7 +465,8 @@ fn unknown_versions_and_malformed_bytes_are_rejected() {
 #[test]
 fn the_longest_response_and_purge_fit_their_limits() {
     let long = |count: usize| "\u{e9}".repeat(count / 2);
-    let (bucket, key) = (bucket(&"b".repeat(63)), key(&long(1024)));
+    let bucket = bucket(&"b".repeat(63));
+    let key = key(&long(1024));
     let refusal =
         Refusal::NoVersion { bucket: bucket.clone(), key: key.clone(), version: u64::MAX };
     encode_answer(&Err(refusal)).unwrap();

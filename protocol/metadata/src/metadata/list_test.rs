@@ -56,7 +56,8 @@ impl Source for CountingSource<'_> {
 
 /// Computes the expected keys and common prefixes of a whole listing.
 fn expected_listing(keys: &BTreeSet<String>, query: &ListQuery) -> (Vec<String>, Vec<String>) {
-    let (mut objects, mut prefixes) = (Vec::new(), BTreeSet::new());
+    let mut objects = Vec::new();
+    let mut prefixes = BTreeSet::new();
     for (number, key) in keys.iter().enumerate() {
         let writer = ["ann", "admin"][number % 2];
         let is_owned = query.owner.as_ref().is_none_or(|owner| owner.as_str() == writer);
@@ -91,7 +92,8 @@ proptest! {
         let owner = owner.map(user);
         let mut query = ListQuery { prefix, delimiter, after: None, owner, limit };
         let expected = expected_listing(&keys, &query);
-        let (mut objects, mut prefixes) = (Vec::new(), Vec::new());
+let mut objects = Vec::new();
+let mut prefixes = Vec::new();
         loop {
             let source = CountingSource { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
             let page = list(&source, &bucket("docs"), &query).unwrap();

@@ -57,7 +57,8 @@ fn locks_are_granted_in_fifo_order() {
 #[test]
 fn a_lease_that_was_renewed_meanwhile_does_not_expire() {
     let (mut world, _) = World::founded();
-    let (lock, a) = (lock_name("l"), lock_name("a"));
+    let lock = lock_name("l");
+    let a = lock_name("a");
     world.system(acquire(&lock, &a)).unwrap();
     let fence = world.index;
     let seen = query::leases(&world.map, None, 100).unwrap();
@@ -65,7 +66,8 @@ fn a_lease_that_was_renewed_meanwhile_does_not_expire() {
     // A renewal is committed after the leader read the lease, but before its `Expire`.
     let renew = Op::LockRenew { name: lock.clone(), owner: a, fence, ttl_ms: 2000 };
     world.system(renew).unwrap();
-    let (id, renewals) = (lease.id.clone(), world.index);
+    let id = lease.id.clone();
+    let renewals = world.index;
     assert_eq!(world.effects, [Effect::LeaseChanged { id, ttl_ms: 2000, renewals }]);
     let expire = Op::Expire { lease: lease.id.clone(), renewals: lease.renewals };
     assert_eq!(world.system(expire), Ok(Outcome::Expired { ended: false }));
@@ -93,7 +95,8 @@ fn the_queue_of_a_lock_is_bounded() {
 fn lease_ttl_is_bounded() {
     let (mut world, _) = World::founded();
     for ttl_ms in [0, 99, u64::MAX] {
-        let (name, owner) = (lock_name("l"), lock_name("a"));
+        let name = lock_name("l");
+        let owner = lock_name("a");
         let refused = world.system(Op::LockAcquire { name, owner, ttl_ms });
         assert!(matches!(refused, Err(Refusal::Invalid { .. })), "{refused:?}");
     }

@@ -63,7 +63,9 @@ impl Model {
 
     fn counts(&self, bucket: &BucketName) -> (u64, u64, u64) {
         let of = self.versions.iter().filter(|(name, _)| name.bucket == *bucket);
-        let (mut objects, mut versions, mut bytes) = (0, 0, 0);
+        let mut objects = 0;
+        let mut versions = 0;
+        let mut bytes = 0;
         for (name, list) in of {
             objects += u64::from(self.current(name).is_some());
             versions += list.len() as u64;
@@ -236,7 +238,8 @@ impl Model {
                 let before = self.clone();
                 self.add_delete_marker(index, at, actor, from);
                 // Quotas are checked against the bucket as it was before the command.
-                let (content, tags) = (source.content?, &source.tags);
+                let content = source.content?;
+                let tags = &source.tags;
                 return self.write_since(
                     &before,
                     index,
@@ -269,7 +272,8 @@ impl Model {
                 new.public = public.unwrap_or(new.public);
                 let content = new.content.as_mut()?;
                 content.content_type = content_type.clone().unwrap_or(content.content_type.clone());
-                let (root, size) = (content.root, content.size);
+                let root = content.root;
+                let size = content.size;
                 let is_same = new == old;
                 if !is_same {
                     (new.version, new.modified) = (index, at);
@@ -309,7 +313,8 @@ impl Model {
                 if actor != &Actor::System && actor != &Actor::User(UserName::admin()) {
                     return None;
                 }
-                let (mut done, mut removed) = (0, 0);
+                let mut done = 0;
+                let mut removed = 0;
                 for DueEntry { at: when, due } in entries {
                     if *when > at || self.due.get(due) != Some(when) {
                         continue;
@@ -430,7 +435,8 @@ impl Model {
         self.refer(content.upload, content.root, content.size)?;
         let Content { root, size, .. } = content;
         let owner = self.owner(actor, &name.bucket);
-        let (tags, content) = (tags.clone(), Some(content));
+        let tags = tags.clone();
+        let content = Some(content);
         self.add(name, ModelVersion { version: index, owner, modified: at, content, tags, public });
         self.within_quotas(before, &name.bucket).then_some(())?;
         Some(Outcome::Written(super::Written {
@@ -565,7 +571,8 @@ proptest! {
             if generator.prng.chance(1, 3) {
                 world.pass(generator.prng.below(600));
             }
-            let (actor, op) = (generator.actor(), generator.name_op(&world));
+let actor = generator.actor();
+let op = generator.name_op(&world);
             let mut next = model.clone();
             let expected = next.apply(world.index + 1, world.at, &actor, &op);
             let answer = world.run(actor.clone(), op.clone());

@@ -19,7 +19,8 @@ fn state(world: &World, id: protocol_base::OwnerId) -> UploadState {
 }
 
 fn delete(name: &super::ObjectName) -> Op {
-    let (bucket, key) = (name.bucket.clone(), name.key.clone());
+    let bucket = name.bucket.clone();
+    let key = name.key.clone();
     Op::Delete { bucket, key, precondition: Precondition::default() }
 }
 
@@ -88,7 +89,8 @@ fn deleted_content_is_restorable_during_the_grace_period() {
     // Restore it just before the grace period ends.
     world.pass(GRACE_MS - 1);
     assert!(world.due().is_empty());
-    let (bucket_name, key_name) = (name.bucket.clone(), name.key.clone());
+    let bucket_name = name.bucket.clone();
+    let key_name = name.key.clone();
     let restore = Op::Restore {
         bucket: bucket_name,
         key: key_name,
@@ -154,7 +156,8 @@ fn a_purge_skips_early_and_rescheduled_entries() {
 #[test]
 fn a_copy_keeps_the_blocks_of_a_deleted_original() {
     let (mut world, session) = World::founded();
-    let (name, copy) = (object("docs", "a"), object("docs", "b"));
+    let name = object("docs", "a");
+    let copy = object("docs", "b");
     let id = upload(session, 1);
     world.user("ann", put(&name, id, Precondition::default())).unwrap();
     let op = Op::Copy {
@@ -174,7 +177,8 @@ fn a_copy_keeps_the_blocks_of_a_deleted_original() {
     // Overwriting the copy keeps its old version, which holds the upload until it is removed.
     world.user("ann", put(&copy, upload(session, 2), Precondition::default())).unwrap();
     let old = world.versions(&copy)[1].version;
-    let (bucket, key) = (copy.bucket.clone(), copy.key.clone());
+    let bucket = copy.bucket.clone();
+    let key = copy.key.clone();
     world.user("ann", Op::DeleteVersion { bucket, key, version: old }).unwrap();
     assert_eq!(state(&world, id), UploadState::Referenced);
     world.pass(GRACE_MS);
@@ -192,7 +196,8 @@ fn removing_a_delete_marker_restores_the_object() {
     let Ok(Outcome::Deleted { version: Some(marker) }) = world.user("ann", delete(&name)) else {
         panic!("the object must exist")
     };
-    let (bucket, key) = (name.bucket.clone(), name.key.clone());
+    let bucket = name.bucket.clone();
+    let key = name.key.clone();
     world.user("ann", Op::DeleteVersion { bucket, key, version: marker }).unwrap();
     assert_eq!(world.version(&name), version);
     world.pass(GRACE_MS);
@@ -208,7 +213,8 @@ fn version_deletion_checks_its_precondition() {
         world.index
     });
     let remove = |version: u64, precondition: Precondition| {
-        let (bucket, key) = (name.bucket.clone(), name.key.clone());
+        let bucket = name.bucket.clone();
+        let key = name.key.clone();
         Op::DeleteVersionIf { bucket, key, version, precondition }
     };
     let is_any = || Precondition { if_match: Some(Match::Any), if_none_match: None };
@@ -249,7 +255,8 @@ fn version_deletion_checks_its_precondition() {
 #[test]
 fn a_move_is_atomic_and_fits_a_full_object_quota() {
     let (mut world, session) = World::founded();
-    let (from, to) = (object("docs", "a"), object("docs", "b"));
+    let from = object("docs", "a");
+    let to = object("docs", "b");
     world.user("ann", put(&from, upload(session, 1), Precondition::default())).unwrap();
     let bound = Op::SetBucket {
         name: bucket("docs"),
@@ -269,7 +276,8 @@ fn a_move_is_atomic_and_fits_a_full_object_quota() {
     assert_eq!(world.version(&from), None);
     assert_eq!(world.version(&to), Some(world.index));
     let refused = world.user("ann", put(&from, upload(session, 2), Precondition::default()));
-    let (quota, limit) = (Quota::Objects, 1);
+    let quota = Quota::Objects;
+    let limit = 1;
     assert_eq!(refused, Err(Refusal::QuotaExceeded { bucket: bucket("docs"), quota, limit }));
     world.check();
 }
@@ -320,7 +328,9 @@ fn a_lower_version_limit_applies_at_the_next_write() {
 #[test]
 fn a_session_lease_or_reference_keeps_an_upload_alive() {
     let (mut world, session) = World::founded();
-    let (named, begun, left) = (upload(session, 1), upload(session, 2), upload(session, 3));
+    let named = upload(session, 1);
+    let begun = upload(session, 2);
+    let left = upload(session, 3);
     let name = object("docs", "a");
     world.user("ann", put(&name, named, Precondition::default())).unwrap();
     world.user("ann", Op::BeginUpload { upload: begun, ttl_ms: 1000 }).unwrap();
@@ -451,7 +461,8 @@ fn exceeding_the_session_limit_closes_the_oldest() {
 #[test]
 fn repinning_switches_to_the_new_upload() {
     let (mut world, session) = World::founded();
-    let (old, new) = (upload(session, 1), upload(session, 2));
+    let old = upload(session, 1);
+    let new = upload(session, 2);
     let root = content(old).root;
     let pin = |upload| Op::Pin { root, size: 5, upload };
     world.user("bob", pin(old)).unwrap();

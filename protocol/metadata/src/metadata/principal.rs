@@ -253,7 +253,8 @@ impl Principal {
         limit: usize,
         select: impl Fn(Bucket) -> Result<Option<T>, SourceError>,
     ) -> Result<Vec<T>, SourceError> {
-        let (mut visible, mut after) = (Vec::new(), after.cloned());
+        let mut visible = Vec::new();
+        let mut after = after.cloned();
         let page_rows = if self.is_restricted() { LIST_ROWS_MAX } else { limit };
         while visible.len() < limit {
             let page = query::buckets(source, after.as_ref(), page_rows)?;

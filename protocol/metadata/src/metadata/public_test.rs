@@ -21,11 +21,13 @@ fn is_public(world: &World, upload: protocol_base::OwnerId) -> bool {
 fn a_restored_version_is_private() {
     let name = object("docs", "a");
     let remove = |version| {
-        let (bucket, key) = (name.bucket.clone(), name.key.clone());
+        let bucket = name.bucket.clone();
+        let key = name.key.clone();
         Op::DeleteVersion { bucket, key, version }
     };
     let restore = |version| {
-        let (bucket, key) = (name.bucket.clone(), name.key.clone());
+        let bucket = name.bucket.clone();
+        let key = name.key.clone();
         Op::Restore { bucket, key, version, precondition: Precondition::default() }
     };
     // The old version was either never public, or was public until it was deleted.
@@ -39,7 +41,8 @@ fn a_restored_version_is_private() {
         };
         world.user("ann", first).unwrap();
         let old = world.version(&name).unwrap();
-        let (bucket, key) = (name.bucket.clone(), name.key.clone());
+        let bucket = name.bucket.clone();
+        let key = name.key.clone();
         let delete = Op::Delete { bucket, key, precondition: Precondition::default() };
         world.user("ann", delete).unwrap();
         let marker = world.index;

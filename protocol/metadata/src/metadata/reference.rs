@@ -124,7 +124,9 @@ mod tests {
         let file = |size| AuditResult { content: Content::File { size }, dag_bytes: 900 };
         let folder = AuditResult { content: Content::Directory, dag_bytes: 900 };
         assert_eq!(name.check(&file(name.size)), Ok(()));
-        let (root, found, size) = (name.root, name.size + 1, name.size);
+        let root = name.root;
+        let found = name.size + 1;
+        let size = name.size;
         assert_eq!(name.check(&file(found)), Err(Misfit::Size { root, found, size }));
         assert_eq!(name.check(&folder), Err(Misfit::Directory { root }));
         assert_eq!(pin(7).check(&file(7)), Ok(()));

@@ -15,8 +15,10 @@ const GOLDEN: [&str; 4] = [
 
 #[test]
 fn request_ids_are_scoped_to_user_and_change() {
-    let (one, other) = (object("docs", "a"), object("docs", "b"));
-    let (any, new) = (Precondition::default(), Precondition::absent());
+    let one = object("docs", "a");
+    let other = object("docs", "b");
+    let any = Precondition::default();
+    let new = Precondition::absent();
     let (plain, text) = (ContentType::default(), ContentType::new("text/plain").unwrap());
     let tags = Tags::default();
     let delete = |name: &super::ObjectName| Op::Delete {
@@ -24,7 +26,8 @@ fn request_ids_are_scoped_to_user_and_change() {
         key: name.key.clone(),
         precondition: any.clone(),
     };
-    let (first, second) = (delete(&one), delete(&other));
+    let first = delete(&one);
+    let second = delete(&other);
     let put = |name, content_type, public, precondition| RequestParams::Put {
         name,
         content_type,

@@ -245,7 +245,9 @@ impl World {
         }
         for (at, bucket) in &buckets {
             let count = counts.remove(&at[..]).unwrap_or_default();
-            let (versions, bytes, objects) = (bucket.versions, bucket.bytes, bucket.objects);
+            let versions = bucket.versions;
+            let bytes = bucket.bytes;
+            let objects = bucket.objects;
             assert_eq!((versions, bytes, objects), count, "counts of {}", bucket.name);
         }
         assert!(counts.is_empty(), "versions without a bucket: {counts:?}");

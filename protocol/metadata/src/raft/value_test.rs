@@ -66,7 +66,8 @@ fn requests_match_golden_vectors() {
         let request = RaftEnvelope { cluster: [1; 16], from: 2, to: 300, ask };
         assert_encoding(&request, &format!("{envelope} {expected}"));
     };
-    let (ballot, last) = (BALLOT, Some(AT));
+    let ballot = BALLOT;
+    let last = Some(AT);
     let entries = vec![Record { at: AT, content: Content::Blank }];
     let append = RaftRequest::Append { ballot, previous: None, entries, committed: last };
     assert_encoding(append, &format!("00 03ac0201 00 01{AT_HEX}00 01{AT_HEX}"));

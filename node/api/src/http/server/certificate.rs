@@ -83,7 +83,8 @@ async fn read(setting: &str, path: &Path) -> Result<Vec<u8>, String> {
 }
 
 fn server_config(files: &TlsFiles, pair: &PemPair) -> Result<Arc<ServerConfig>, String> {
-    let (cert_path, key_path) = (files.cert.display(), files.key.display());
+    let cert_path = files.cert.display();
+    let key_path = files.key.display();
     // PEM errors quote their input, which may be key material, so they are not passed on.
     let chain = CertificateDer::pem_slice_iter(&pair.cert)
         .collect::<Result<Vec<_>, _>>()

@@ -77,7 +77,8 @@ impl Visit {
     async fn open(api: Arc<Api>, services: Arc<Services>, request: Parts) -> Result<Self, Failure> {
         let (secret, path) = secret_and_path(&request);
         let path = percent_decode_str(path).decode_utf8().map_err(|_| unavailable())?.into_owned();
-        let (secret, context) = (secret.to_owned(), context_of(&request.extensions));
+        let secret = secret.to_owned();
+        let context = context_of(&request.extensions);
         let now = api.node.env().wall();
         let read = move |state: &dyn Source| {
             let Some(share) = query::by_secret(state, &secret)? else { return Ok(None) };
@@ -96,7 +97,8 @@ impl Visit {
 
     /// Returns the URL path for a file or folder below the link.
     fn href(&self, path: &str) -> String {
-        let (base, encoded) = (path_of(&self.share), encode_path(path));
+        let base = path_of(&self.share);
+        let encoded = encode_path(path);
         if path.is_empty() {
             return base;
         }
@@ -108,7 +110,8 @@ impl Visit {
     }
 
     async fn respond(self, budget: &Budget, pieces: Pieces) -> Result<Response, Failure> {
-        let (method, form) = (&self.request.method, upload::form_type(&self.request.headers));
+        let method = &self.request.method;
+        let form = upload::form_type(&self.request.headers);
         if method == Method::POST && form.is_none() {
             return password::unlock(&self, pieces).await;
         }
@@ -140,7 +143,8 @@ async fn serve(
     request: Request,
 ) -> Response {
     let (request, content) = request.into_parts();
-    let (env, is_browser) = (api.node.env(), wants_page(&request.headers));
+    let env = api.node.env();
+    let is_browser = wants_page(&request.headers);
     // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(env.clone(), content).boxed();
     let result = async {

@@ -52,8 +52,10 @@ pub(super) fn file(
     object: &ObjectVersion,
     media: Option<Media>,
 ) -> HtmlPage {
-    let (href, label) = (visit.href(&visit.path), escape(file_name));
-    let (size, modified) = (byte_count::format(object.size()), date(object.modified));
+    let href = visit.href(&visit.path);
+    let label = escape(file_name);
+    let size = byte_count::format(object.size());
+    let modified = date(object.modified);
     let player = |tag: &str| {
         format!(
             r#"<{tag} controls preload="metadata" src="{href}?preview" aria-label="{label}"></{tag}>"#
@@ -124,15 +126,20 @@ fn file_row(visit: &Visit, FileRow { name: file_name, object, is_available }: &F
             r#"<li><span class="entry">{entry}</span><span class="badge neutral">Not available</span></li>"#
         );
     }
-    let (href, label, arrow) = (visit.href(&path), escape(file_name), Icon::Download.markup());
-    let (size, modified) = (byte_count::format(object.size()), date(object.modified));
+    let href = visit.href(&path);
+    let label = escape(file_name);
+    let arrow = Icon::Download.markup();
+    let size = byte_count::format(object.size());
+    let modified = date(object.modified);
     format!(
         r#"<li><a class="entry" href="{href}">{entry}</a><span class="muted size">{size}</span><span class="muted date">{modified}</span><a class="button quiet" href="{href}?download" aria-label="Download {label}">{arrow}</a></li>"#
     )
 }
 
 pub(super) fn drop_box(visit: &Visit, room: Volume, has_sent: bool) -> HtmlPage {
-    let (href, icon, bytes) = (visit.href(""), Icon::Upload.markup(), room.bytes);
+    let href = visit.href("");
+    let icon = Icon::Upload.markup();
+    let bytes = room.bytes;
     let sent = match has_sent {
         true => r#"<div class="notice good" role="status">Your file was sent.</div>"#,
         false => "",
@@ -160,7 +167,9 @@ pub(super) fn drop_box(visit: &Visit, room: Volume, has_sent: bool) -> HtmlPage 
 
 /// `path` is the page to show afterwards. The form reveals nothing about the link's target.
 pub(super) fn password(visit: &Visit, path: &str, was_wrong: bool) -> HtmlPage {
-    let (href, path, icon) = (visit.href(""), escape(path), Icon::Key.markup());
+    let href = visit.href("");
+    let path = escape(path);
+    let icon = Icon::Key.markup();
     let error = match was_wrong {
         true => r#"<div class="notice bad" role="alert">The password is wrong.</div>"#,
         false => "",
@@ -187,7 +196,8 @@ pub(super) fn error(fault: &Fault) -> HtmlPage {
         }
         Kind::Unavailable | Kind::Corrupt | Kind::Internal => "Something went wrong",
     };
-    let (icon, detail) = (Icon::Warning.markup(), name(&fault.detail));
+    let icon = Icon::Warning.markup();
+    let detail = name(&fault.detail);
     let main = format!(
         r#"<div class="card gate"><div class="empty">{icon}<h1>{title}</h1><p class="sentence">{detail}.</p></div></div>"#
     );
@@ -202,7 +212,8 @@ fn header(visit: &Visit, title: &str, summary: &str, action: &str) -> String {
         let crumb = |path: &str, text: &str| {
             format!(r#"<li><a href="{}">{}</a></li>"#, visit.href(path), name(text))
         };
-        let (mut crumbs, mut end) = (crumb("", root_name(visit)), 0);
+        let mut crumbs = crumb("", root_name(visit));
+        let mut end = 0;
         for folder in visit.path.split_inclusive('/') {
             end += folder.len();
             if end < visit.path.len() {

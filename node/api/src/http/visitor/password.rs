@@ -25,7 +25,8 @@ const FORM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns whether the link has no password, or the request proves that it knows it.
 pub(super) async fn is_unlocked(visit: &Visit) -> Result<bool, Fault> {
-    let (headers, now) = (&visit.request.headers, visit.api.node.env().wall());
+    let headers = &visit.request.headers;
+    let now = visit.api.node.env().wall();
     if visit.share.password.is_none()
         || cookies(headers).iter().any(|code| visit.share.is_unlocked_by(code, now))
     {
@@ -53,7 +54,8 @@ async fn verify(visit: &Visit, password: &str) -> Result<bool, Fault> {
     let subject = format!("link:{}", visit.share.id);
     let address = context_of(&visit.request.extensions).source;
     let attempt = Attempt { subject: &subject, address, password };
-    let (env, stored) = (visit.api.node.env(), visit.share.password.as_ref());
+    let env = visit.api.node.env();
+    let stored = visit.share.password.as_ref();
     visit.services.passwords.verify(env, attempt, stored).await
 }
 
@@ -92,8 +94,8 @@ pub(super) async fn unlock(visit: &Visit, pieces: Pieces) -> Result<Response, Fa
     if !verify(visit, &password).await? {
         return Ok(pages::password(visit, &path, true).respond(StatusCode::FORBIDDEN));
     }
-    let (scope, secure) =
-        (path_of(&visit.share), if cookie::is_https(&visit.request) { "; Secure" } else { "" });
+    let scope = path_of(&visit.share);
+    let secure = if cookie::is_https(&visit.request) { "; Secure" } else { "" };
     // `Lax`, because links are opened from mail and chat.
     let cookie = format!(
         "{COOKIE_NAME}={code}; Path={scope}; Max-Age={COOKIE_LIFETIME_S}; HttpOnly; SameSite=Lax{secure}"

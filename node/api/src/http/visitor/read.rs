@@ -76,7 +76,8 @@ async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Respon
     if !visit.rights.allows(&Operation::listing(Action::ListBucket, &prefix, Some("/"))) {
         return Err(unavailable());
     }
-    let (rights, mut params) = (visit.rights.clone(), visit.params());
+    let rights = visit.rights.clone();
+    let mut params = visit.params();
     if params.take("download")?.is_some() {
         let disposition = zip::default_disposition(&visit.share.bucket, &prefix);
         let selection = Selection::new(prefix, Vec::new())?;
@@ -99,7 +100,8 @@ fn folder_page(
     rights: &Rights,
     list: &ListQuery,
 ) -> Result<Option<FolderPage>, SourceError> {
-    let (bucket, is_first) = (&rights.bucket().name, list.after.is_none());
+    let bucket = &rights.bucket().name;
+    let is_first = list.after.is_none();
     let listing = query::list(state, bucket, list)?;
     let is_empty = listing.objects.is_empty() && listing.prefixes.is_empty();
     if is_empty && is_first && !list.prefix.is_empty() {

@@ -103,7 +103,8 @@ async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Re
     share.check_upload(name, bytes_min).map_err(|refusal| for_visitor(refusal.into()))?;
     let date = file_details::date_entry(&visit.api, &visit.request.headers, FeatureLevel::FILES);
     let metadata = UserMetadata::new(date.await?)?;
-    let (creator, bucket) = (share.creator.clone(), share.bucket.clone());
+    let creator = share.creator.clone();
+    let bucket = share.bucket.clone();
     let fits =
         move |state: &dyn Source| query::check_size(state, &creator, Some(&bucket), bytes_min);
     visit.api.node.meta().read(Freshness::Local, fits).await?.map_err(for_visitor)?;
@@ -115,7 +116,9 @@ async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Re
     let staged = s3::stage(&objects, content).await?;
     // A visitor's own media type could disguise the file.
     let content_type = file_details::guess_type(name);
-    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
+    let root = staged.root();
+    let size = staged.size();
+    let upload = staged.owner();
     let content = Content { root, size, content_type, upload };
     let name = name.to_owned();
     let op = Op::Share(match metadata.is_empty() {

@@ -77,7 +77,8 @@ pub(super) fn length(entries: &[ArchiveEntry]) -> u64 {
     const ZIP64_END_RECORDS: u64 = 56 + 20;
     let needs_zip64 = |value: u64| value >= u64::from(u32::MAX);
 
-    let (mut offset, mut directory) = (0_u64, 0);
+    let mut offset = 0_u64;
+    let mut directory = 0;
     for entry in entries {
         let variable = entry.path.len() as u64 + TIMESTAMP_FIELD;
         let framed = if entry.is_folder() { 0 } else { deflate::length(entry.size) };
@@ -120,7 +121,8 @@ mod tests {
     }
 
     fn assert_length(sizes: &[(&str, u64)]) {
-        let (root, zeros) = (Cid::of(Codec::Raw, b""), vec![0; 1 << 20]);
+        let root = Cid::of(Codec::Raw, b"");
+        let zeros = vec![0; 1 << 20];
         let entry = |(path, size): &(&str, u64)| ArchiveEntry {
             path: (*path).to_owned(),
             root,

@@ -131,7 +131,8 @@ async fn serve(
     let reserved = budget.reserve(&[Holder::User(caller.user().name.clone())])?;
     let plan = Plan::build(api, reserved, rights, selection).await?;
     if is_check {
-        let (entries, bytes) = (plan.entries.len() as u64, format::length(&plan.entries));
+        let entries = plan.entries.len() as u64;
+        let bytes = format::length(&plan.entries);
         return Ok(Json(api::ZipSummary { entries, bytes }).into_response());
     }
     Ok(respond(api, plan, &disposition, method))

@@ -114,7 +114,8 @@ impl Plan {
         Selection { prefix, names }: Selection,
     ) -> Result<Self, Fault> {
         let mut plan = Self { entries: Vec::new(), path_bytes: 0, reserved };
-        let (rights, mut paths) = (Arc::new(rights), Paths::default());
+        let rights = Arc::new(rights);
+        let mut paths = Paths::default();
         for name in names {
             let mut after = None;
             loop {
@@ -175,13 +176,15 @@ impl PageRequest {
         state: &dyn Source,
         rights: &Rights,
     ) -> Result<Result<EntryPage, Fault>, SourceError> {
-        let (bucket, key) = (&rights.bucket().name, format!("{}{}", self.prefix, self.name));
+        let bucket = &rights.bucket().name;
+        let key = format!("{}{}", self.prefix, self.name);
         // No object has such a name, and a check takes time in proportion to its length.
         if key.len() > KEY_BYTES_MAX {
             return Ok(Err(refusal(&self.name, MISSING)));
         }
         let may_list = rights.allows(&Operation::listing(Action::ListBucket, &key, None));
-        let (mut objects, mut next) = (Vec::new(), None);
+        let mut objects = Vec::new();
+        let mut next = None;
         if is_folder(&self.name) {
             if !may_list {
                 return Ok(Err(refusal(&self.name, DENIED)));

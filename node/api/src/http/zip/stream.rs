@@ -113,7 +113,8 @@ impl ArchiveSender {
         if entry.size == 0 {
             return Ok(None);
         }
-        let (node, mut attempts) = (&self.api.node, 1);
+        let node = &self.api.node;
+        let mut attempts = 1;
         loop {
             match node.download(Root::Named(entry.root), ByteRange { start: 0, end: None }).await {
                 Err(fault) if fault.kind == Kind::Busy && attempts < OPEN_ATTEMPTS => attempts += 1,

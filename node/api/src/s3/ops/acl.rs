@@ -102,10 +102,11 @@ pub(in crate::s3) async fn set_object(
     call: &Call,
     input: PutObjectAclInput,
 ) -> Result<PutObjectAclOutput> {
-    let (acl, id) =
-        (requested(call, input.access_control_policy).await?, input.version_id.as_deref());
+    let acl = requested(call, input.access_control_policy).await?;
+    let id = input.version_id.as_deref();
     if acl == Acl::AuthenticatedRead {
-        let (name, version) = (call.name(&input.key)?, fields::version_id(id)?);
+        let name = call.name(&input.key)?;
+        let version = fields::version_id(id)?;
         call.propose(Op::Setting(SettingOp::AuthenticatedRead { name, version }), None).await??;
     } else {
         call.change_version(&input.key, id, VersionChange::PublicRead(acl != Acl::Private)).await?;

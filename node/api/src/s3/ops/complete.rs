@@ -52,7 +52,8 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     if listed.is_empty() {
         return Err(error!(MalformedXML, "the request must list at least one part"));
     }
-    let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
+    let name = call.name(&input.key)?;
+    let id = fields::upload_id(&input.upload_id)?;
     let md5 = md5_of_parts(&listed);
     let failure = match commit(&call, &name, id, &listed).await {
         Ok(output) => return Ok(output),
@@ -110,7 +111,8 @@ async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) 
         ));
     }
     let (checksum, checksum_type) = verified_checksum(&call.headers, &upload, &parts)?.unzip();
-    let (mut object, condition) = (upload.object, fields::condition(&call.headers)?);
+    let mut object = upload.object;
+    let condition = fields::condition(&call.headers)?;
     let rules = write::precheck(call, name, &object, &condition).await?;
 
     let mut parts = stored;
@@ -124,9 +126,12 @@ async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) 
         assembly: Some(Assembly { upload_id: id, parts: count, manifest }),
         ..object.attributes
     };
-    let (tags, attributes) = (object.tags.clone(), object.attributes.clone());
+    let tags = object.tags.clone();
+    let attributes = object.attributes.clone();
     key.inspect(|key| key.mask(Nonce::WHOLE, &mut object.attributes.checksum));
-    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
+    let root = staged.root();
+    let size = staged.size();
+    let upload = staged.owner();
     let origin = Origin::Multipart(id);
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;

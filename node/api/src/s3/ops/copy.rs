@@ -170,7 +170,8 @@ async fn attempt(
     let key = encryption::begin(call, &mut object.attributes).await?;
 
     // The copy shares the source's blocks, unless it needs another checksum or another key.
-    let (mut staged, mut reported) = (None, object.attributes.clone());
+    let mut staged = None;
+    let mut reported = object.attributes.clone();
     let inherited = object.attributes.checksum.as_ref().map(|checksum| checksum.algorithm);
     let algorithm = digest::requested_algorithm(&call.headers)?.or(inherited);
     if algorithm != inherited || key.is_some() || readable.is_encrypted() {
@@ -188,7 +189,8 @@ async fn attempt(
         ..Default::default()
     };
     set_checksum!(result, digest::object_checksum(&reported));
-    let (version, is_current) = (version.object.version, from.id.is_none());
+    let version = version.object.version;
+    let is_current = from.id.is_none();
     let origin = Origin::Copy { name: from.name.clone(), version, is_current };
     let tags = object.tags.clone();
     let put = PutObject { name: name.clone(), root, size, upload, object, condition, origin };

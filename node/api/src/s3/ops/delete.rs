@@ -48,7 +48,8 @@ pub(in crate::s3) async fn many(
     call.precheck_only(check).await?;
     let deletions: Vec<_> = objects.into_iter().map(|object| listed(call, object)).collect();
     let mut results = stream::iter(deletions).buffered(PROPOSALS_MAX);
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut errors = Vec::new();
     while let Some(result) = results.next().await {
         match result {
             Ok(_) if quiet == Some(true) => {}
@@ -100,7 +101,8 @@ async fn delete(
     condition: Condition,
 ) -> Result<Option<VersionInfo>> {
     let bypass = fields::flag(&call.headers, "x-amz-bypass-governance-retention")?;
-    let (name, version) = (call.name(key)?, fields::version_id(id)?);
+    let name = call.name(key)?;
+    let version = fields::version_id(id)?;
     if condition != Condition::default() {
         let key = name.key.clone();
         let condition = condition.clone();

@@ -187,7 +187,9 @@ fn write_version(
     owner: Owner,
     is_newest: bool,
 ) -> SerResult {
-    let (key, owner, is_latest) = (Some(key), Some(owner), Some(is_newest));
+    let key = Some(key);
+    let owner = Some(owner);
+    let is_latest = Some(is_newest);
     let last_modified = Some(fields::timestamp(version.object.modified));
     let version_id = Some(version.id().to_string());
     let Some(etag) = version.etag() else {

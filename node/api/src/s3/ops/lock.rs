@@ -72,7 +72,8 @@ pub(in crate::s3) async fn retention(
     let retention = lockable(call, &input.key, input.version_id.as_deref()).await?.retention;
     let Retention { mode, until } = retention
         .ok_or_else(|| error!(NoSuchObjectLockConfiguration, "the version has no retention"))?;
-    let (mode, retain_until_date) = (Some(mode_of(mode)), Some(fields::timestamp(until)));
+    let mode = Some(mode_of(mode));
+    let retain_until_date = Some(fields::timestamp(until));
     Ok(GetObjectRetentionOutput {
         retention: Some(ObjectLockRetention { mode, retain_until_date }),
     })

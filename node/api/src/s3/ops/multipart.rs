@@ -101,7 +101,8 @@ impl Slot {
         let number = number.ok_or_else(|| {
             error!(InvalidArgument, "partNumber must be from 1 to {S3_PARTS_MAX}")
         })?;
-        let (name, id) = (call.name(key)?, fields::upload_id(id)?);
+        let name = call.name(key)?;
+        let id = fields::upload_id(id)?;
         let wanted = name.clone();
         let read = move |state: &dyn Source, opened: Opened| opened.upload(state, &wanted, id);
         let upload = call.precheck(read).await?;
@@ -170,7 +171,8 @@ pub(super) fn readable_parts(
 }
 
 pub(in crate::s3) async fn parts(call: &Call, input: ListPartsInput) -> Result<ListPartsOutput> {
-    let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
+    let name = call.name(&input.key)?;
+    let id = fields::upload_id(&input.upload_id)?;
     let after: u32 = fields::unsigned(input.part_number_marker, "the marker")?.unwrap_or(0);
     let limit = fields::unsigned(input.max_parts, "max-parts")?.unwrap_or(LIST_ROWS_MAX);
     let limit = limit.min(LIST_ROWS_MAX);
@@ -221,7 +223,8 @@ pub(in crate::s3) async fn abort(
     call: &Call,
     input: AbortMultipartUploadInput,
 ) -> Result<AbortMultipartUploadOutput> {
-    let (name, id) = (call.name(&input.key)?, fields::upload_id(&input.upload_id)?);
+    let name = call.name(&input.key)?;
+    let id = fields::upload_id(&input.upload_id)?;
     call.commit(S3Op::AbortMultipart { name, id }, None).await?;
     Ok(AbortMultipartUploadOutput::default())
 }

@@ -273,7 +273,8 @@ pub(in crate::s3) async fn attributes(
         let all = parts_of(call, &content).await?;
         let page = all.iter().enumerate().skip(after).take(limit);
         let parts = page.map(|(index, part)| {
-            let (part_number, size) = (Some(fields::int(index + 1)), Some(fields::long(part.size)));
+            let part_number = Some(fields::int(index + 1));
+            let size = Some(fields::long(part.size));
             let mut listed = ObjectPart { part_number, size, ..Default::default() };
             let checksum = part.checksum.as_ref().filter(|_| attributes.checksum.is_some());
             set_checksum!(listed, checksum.map(digest::text_of));

@@ -81,8 +81,11 @@ async fn store(
     let rules = precheck(call, &name, &object, &condition).await?;
     let key = encryption::begin(call, &mut object.attributes).await?;
     let (staged, attributes) = stage(call, payload, key.as_ref(), &mut object.attributes).await?;
-    let (key, tags) = (name.key.clone(), object.tags.clone());
-    let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
+    let key = name.key.clone();
+    let tags = object.tags.clone();
+    let root = staged.root();
+    let size = staged.size();
+    let upload = staged.owner();
     let put = PutObject { name, root, size, upload, object, condition, origin: Origin::Body };
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
     let mut output = PutObjectOutput {
@@ -122,7 +125,8 @@ pub(super) async fn precheck(
     object: &NewObject,
     condition: &Condition,
 ) -> Result<Vec<LifecycleRule>> {
-    let (name, condition) = (name.clone(), condition.clone());
+    let name = name.clone();
+    let condition = condition.clone();
     let needs_lock = object.attributes.legal_hold || object.attributes.retention.is_some();
     if object.attributes.headers.keys().any(|name| describe::is_extension(name)) {
         auth::require_level_3(&call.node).await?;

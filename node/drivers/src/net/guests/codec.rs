@@ -211,7 +211,8 @@ mod tests {
 
     #[test]
     fn truncated_request_fails_and_releases_its_permit() {
-        let (mut codec, whole) = (codec(), written(SHORT_BYTES + 1));
+        let mut codec = codec();
+        let whole = written(SHORT_BYTES + 1);
         for _ in 0..limits().read_permits {
             for length in [0, 3, 4, 5, SHORT_BYTES + 4] {
                 assert!(read_request(&mut codec, &whole[..length]).is_err());
@@ -223,7 +224,8 @@ mod tests {
 
     #[test]
     fn long_requests_need_a_read_permit() {
-        let (mut codec, whole) = (codec(), written(SHORT_BYTES + 1));
+        let mut codec = codec();
+        let whole = written(SHORT_BYTES + 1);
         let mut held: Vec<_> = (0..limits().read_permits)
             .map(|_| read_request(&mut codec.clone(), &whole).unwrap())
             .collect();

@@ -107,9 +107,11 @@ mod tests {
 
     #[test]
     fn limits_each_guest_independently() {
-        let (start, peer_requests) = (Instant::now(), limits().peer_requests);
+        let start = Instant::now();
+        let peer_requests = limits().peer_requests;
         let mut rate_limiter = RateLimiter::new(limits(), start);
-        let (greedy, modest) = (PeerId::random(), PeerId::random());
+        let greedy = PeerId::random();
+        let modest = PeerId::random();
         assert_eq!(admitted(&mut rate_limiter, greedy, 10_000, start), peer_requests.burst);
         assert_eq!(admitted(&mut rate_limiter, modest, 2, start), 2);
         let later = start + 3 * peer_requests.refill_interval;
@@ -120,7 +122,8 @@ mod tests {
 
     #[test]
     fn total_limit_holds_across_identities() {
-        let (start, total_requests) = (Instant::now(), limits().total_requests);
+        let start = Instant::now();
+        let total_requests = limits().total_requests;
         let mut rate_limiter = RateLimiter::new(limits(), start);
         let mut request = |now| {
             (0..5000).filter(|_| rate_limiter.admits(PeerId::random(), now).is_some()).count()
@@ -132,10 +135,12 @@ mod tests {
 
     #[test]
     fn throttles_only_the_heavy_reader() {
-        let (start, mib) = (Instant::now(), 1 << 20);
+        let start = Instant::now();
+        let mib = 1 << 20;
         // 8 MiB/s in total, and 4 MiB/s per guest.
         let mut rate_limiter = RateLimiter::new(Limits::of(GuestProtocol::Overlay, 8 << 20), start);
-        let (greedy, modest) = (PeerId::random(), PeerId::random());
+        let greedy = PeerId::random();
+        let modest = PeerId::random();
         let mut now = start;
         let mut taken = 0;
         while now < start + Duration::from_secs(10) {

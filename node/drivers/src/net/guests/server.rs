@@ -81,8 +81,8 @@ impl GuestServer {
         // The request has been read, so release its read permit.
         let Request { bytes: question, permit } = question;
         drop(permit);
-        let (service, response_permits) =
-            (self.service.clone(), Arc::clone(&self.response_permits));
+        let service = self.service.clone();
+        let response_permits = Arc::clone(&self.response_permits);
         let response = async move {
             if !wait.is_zero() {
                 sleep(wait).await;

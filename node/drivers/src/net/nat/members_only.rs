@@ -87,7 +87,8 @@ impl<B: NetworkBehaviour> NetworkBehaviour for MembersOnly<B> {
         loop {
             let action = ready!(self.inner.poll(cx));
             if let ToSwarm::Dial { opts } = &action {
-                let (peer_id, connection_id) = (opts.get_peer_id(), opts.connection_id());
+                let peer_id = opts.get_peer_id();
+                let connection_id = opts.connection_id();
                 if !peer_id.is_some_and(|peer| self.members.contains(&peer)) {
                     let failure =
                         DialFailure { peer_id, error: &DialError::Aborted, connection_id };

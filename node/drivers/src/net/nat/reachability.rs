@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_peer_behind_nat_holds_a_reservation_until_a_dial_back_succeeds() {
-        let (mut peer, now) = (peer("192.168.1.2", "203.0.113.2"), Instant::now());
+        let mut peer = peer("192.168.1.2", "203.0.113.2");
+        let now = Instant::now();
         assert_eq!(peer.next_relay(now, |_| false), None);
         let (relay, circuit) = peer.next_relay(now, |_| true).unwrap();
         let listener = ListenerId::next();

@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn admits_only_members() {
-        let (member, non_member) = (generate(), generate());
+        let member = generate();
+        let non_member = generate();
         let id = |key: &crate::net::identity::SecretKey| keypair(key).public().to_peer_id();
         let cluster = ClusterId::from_bytes([1; 16]);
         let members = BTreeSet::from([peer_id_of(&member)]);

@@ -177,7 +177,8 @@ fn both_sides_use_the_same_connections_after_two_dials_at_once() {
 
 #[test]
 fn refused_session_restarts_on_an_inbound_stream() {
-    let (mut remote, mut opens) = (PeerSession::new(true, Instant::now()), Vec::new());
+    let mut remote = PeerSession::new(true, Instant::now());
+    let mut opens = Vec::new();
     remote.add(link(0, true, Instant::now()), &mut opens);
     remote.begin(&mut opens);
     assert_eq!(opens, [(id(0), Class::Control)]);
@@ -192,7 +193,8 @@ fn refused_session_restarts_on_an_inbound_stream() {
 
 #[test]
 fn stream_opened_after_the_session_ends_is_stale() {
-    let (mut remote, mut opens) = (PeerSession::new(true, Instant::now()), Vec::new());
+    let mut remote = PeerSession::new(true, Instant::now());
+    let mut opens = Vec::new();
     remote.add(link(0, true, Instant::now()), &mut opens);
     remote.begin(&mut opens);
     remote.end();
@@ -215,7 +217,8 @@ fn dialler_retries_the_second_connection_with_backoff() {
         if !is_dialled {
             continue;
         }
-        let (mut now, mut backoffs) = (start, Vec::new());
+        let mut now = start;
+        let mut backoffs = Vec::new();
         for dial in 10..20 {
             assert!(remote.second_dial_address(now).is_some());
             remote.record_dial(id(dial));
@@ -281,7 +284,8 @@ fn following(now: Instant, opens: &mut StreamsToOpen) -> PeerSession {
 
 #[test]
 fn bulk_is_interrupted_even_if_the_remote_moved_it_first() {
-    let (now, mut opens) = (Instant::now(), Vec::new());
+    let now = Instant::now();
+    let mut opens = Vec::new();
     let mut remote = following(now, &mut opens);
     assert_eq!(remote.connection_for(Class::Bulk), Some(id(2)));
     // The remote restarts and opens a new connection.
@@ -297,7 +301,8 @@ fn bulk_is_interrupted_even_if_the_remote_moved_it_first() {
 
 #[test]
 fn control_is_interrupted_even_if_the_remote_moved_it_first() {
-    let (now, mut opens) = (Instant::now(), Vec::new());
+    let now = Instant::now();
+    let mut opens = Vec::new();
     let mut remote = following(now, &mut opens);
     // The remote sees the first connection close and moves to the second.
     remote.accepted(id(2), Class::Control, &mut opens);

@@ -155,7 +155,8 @@ mod tests {
     async fn retries_a_refused_dial_once() {
         for (refuses, expected) in [(0, Some(1)), (1, Some(2)), (2, None)] {
             let inner = Starting { refuses, dialled: 0 };
-            let (delay, retry_after) = (Duration::ZERO, Some(Duration::from_millis(200)));
+            let delay = Duration::ZERO;
+            let retry_after = Some(Duration::from_millis(200));
             let mut dialling = DialPolicy { inner, delay, retry_after, port: PortUse::New };
             let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
             let dial = dialling.dial(Multiaddr::empty(), options).unwrap();

@@ -252,12 +252,14 @@ mod tests {
 
     #[tokio::test]
     async fn interoperates_with_libp2p_as_client_and_server() {
-        let (ours, theirs) = (keypair(&generate()), keypair(&generate()));
+        let ours = keypair(&generate());
+        let theirs = keypair(&generate());
         for we_dial in [true, false] {
             let tls = Tls::new(&ours).unwrap();
             let other = libp2p::tls::Config::new(&theirs).unwrap();
             let (a, b) = tokio::io::duplex(1 << 16);
-            let (a, b) = (a.compat(), b.compat());
+            let a = a.compat();
+            let b = b.compat();
             let ((they, mut our_end), (we, mut their_end)) = if we_dial {
                 let ends = futures::join!(tls.connect(a), other.upgrade_inbound(b, NAME));
                 (ends.0.unwrap(), ends.1.unwrap())

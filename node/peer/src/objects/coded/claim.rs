@@ -22,7 +22,8 @@ pub(crate) fn require_holders<E: Env>(
     let view = context.peers.view();
     let mut assigned: BTreeMap<PeerId, Vec<Cid>> = BTreeMap::new();
     for key in keys {
-        let (peers, wanted) = (view.assigned(&key), view.holders_wanted(&key));
+        let peers = view.assigned(&key);
+        let wanted = view.holders_wanted(&key);
         if peers.len() < wanted {
             let detail = format!("class {} needs {wanted} peers that store data", key.class());
             return Err(Fault::new(Kind::Unavailable, detail));

@@ -47,7 +47,8 @@ pub(crate) async fn derive<E: Env>(
     holder: PeerId,
 ) -> Result<Bytes, Fault> {
     let derive = move || {
-        let (coding, point) = (key.class().coding()?, Point::of(holder));
+        let coding = key.class().coding()?;
+        let point = Point::of(holder);
         let once = Fragment::derive(&key, &block, coding, point)?;
         Fragment::derive(&key, &block, coding, point).filter(|twice| *twice == once)
     };

@@ -53,7 +53,8 @@ pub(crate) async fn decode<E: Env>(
     coding: Coding,
     reader: Reader,
 ) -> Result<VerifiedBlock, Fault> {
-    let (env, key) = (&context.env, cid.in_class(StorageClass::Coded(coding)));
+    let env = &context.env;
+    let key = cid.in_class(StorageClass::Coded(coding));
     let view = context.peers.view();
     let candidates = view.holders(&key);
     // A full list may have omitted a holder.
@@ -64,8 +65,10 @@ pub(crate) async fn decode<E: Env>(
         gather: Gather::new(coding, view.own(), candidates),
         own_pace: (reader == Reader::Repair).then(LatencyTracker::default),
     };
-    let (mut prng, mut requests) = (env.prng(), FuturesUnordered::new());
-    let (mut senders, mut fragments) = (Vec::new(), Vec::new());
+    let mut prng = env.prng();
+    let mut requests = FuturesUnordered::new();
+    let mut senders = Vec::new();
+    let mut fragments = Vec::new();
     // One more than all holders bounds the subsets to try.
     while fragments.len() <= coding.holders() {
         let until = match selection.with(|gather, pace| gather.step(env.now(), pace, &mut prng)) {
@@ -114,7 +117,8 @@ pub(crate) async fn decode<E: Env>(
         }
         return Ok(block);
     }
-    let (found, needed) = (fragments.len(), coding.needed());
+    let found = fragments.len();
+    let needed = coding.needed();
     let kind = if found == 0 { Kind::NotFound } else { Kind::Unavailable };
     let detail = format!("block {key} needs {needed} intact fragments, and {found} peers sent one");
     Err(Fault::new(kind, detail))
@@ -194,7 +198,8 @@ async fn replace_wrong<E: Env>(
         }
         context.state.coding.wrong_fragments.inc();
         warn!(%peer, cid = %key, "a peer sent a wrong fragment");
-        let (owner, class) = (OwnerId::REPAIR, Class::Background);
+        let owner = OwnerId::REPAIR;
+        let class = Class::Background;
         let write = ReplicaWrite { context: context.clone(), cid: key, bytes: None, owner, class };
         match write.send_block(peer, block.clone()).await {
             Ok(_) => _ = context.metrics.repaired_blocks.inc(),

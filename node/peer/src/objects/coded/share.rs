@@ -60,7 +60,8 @@ async fn share<E: Env>(
     let to_fault =
         |error: protocol_base::dag::DagError| Fault::new(error.kind(), error.to_string());
     let mut shared = SharedLeaves { coding, exceptions: BTreeSet::new() };
-    let (mut leaves, mut keys) = (Leaves::new(old.root, old.size), Vec::new());
+    let mut leaves = Leaves::new(old.root, old.size);
+    let mut keys = Vec::new();
     let mut is_recorded = false;
     loop {
         let step = leaves.step().map_err(to_fault)?;

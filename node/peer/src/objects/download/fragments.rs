@@ -85,7 +85,8 @@ impl<E: Env> DownloadTask<E> {
     }
 
     fn decode(&mut self, cid: Cid, codings: Vec<Coding>) {
-        let (context, is_urgent) = (self.context.clone(), self.is_urgent(cid));
+        let context = self.context.clone();
+        let is_urgent = self.is_urgent(cid);
         self.coded.decoding.insert(cid);
         self.gets.push(Box::pin(async move {
             let found =

@@ -253,7 +253,8 @@ struct DownloadTask<E: Env> {
 impl<E: Env> Drop for DownloadTask<E> {
     fn drop(&mut self) {
         // Outstanding requests count in the latency estimates until they are abandoned.
-        let (now, mut ignored) = (self.context.env.now(), Vec::new());
+        let now = self.context.env.now();
+        let mut ignored = Vec::new();
         self.machine.handle(now, DownloadInput::Abandon, &mut self.context.pace(), &mut ignored);
     }
 }
@@ -375,7 +376,8 @@ impl<E: Env> DownloadTask<E> {
     /// Returns the root and the block that could not be read. A bare root is excluded, because it
     /// may not exist at all or belong to another cluster.
     fn needed_block(&self) -> Option<(Root, Cid)> {
-        let (root, block) = (self.dag, self.stored_as(self.machine.failed_block()?));
+        let root = self.dag;
+        let block = self.stored_as(self.machine.failed_block()?);
         if self.is_named {
             return Some((Root::Named(root), block));
         }
@@ -404,7 +406,8 @@ impl<E: Env> DownloadTask<E> {
     /// Queries the remaining peers. A block that has not moved since before the oldest retained
     /// topology could be anywhere.
     fn locate_stray(&mut self, cid: Cid, asked: &[PeerId]) {
-        let (context, stored) = (self.context.clone(), self.stored_as(cid));
+        let context = self.context.clone();
+        let stored = self.stored_as(cid);
         let others = context.peers.view().remaining_peers(asked);
         self.gets.push(Box::pin(async move {
             let found = replica::find(&context, stored, others, BLOCK_REQUEST_TIMEOUT).await;
@@ -419,8 +422,10 @@ impl<E: Env> DownloadTask<E> {
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
         self.context.metrics.block_requests.inc();
-        let (context, stored) = (self.context.clone(), self.stored_as(cid));
-        let (is_urgent, may_be_coded) = (self.is_urgent(cid), self.may_be_coded(cid));
+        let context = self.context.clone();
+        let stored = self.stored_as(cid);
+        let is_urgent = self.is_urgent(cid);
+        let may_be_coded = self.may_be_coded(cid);
         let work = async move {
             let input = replica::read_verified(&context, cid, stored, peer, is_urgent).await;
             if may_be_coded

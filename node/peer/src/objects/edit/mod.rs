@@ -151,7 +151,9 @@ async fn attempt<E: Env>(
     body: Body,
     options: UploadOptions,
 ) -> Result<Attempt, Fault> {
-    let (name, actor, ids) = (change.name.clone(), change.actor.clone(), attempts.to_vec());
+    let name = change.name.clone();
+    let actor = change.actor.clone();
+    let ids = attempts.to_vec();
     let client = client_of(context);
     let read = move |state: &dyn Source| {
         let found = s3::query::current(state, &name)?;

@@ -75,7 +75,8 @@ mod tests {
 
     #[test]
     fn evicts_the_least_recently_used_and_returns_its_memory() {
-        let (mut cache, memory) = (Cache::new(64 << 20), Arc::new(Semaphore::new(64 * MIB)));
+        let mut cache = Cache::new(64 << 20);
+        let memory = Arc::new(Semaphore::new(64 * MIB));
         let image = Bytes::from(vec![0; MIB - ENTRY_OVERHEAD_BYTES]);
         for number in 0..20 {
             cache.insert(key(number), Ok(image.clone()), &memory);

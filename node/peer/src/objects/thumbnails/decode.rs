@@ -161,7 +161,8 @@ fn open_png(file: &[u8]) -> Result<Image<'_>, String> {
     decoder.set_ignore_text_chunk(true);
     decoder.set_ignore_iccp_chunk(true);
     let header = decoder.read_header_info().map_err(unreadable)?;
-    let (width, height) = (header.width as usize, header.height as usize);
+    let width = header.width as usize;
+    let height = header.height as usize;
     let is_interlaced = header.interlaced;
     let pixels = check_size(width, height)?;
     let mut reader = decoder.read_info().map_err(unreadable)?;
@@ -194,7 +195,8 @@ fn open_gif(file: &[u8]) -> Result<Image<'_>, String> {
     let mut decoder = options.read_info(file).map_err(unreadable)?;
     let frame = decoder.next_frame_info().map_err(unreadable)?;
     let frame = frame.ok_or_else(|| unreadable("it has no frame"))?;
-    let (width, height) = (usize::from(frame.width), usize::from(frame.height));
+    let width = usize::from(frame.width);
+    let height = usize::from(frame.height);
     let pixels = check_size(width, height)?;
 
     let decode = move |scaler: &mut Scaler, _: &CancellationToken| -> Result<(), String> {
@@ -204,7 +206,8 @@ fn open_gif(file: &[u8]) -> Result<Image<'_>, String> {
         Ok(())
     };
     // The decoder also holds the palette index of each pixel.
-    let (buffer_bytes, decode) = (pixels * 5, Box::new(decode));
+    let buffer_bytes = pixels * 5;
+    let decode = Box::new(decode);
     Ok(Image { width, height, buffer_bytes, orientation: UPRIGHT, profile: Vec::new(), decode })
 }
 
@@ -217,7 +220,8 @@ fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
     let mut decoder = image_webp::WebPDecoder::new(Cursor::new(file)).map_err(unreadable)?;
     decoder.set_memory_limit(OVERHEAD_BYTES / 2);
     let (width, height) = decoder.dimensions();
-    let (width, height) = (width as usize, height as usize);
+    let width = width as usize;
+    let height = height as usize;
     let pixels = check_size(width, height)?;
     if chunks.lossy_size.0 > width || chunks.lossy_size.1 > height {
         return Err(unreadable("its frame is larger than its canvas"));

@@ -133,7 +133,8 @@ fn refuses_large_images_by_their_headers() {
         let checksum = crc32fast::hash(&file[12..29]);
         patched(file, b"IHDR", 17, &checksum.to_be_bytes())
     };
-    let (pixels, memory) = ("120 megapixels", "128 MiB");
+    let pixels = "120 megapixels";
+    let memory = "128 MiB";
     let frame = b"\x2c\0\0\0\0\x80\0\x40\0";
     let start_code = b"\x9d\x01\x2a";
     for (file, reason) in [
@@ -169,7 +170,8 @@ fn a_damaged_file_gives_an_error_or_a_valid_thumbnail() {
     let mut below = |limit: usize| usize::try_from(prng.next_u64() % limit as u64).unwrap();
     for file in every_format() {
         for round in 0..40 {
-            let (mut damaged, at) = (file.clone(), below(file.len()));
+            let mut damaged = file.clone();
+            let at = below(file.len());
             if round % 2 == 0 {
                 damaged.truncate(at);
             } else {

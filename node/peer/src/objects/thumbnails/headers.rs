@@ -41,7 +41,8 @@ pub(super) struct WebpChunks {
 }
 
 pub(super) fn webp_chunks(file: &[u8]) -> WebpChunks {
-    let (mut found, mut rest) = (WebpChunks::default(), file.get(12..).unwrap_or_default());
+    let mut found = WebpChunks::default();
+    let mut rest = file.get(12..).unwrap_or_default();
     while let Some((&[a, b, c, d, size @ ..], after)) = rest.split_first_chunk::<8>() {
         let size = (u32::from_le_bytes(size) as usize).min(after.len());
         match &[a, b, c, d] {

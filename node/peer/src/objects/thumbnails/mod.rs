@@ -119,7 +119,8 @@ pub async fn thumbnail<E: Env>(
     let file_bytes = u32::try_from(file_bytes).ok().filter(|bytes| *bytes <= FILE_BYTES_MAX);
     let file_bytes = file_bytes
         .ok_or_else(|| refuse(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)))?;
-    let (state, key) = (&context.state.thumbnails, (root, size));
+    let state = &context.state.thumbnails;
+    let key = (root, size);
     let cached = state.cache().get(&key);
     if let Some(rendered) = cached {
         return rendered.map_err(refuse);

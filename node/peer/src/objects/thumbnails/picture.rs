@@ -74,9 +74,11 @@ struct Overlap {
 
 /// Lists the overlaps in order. The weights of each target pixel add up to `sources`.
 fn overlaps(sources: usize, targets: usize) -> Vec<Overlap> {
-    let (mut found, mut at) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut at = 0;
     while at < sources * targets {
-        let (source, target) = (at / targets, at / sources);
+        let source = at / targets;
+        let target = at / sources;
         let end = ((source + 1) * targets).min((target + 1) * sources);
         found.push(Overlap { source, target, weight: (end - at) as u64 });
         at = end;

@@ -67,7 +67,8 @@ impl<E: Env> UploadTask<E> {
 
     /// Completes an upload whose input has ended. `report` receives the number of blocks.
     pub(super) async fn finish(mut self, report: impl FnOnce(Result<Durable<u64>, Fault>) + Send) {
-        let (mut report, mut acknowledge) = (Some(report), None);
+        let mut report = Some(report);
+        let mut acknowledge = None;
         let mut pending = self.touched.clone();
         loop {
             if let Some(fault) = self.failed.take()

@@ -38,7 +38,8 @@ impl<E: Env> PeerComparison<'_, E> {
     /// [`Kind::Conflict`] if the other peer is at a different epoch, or the request's error.
     pub(super) async fn differing(&self) -> Result<Vec<Partition>, Fault> {
         let peer = self.peer;
-        let (snapshot, env) = (self.snapshot.clone(), &self.context.env);
+        let snapshot = self.snapshot.clone();
+        let env = &self.context.env;
         let started = env.compute(move || Comparison::new(&snapshot.view(), peer)).await;
         let (mut comparison, mut request) = started;
         loop {

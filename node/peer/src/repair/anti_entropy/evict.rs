@@ -61,7 +61,8 @@ impl<'a> SurplusPartitions<'a> {
         partitions: &'a [Partition],
         corrupt_before: CorruptBefore,
     ) -> Self {
-        let (confirmations, incarnations) = (Confirmations::new(), BTreeMap::new());
+        let confirmations = Confirmations::new();
+        let incarnations = BTreeMap::new();
         Self { snapshot, partitions, corrupt_before, confirmations, incarnations }
     }
 
@@ -92,7 +93,8 @@ impl<'a> SurplusPartitions<'a> {
         context: &RepairContext<E>,
         eviction: &EvictionContext,
     ) -> Result<EvictionOutcome, Fault> {
-        let (class, mut outcome) = (self.snapshot.class, EvictionOutcome::default());
+        let class = self.snapshot.class;
+        let mut outcome = EvictionOutcome::default();
         // A cluster that has shrunk needs fewer replicas, but never fewer fragments.
         let assigned = self.snapshot.assignment.placement().topology().copies().get();
         if class.coding().is_some_and(|coding| assigned < coding.holders()) {
@@ -146,7 +148,8 @@ impl<'a> SurplusPartitions<'a> {
         outcome: &mut EvictionOutcome,
     ) -> (Vec<Evictable>, Vec<DropEvidence>) {
         let view = self.snapshot.view();
-        let (mut evictable, mut reasons) = (Vec::new(), Vec::new());
+        let mut evictable = Vec::new();
+        let mut reasons = Vec::new();
         for partition in self.partitions {
             match may_drop(&view, now, *partition, &self.confirmations) {
                 Ok(evidence) => {
@@ -180,7 +183,9 @@ fn deletion_guard<E: Env>(
     let until = evidence.iter().map(|one| one.until).min();
     let epochs: BTreeSet<_> = evidence.iter().map(|one| one.epoch).collect();
     let holders: BTreeSet<PeerId> = evidence.into_iter().flat_map(|one| one.holders).collect();
-    let (env, peers, store) = (context.env.clone(), context.peers.clone(), context.store.clone());
+    let env = context.env.clone();
+    let peers = context.peers.clone();
+    let store = context.store.clone();
     DeletionGuard::new(move || {
         let view = peers.view();
         let epoch = view.placement().topology().epoch();

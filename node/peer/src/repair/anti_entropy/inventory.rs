@@ -203,7 +203,8 @@ impl<E: Env> InventoryTask<E> {
             return Ok(Arc::clone(summary));
         }
         let refreshed = self.cache.refresh().await?;
-        let (summary, took) = (refreshed.summary, self.context.env.now().since(started));
+        let summary = refreshed.summary;
+        let took = self.context.env.now().since(started);
         if refreshed.is_full_scan {
             self.metrics.scans.inc();
             self.full_scan = took;

@@ -172,7 +172,8 @@ async fn survey<E: Env>(
     };
     let request: Vec<_> = others.map(compare).collect();
     let mut request = stream::iter(request).buffer_unordered(COMPARED_MAX);
-    let (mut order, mut compared) = (SurveyOrder::default(), Vec::new());
+    let mut order = SurveyOrder::default();
+    let mut compared = Vec::new();
     while let Some((peer, differing, took)) = request.next().await {
         match differing {
             Ok(differing) => {

@@ -47,7 +47,8 @@ pub(super) async fn serve<E: Env>(
 ) {
     while let Some(QueuedRequest { from, body, reply }) = requests.recv().await {
         let Ok(permit) = Arc::clone(&gate.0).acquire_owned().await else { return };
-        let (context, inventory) = (context.clone(), inventory.clone());
+        let context = context.clone();
+        let inventory = inventory.clone();
         context.env.clone().spawn("heal.answer", async move {
             // The requester may have timed out.
             drop(reply.send(handle_request(&context, &inventory, from, &body).await));
@@ -69,7 +70,8 @@ async fn handle_request<E: Env>(
         let view = context.peers.view();
         (view.own(), Arc::clone(view.placement()))
     };
-    let (class, epoch) = (inventory.class(), placement.topology().epoch());
+    let class = inventory.class();
+    let epoch = placement.topology().epoch();
     let placement = placement_of(context, placement, class).await;
     let plain = Scope { epoch, absent: BTreeMap::new() };
     let partial = |summary: Summary| InventorySnapshot {

@@ -242,7 +242,8 @@ impl<E: Env> AntiEntropyTask<E> {
 
     /// Discards dead-letter copy jobs that another peer now coordinates.
     fn discard_dead_letters(&self, assignment: Arc<ReplicaAssignment>) {
-        let (work, own) = (self.context.work.clone(), self.context.peers.view().own());
+        let work = self.context.work.clone();
+        let own = self.context.peers.view().own();
         let class = self.eviction.inventory.class();
         self.context.env.spawn("heal.letters", async move {
             // The peer may be shutting down.
@@ -272,7 +273,8 @@ impl<E: Env> AntiEntropyTask<E> {
         while let Some((_, repair)) = self.plan.take(now) {
             let is_stray = self.strays.binary_search(&repair.row.partition()).is_ok();
             let kind = if is_stray { JobKind::Rebalance } else { JobKind::Repair };
-            let (id, row) = (repair.id(), repair.row);
+            let id = repair.id();
+            let row = repair.row;
             let copies = row.cid.class().equivalent_copies(repair.copies);
             let spec = Restore::from(&repair).job(kind, row.cid, row.bytes, copies);
             let work = self.context.work.clone();

@@ -101,20 +101,21 @@ pub(crate) async fn run_conversions<E: Env>(context: RepairContext<E>) {
     };
     loop {
         tokio::select! {
-            biased; // an ended conversion makes room
-            Some((pending, outcome)) = ended.recv() => converter.on_ended(&pending, outcome),
-            () = env.sleep_until(converter.resume_at), if converter.has_room() => {
-                let Some(pending) = converter.next().await else { continue };
-                converter.running.insert(id_of(&pending), (pending.size, env.now()));
-                let (context, jobs) = (converter.context.clone(), Arc::clone(&converter.jobs));
-                let report = report.clone();
-                env.spawn("convert.version", async move {
-                    let outcome = Box::pin(version::convert(&context, &jobs, &pending)).await;
-                    // The peer may be shutting down.
-                    report.send((pending, outcome)).await.ok();
-                });
-            }
-        }
+                    biased; // an ended conversion makes room
+                    Some((pending, outcome)) = ended.recv() => converter.on_ended(&pending, outcome),
+                    () = env.sleep_until(converter.resume_at), if converter.has_room() => {
+                        let Some(pending) = converter.next().await else { continue };
+                        converter.running.insert(id_of(&pending), (pending.size, env.now()));
+        let context = converter.context.clone();
+        let jobs = Arc::clone(&converter.jobs);
+                        let report = report.clone();
+                        env.spawn("convert.version", async move {
+                            let outcome = Box::pin(version::convert(&context, &jobs, &pending)).await;
+                            // The peer may be shutting down.
+                            report.send((pending, outcome)).await.ok();
+                        });
+                    }
+                }
     }
 }
 
@@ -178,7 +179,8 @@ impl<E: Env> Converter<E> {
 
     /// `outcome` says whether the version was converted, as opposed to no longer pending.
     fn on_ended(&mut self, pending: &PendingVersion, outcome: Result<bool, Fault>) {
-        let (id, now) = (id_of(pending), self.context.env.now());
+        let id = id_of(pending);
+        let now = self.context.env.now();
         let took = self.running.remove(&id).map_or(Duration::ZERO, |(_, since)| now.since(since));
         let metrics = &self.context.objects.state.coding;
         let fault = match outcome {

@@ -178,7 +178,9 @@ async fn conversion_of<E: Env>(
     let read = move |state: &dyn Source| -> Result<_, SourceError> {
         let found = query::version(state, &name.bucket, &name.key, version)?;
         let Some(content) = found.and_then(|found| found.content) else { return Ok(None) };
-        let (upload, root, size) = (content.upload, content.root, content.size);
+        let upload = content.upload;
+        let root = content.root;
+        let size = content.size;
         let class = query::bucket_class(state, &name.bucket)?.class.for_size(size);
         if query::upload_form(state, upload)? == UploadForm::Uniform(class) {
             return Ok(None);

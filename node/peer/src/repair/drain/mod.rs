@@ -31,7 +31,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) async fn drain<E: Env>(context: RepairContext<E>) {
     let own = context.env.net().local_peer();
     let raft_id = context.meta.raft_id().0;
-    let (mut is_open, mut pause) = (true, Duration::ZERO);
+    let mut is_open = true;
+    let mut pause = Duration::ZERO;
     let mut full = BTreeSet::new();
     loop {
         context.env.sleep_until(context.env.now().after(pause)).await;

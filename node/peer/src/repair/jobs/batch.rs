@@ -50,7 +50,8 @@ pub(super) async fn restore_batch<E: Env>(
         reads.push(get_blocks(context, *source, cids));
     }
     let reads = join_all(reads).await;
-    let (mut sent, mut blocks) = (Vec::new(), Vec::new());
+    let mut sent = Vec::new();
+    let mut blocks = Vec::new();
     for ((source, positions), read) in by_source.into_iter().zip(reads) {
         let read = read.unwrap_or_else(|fault| {
             debug!(peer = %source, err = %fault, "cannot read a repair batch");

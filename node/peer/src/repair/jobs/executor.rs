@@ -139,7 +139,8 @@ impl<E: Env> BackgroundJobs<E> {
                 return Some(later);
             }
             let batch = self.waiting.remove(at);
-            let (context, metrics) = (self.context.clone(), self.metrics.clone());
+            let context = self.context.clone();
+            let metrics = self.metrics.clone();
             self.running.push(Box::pin(async move {
                 (bytes, weight * run_batch(&context, &metrics, batch).await)
             }));

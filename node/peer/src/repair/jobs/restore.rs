@@ -37,7 +37,8 @@ pub(crate) async fn restore<E: Env>(
 ) -> Result<(RestoreOutcome, u64), Fault> {
     let Restore { owner, target, sources } = job;
     let copy = || {
-        let (context, class) = (context.objects.as_ref().clone(), Class::Background);
+        let context = context.objects.as_ref().clone();
+        let class = Class::Background;
         ReplicaWrite { context, cid, bytes: None, owner: *owner, class }
     };
     let is_rewrite = *owner == OwnerId::REPAIR;

@@ -26,7 +26,8 @@ pub(super) async fn block_for<E: Env>(
     key: Cid,
     sources: &[PeerId],
 ) -> Result<Bytes, Fault> {
-    let (cid, objects) = (key.block(), context.objects.as_ref());
+    let cid = key.block();
+    let objects = context.objects.as_ref();
     let (fault, mut tried) = match key.class().coding() {
         None => match fetch(context, cid, sources).await {
             Ok(bytes) => return Ok(bytes),

@@ -42,7 +42,8 @@ pub(crate) async fn scrub<E: Env>(
         // Losing the cursor only restarts the pass.
         Ok(None) | Err(_) => Machine::new(now, settings),
     };
-    let (env, most) = (context.env.clone(), settings.bytes_per_second_max);
+    let env = context.env.clone();
+    let most = settings.bytes_per_second_max;
     let bounds = BudgetSettings { bytes_per_second_max: most, ..BudgetSettings::default() };
     let mut scrubber = Scrubber {
         machine,
@@ -155,7 +156,8 @@ impl<E: Env> Scrubber<E> {
     /// Returns whether a block matches its CID, and marks it corrupt if not. A block freed in the
     /// meantime passes.
     async fn is_intact(&self, next: IndexedBlock) -> Result<bool, StoreError> {
-        let (store, cid) = (&self.context.store, next.cid);
+        let store = &self.context.store;
+        let cid = next.cid;
         if next.bytes.is_none() {
             // Already known to be corrupt. Retry the rewrite.
             store.report_corrupt(cid).await?;

@@ -176,13 +176,15 @@ impl World {
         if desired.placement().topology().peer(id).is_none() {
             return;
         }
-        let (mut survey, mut compared) = (SurveyOrder::default(), Vec::new());
+        let mut survey = SurveyOrder::default();
+        let mut compared = Vec::new();
         for other in others {
             let Some(differing) = self.compare(id, other, &desired) else { continue };
             survey.differs(other, &differing);
             compared.push(other);
         }
-        let (epoch, mut repairs) = (desired.epoch(), Vec::new());
+        let epoch = desired.epoch();
+        let mut repairs = Vec::new();
         for part in survey.parts(&desired, None, None) {
             let mut findings = Findings::default();
             compared.retain(|other| {

@@ -297,7 +297,8 @@ impl Listener {
     /// Describes any difference between the stored and the published catalog.
     pub(super) fn differs_from(&self, publisher: &Publisher, now: Instant) -> Option<String> {
         let cluster = publisher.cluster();
-        let (at, published) = (self.at, publisher.published());
+        let at = self.at;
+        let published = publisher.published();
         let held = self.index.get(&cluster);
         if held != Some(published) {
             return Some(format!("peer {at} holds {held:?} of {published:?}"));

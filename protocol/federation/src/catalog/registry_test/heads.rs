@@ -225,7 +225,8 @@ fn newcomers_share_a_forwarding_limit_without_starving() {
     (0..=51).for_each(|seed| drop(hear(&mut registry, 0, &head(seed, 1), seed)));
     registry.used(at(0).1, id(1));
     // All but the last change once a second, until the burst allowance is used up.
-    let (seconds, last) = (40, 10);
+    let seconds = 40;
+    let last = 10;
     let mut forwarded = [0; 51];
     for second in 1..=seconds {
         for seed in 1..=50 {

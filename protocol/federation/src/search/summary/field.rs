@@ -120,7 +120,8 @@ impl Field {
     pub(super) fn read(names: u32, reader: &mut BitReader<'_>) -> Option<Self> {
         let count = reader.take(COUNT_BITS)?;
         let mut words = MapBuilder::memory();
-        let (mut starts, mut lengths) = (Vec::new(), vec![0_u8; names as usize]);
+        let mut starts = Vec::new();
+        let mut lengths = vec![0_u8; names as usize];
         let mut length = 0;
         // A run of names costs no bits, so the input size does not bound the total.
         let length_max = u64::from(names) * SUMMARY_WORDS_MAX as u64;

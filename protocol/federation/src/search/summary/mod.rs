@@ -70,7 +70,8 @@ impl SummaryBuilder {
         }
         let bytes = writer.into_bytes();
         if bytes.len() > SUMMARY_BYTES_MAX {
-            let (bytes, bytes_max) = (bytes.len(), SUMMARY_BYTES_MAX);
+            let bytes = bytes.len();
+            let bytes_max = SUMMARY_BYTES_MAX;
             return Err(FormatError::TooLong { what: FORMAT_NAME, bytes, bytes_max });
         }
         Ok(bytes.into())
@@ -107,7 +108,8 @@ impl Summary {
     /// [`FormatError`] if it is malformed.
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
         if bytes.len() > SUMMARY_BYTES_MAX {
-            let (bytes, bytes_max) = (bytes.len(), SUMMARY_BYTES_MAX);
+            let bytes = bytes.len();
+            let bytes_max = SUMMARY_BYTES_MAX;
             return Err(FormatError::TooLong { what: FORMAT_NAME, bytes, bytes_max });
         }
         match bytes.first() {

@@ -146,7 +146,8 @@ proptest! {
 #[test]
 fn compressible_names_are_charged_a_minimum() {
     let identical: Vec<_> = (0..100).map(|_| ("word", "")).collect();
-    let (bytes, summary) = (bytes_of(&identical), summary_of(&identical));
+    let bytes = bytes_of(&identical);
+    let summary = summary_of(&identical);
     assert!(bytes.len() < 100, "{}", bytes.len());
     assert!(summary.memory() >= 24 * 100);
 }
@@ -155,7 +156,8 @@ fn compressible_names_are_charged_a_minimum() {
 fn words_shared_by_all_names_are_charged_per_name() {
     let words = "one two three four five six seven eight nine ten eleven twelve";
     let identical: Vec<_> = (0..400).map(|_| (words, "")).collect();
-    let (bytes, summary) = (bytes_of(&identical), summary_of(&identical));
+    let bytes = bytes_of(&identical);
+    let summary = summary_of(&identical);
     assert!(bytes.len() < 200, "{}", bytes.len());
     assert!(summary.memory() >= 3 * 12 * 400);
 }

@@ -143,7 +143,8 @@ impl Step<'_> {
         record.tokens += 1;
         self.set(keys::user(user), &record)?;
         let id = self.index;
-        let (user, label) = (user.clone(), label.clone());
+        let user = user.clone();
+        let label = label.clone();
         let token = Token { id, user, hash: *hash, label, created: self.at };
         self.set(keys::token(hash), &token)?;
         self.set(keys::token_id(id), hash)?;

@@ -199,7 +199,8 @@ impl Step<'_> {
         let mut version: ObjectVersion = self.get(&row)?.ok_or_else(outdated)?;
         let content = version.content.as_mut().filter(|content| content.upload == from);
         let content = content.ok_or_else(outdated)?;
-        let (root, size) = (content.root, content.size);
+        let root = content.root;
+        let size = content.size;
         if query::bucket_class(&self.draft, bucket)?.class.for_size(size) != class {
             return Err(outdated().into());
         }

@@ -24,7 +24,8 @@ impl Step<'_> {
             if reading.is_none() {
                 return Ok(());
             }
-            let (now, index) = (self.at, self.index);
+            let now = self.at;
+            let index = self.index;
             let checkpoint = (index, now);
             self.clock =
                 Some(ClusterClock { now, reading, last_change: index, started: index, checkpoint });

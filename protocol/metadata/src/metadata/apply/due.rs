@@ -53,7 +53,9 @@ impl Step<'_> {
         self.purge_shares()?;
         self.bind_older_links()?;
         let step = if self.is_bounded()? { PURGE_ROWS_MAX } else { PURGE_STEP };
-        let (mut done, mut removed, mut more) = (0, 0, false);
+        let mut done = 0;
+        let mut removed = 0;
+        let mut more = false;
         for DueEntry { at, due } in entries {
             // The entry may have been removed or rescheduled since the proposer read it.
             if *at > self.cluster_time() || self.due_at(due)? != Some(*at) {
@@ -124,7 +126,8 @@ impl Step<'_> {
         key: &ObjectKey,
         budget: usize,
     ) -> Result<(usize, bool), Stop> {
-        let (mut removed, mut is_done) = (0, true);
+        let mut removed = 0;
+        let mut is_done = true;
         if self.purges_deleted(bucket)?
             && self.newest(bucket, key, 1)?.first().is_some_and(ObjectVersion::is_delete_marker)
         {

@@ -87,7 +87,8 @@ impl Step<'_> {
         self.require_admin()?;
         self.existing_group(group)?;
         if !query::groups_of(&self.draft, user)?.contains(group) {
-            let (group, user) = (group.clone(), user.clone());
+            let group = group.clone();
+            let user = user.clone();
             return Err(AccountRefusal::NotMember { group, user }.into());
         }
         self.delete_group_member(group, user)
@@ -124,7 +125,8 @@ impl Step<'_> {
     fn revoke_group_grant(&mut self, bucket: &BucketName, group: &GroupName) -> Result<(), Stop> {
         self.authorize_owner(bucket, Action::PutBucketAcl)?;
         if !query::grants_on(&self.draft, bucket)?.contains_key(group) {
-            let (bucket, group) = (bucket.clone(), group.clone());
+            let bucket = bucket.clone();
+            let group = group.clone();
             return Err(AccountRefusal::NoGrant { bucket, group }.into());
         }
         self.delete_group_grant(bucket, group)

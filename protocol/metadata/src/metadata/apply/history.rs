@@ -116,9 +116,11 @@ impl Step<'_> {
         self.require_admin()?;
         let now = self.cluster_time();
         let (from, until) = rows::expired_by(now);
-        let (due, mut removed) = (self.draft.scan(&from, Some(&until), PURGE_STEP)?, 0);
+        let due = self.draft.scan(&from, Some(&until), PURGE_STEP)?;
+        let mut removed = 0;
         for (key, value) in &due {
-            let (row, recorded) = (rows::expiring(key), table::value::<Recorded>(key, value)?);
+            let row = rows::expiring(key);
+            let recorded = table::value::<Recorded>(key, value)?;
             self.delete(key.to_vec());
             // The bucket's period may have been extended.
             let end = self.end_of(&recorded)?;

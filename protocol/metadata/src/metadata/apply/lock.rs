@@ -65,7 +65,9 @@ impl Step<'_> {
         let holder = LockHolder { owner: owner.clone(), fence: self.index };
         let lock = Lock { name: name.clone(), holder, waiting };
         self.set(keys::lock(name), &lock)?;
-        let (name, owner, fence) = (name.clone(), owner.clone(), self.index);
+        let name = name.clone();
+        let owner = owner.clone();
+        let fence = self.index;
         self.effect(Effect::LockGranted { name, owner, fence });
         Ok(())
     }

@@ -274,7 +274,8 @@ impl Step<'_> {
             Section::UserSession,
             Section::SessionExpiry,
         ] {
-            let (prefix, mut from) = (section.prefix().end(), None::<Vec<u8>>);
+            let prefix = section.prefix().end();
+            let mut from = None::<Vec<u8>>;
             loop {
                 let rows = table::rows(&self.draft, &prefix, from.as_deref(), LIST_ROWS_MAX)?;
                 let Some((last, _)) = rows.last() else { break };

@@ -135,7 +135,9 @@ fn apply_at<S: Source + ?Sized>(
     }
     let mut tick = Step::new(draft, index, command.at);
     tick.advance_clock(reading, &command.op)?;
-    let (at, clock, parts) = (tick.at, tick.clock, tick.draft.into_parts());
+    let at = tick.at;
+    let clock = tick.clock;
+    let parts = tick.draft.into_parts();
     draft.absorb(parts);
 
     let mut step = Step::new(draft, index, at);

@@ -138,7 +138,8 @@ impl Step<'_> {
     fn remove_webhook(&mut self, name: &WebhookName, force: bool) -> Result<(), Stop> {
         let outbox = query::outbox(&self.draft, name)?;
         let outbox = outbox.ok_or_else(|| NotificationRefusal::NoWebhook(name.clone()))?;
-        let (rules, backlog) = (outbox.rules, outbox.backlog());
+        let rules = outbox.rules;
+        let backlog = outbox.backlog();
         if !force && (rules > 0 || backlog > 0) {
             return Err(NotificationRefusal::InUse { name: name.clone(), rules, backlog }.into());
         }

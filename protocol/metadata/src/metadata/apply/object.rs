@@ -77,7 +77,8 @@ impl Step<'_> {
         self.add_version(&record.name, key, &version, attributes)?;
         self.check_quotas(record)?;
         self.notify_created(&record.name, key, &version)?;
-        let (version, modified) = (self.index, self.at);
+        let version = self.index;
+        let modified = self.at;
         Ok(Outcome::Written(Written { version, root, size, modified, replaced }))
     }
 
@@ -87,7 +88,9 @@ impl Step<'_> {
             Some(NewVersion { content, tags, public }) => (Some(content), tags, public),
             None => (None, Tags::default(), false),
         };
-        let (version, owner, modified) = (self.index, self.writer(record), self.at);
+        let version = self.index;
+        let owner = self.writer(record);
+        let modified = self.at;
         ObjectVersion { version, owner, modified, content, tags, public }
     }
 
@@ -213,7 +216,8 @@ impl Step<'_> {
         let Op::SetObject { bucket, key, tags, content_type, public, precondition } = op else {
             return Err(invalid("not a change of an object"));
         };
-        let (name, current) = (name_of(bucket, key), self.current(bucket, key)?);
+        let name = name_of(bucket, key);
+        let current = self.current(bucket, key)?;
         let mut record = self.checked(bucket, |rights| {
             let on = |action| on_object(action, &name, current.as_ref());
             if let Some(tags) = tags {

@@ -62,7 +62,8 @@ impl Step<'_> {
     }
 
     pub(super) fn unpin(&mut self, root: &Cid) -> Result<Outcome, Stop> {
-        let (mut pins, mut more) = (Vec::new(), false);
+        let mut pins = Vec::new();
+        let mut more = false;
         match &self.privilege {
             Privilege::User(user) => {
                 if query::has_pin(&self.draft, root, user)? {

@@ -36,7 +36,8 @@ impl Step<'_> {
                     return Err(invalid("existing data is still being counted; try again shortly"));
                 }
                 let old = query::user_quota(&self.draft, user)?;
-                let (bytes, buckets) = (bytes.unwrap_or(old.bytes), buckets.unwrap_or(old.buckets));
+                let bytes = bytes.unwrap_or(old.bytes);
+                let buckets = buckets.unwrap_or(old.buckets);
                 self.set(quota::quota_key(user), &UserQuota { bytes, buckets })?;
             }
             QuotaOp::ChargeUpload { upload, bytes, .. } => self.charge_upload(*upload, *bytes)?,
@@ -161,7 +162,8 @@ impl Step<'_> {
         let mut rows = Vec::new();
         for prefix in [vec![keys::table::BUCKET], vec![keys::table::PIN]] {
             if from < keys::prefix_end(&prefix) {
-                let (start, limit) = ((&prefix).max(&from), USAGE_COUNT_STEP - rows.len());
+                let start = (&prefix).max(&from);
+                let limit = USAGE_COUNT_STEP - rows.len();
                 rows.extend(table::rows(&self.draft, &prefix, Some(start), limit)?);
             }
             if rows.len() == USAGE_COUNT_STEP {
@@ -238,13 +240,15 @@ fn check_bucket(before: &dyn Source, after: &dyn Source, key: &[u8]) -> Result<(
 fn check_user(before: &dyn Source, after: &dyn Source, user: UserName) -> Result<(), Stop> {
     let UserQuota { bytes, buckets } = query::user_quota(after, &user)?;
     if let Some(limit) = buckets {
-        let (old, new) = (query::user(before, &user)?, query::user(after, &user)?);
+        let old = query::user(before, &user)?;
+        let new = query::user(after, &user)?;
         if old.zip(new).is_some_and(|(old, new)| exceeds(limit, old.buckets, new.buckets)) {
             return Err(Refusal::UserBucketsExceeded { user, limit }.into());
         }
     }
     let Some(limit) = bytes else { return Ok(()) };
-    let (old, new) = (query::user_usage(before, &user)?, query::user_usage(after, &user)?);
+    let old = query::user_usage(before, &user)?;
+    let new = query::user_usage(after, &user)?;
     // Committing a charged upload leaves the total as it is, but a shared charge was not checked.
     if exceeds(limit, old.total(), new.total()) || exceeds(limit, old.committed(), new.committed())
     {

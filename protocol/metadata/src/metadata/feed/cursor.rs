@@ -55,7 +55,8 @@ impl Scope {
         user: &UserName,
         rights: &Rights,
     ) -> Result<Self, SourceError> {
-        let (bucket, settings) = (rights.bucket(), rights.settings());
+        let bucket = rights.bucket();
+        let settings = rights.settings();
         let policy = settings.policy.as_ref().map_or(0, |stored| stored.index);
         let is_restricting = settings.block.is_some_and(|block| block.restrict_public_buckets);
         // Read and write access show the same objects.
@@ -101,7 +102,8 @@ impl Cursor {
     /// # Errors
     /// [`Reset`] with the first difference.
     pub fn position_in(&self, scope: &Scope) -> Result<Position, Reset> {
-        let (own, now) = (&self.terms, &scope.terms);
+        let own = &self.terms;
+        let now = &scope.terms;
         let signature = scope.sign(self.position);
         let is_forged =
             constant_time::verify_slices_are_equal(&signature, &self.signature).is_err();

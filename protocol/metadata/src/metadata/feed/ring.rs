@@ -148,7 +148,9 @@ impl Ring {
         {
             return Err(Reset::HistoryDiverged);
         }
-        let (mut changed, mut last_index, mut cut) = (Vec::new(), None, None);
+        let mut changed = Vec::new();
+        let mut last_index = None;
+        let mut cut = None;
         for record in self.records.range(first..).filter(|record| record.bucket == *bucket) {
             // This continues past a full page, so that the next owner of the bucket's name cannot
             // read the old keys.

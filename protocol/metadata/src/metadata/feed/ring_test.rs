@@ -77,7 +77,8 @@ fn the_keys_of_a_removed_bucket_are_never_returned() {
 
 #[test]
 fn a_follower_that_moves_between_peers_misses_nothing_without_a_reset() {
-    let (mut pages, mut resets) = (0, 0);
+    let mut pages = 0;
+    let mut resets = 0;
     for seed in 0..50 {
         let mut prng = Prng::new(seed);
         let mut below = |bound: usize| usize::try_from(prng.next_u64() % bound as u64).unwrap();
@@ -86,7 +87,8 @@ fn a_follower_that_moves_between_peers_misses_nothing_without_a_reset() {
             ring.resize(bytes);
             ring
         });
-        let (mut log, mut position) = (Vec::<Record>::new(), peers[0].head());
+        let mut log = Vec::<Record>::new();
+        let mut position = peers[0].head();
         for index in 0..300 {
             let records: Vec<Record> = (0..below(4))
                 .map(|_| {

@@ -55,7 +55,8 @@ pub fn events(
     outbox: &Outbox,
     limit: usize,
 ) -> Result<Vec<Event>, SourceError> {
-    let (prefix, from) = (keys::events(outbox.id).end(), keys::event(outbox.id, outbox.first));
+    let prefix = keys::events(outbox.id).end();
+    let from = keys::event(outbox.id, outbox.first);
     Ok(table::values(source, &prefix, Some(from.as_slice()), limit)?)
 }
 

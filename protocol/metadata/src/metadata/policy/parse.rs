@@ -191,7 +191,8 @@ fn actions(json: Json, is_negated: bool, is_deny: bool) -> Result<u64, String> {
 /// Returns whether a resource matches the bucket, and those that can match its objects.
 fn resources(json: Json, bucket: &str, variables: bool) -> Result<(bool, Vec<Pattern>), String> {
     let syntax = Syntax { wildcards: true, variables };
-    let (mut names_bucket, mut objects) = (false, Vec::new());
+    let mut names_bucket = false;
+    let mut objects = Vec::new();
     for text in json.into_texts("Resource")? {
         let outside = || format!("the resource {text:?} is not arn:aws:s3:::{bucket} or within it");
         let name = if text == "*" { Some("*") } else { text.strip_prefix("arn:aws:s3:::") };
@@ -277,7 +278,8 @@ fn condition(
 ) -> Result<Condition, String> {
     let key = key(name).ok_or_else(|| format!("the condition key {name:?} is not supported"))?;
     let plain = operator.strip_suffix("IfExists").filter(|plain| *plain != "Null");
-    let (if_exists, plain) = (plain.is_some(), plain.unwrap_or(operator));
+    let if_exists = plain.is_some();
+    let plain = plain.unwrap_or(operator);
     let patterns = |wildcards, is_lowered: bool| -> Result<Vec<Pattern>, String> {
         let parse = |value: &String| {
             let value = if is_lowered { value.to_ascii_lowercase() } else { value.clone() };

@@ -155,7 +155,8 @@ mod tests {
             (0..length).map(|_| alphabet[prng.index(alphabet.len()).unwrap()]).collect()
         };
         for _ in 0..20_000 {
-            let (source, text) = (random(&['a', 'é', '*', '?']), random(&['a', 'é']));
+            let source = random(&['a', 'é', '*', '?']);
+            let text = random(&['a', 'é']);
             let found =
                 pattern(&String::from_iter(&source)).matches(&String::from_iter(&text), None);
             assert_eq!(found, by_definition(&source, &text), "{source:?} {text:?}");

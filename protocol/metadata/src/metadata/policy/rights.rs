@@ -357,12 +357,14 @@ impl Rights {
     }
 
     fn refusal_by_policy(&self, action: Action, is_denied: bool) -> Refusal {
-        let (actor, bucket) = (self.actor(), self.bucket.name.clone());
+        let actor = self.actor();
+        let bucket = self.bucket.name.clone();
         SettingRefusal::ByPolicy { actor, action, bucket, is_denied }.into()
     }
 
     fn refusal(&self, operation: &Operation<'_>) -> Refusal {
-        let (bucket, action) = (self.bucket.name.clone(), operation.action);
+        let bucket = self.bucket.name.clone();
+        let action = operation.action;
         // A Deny is named only if it is the reason, because it can depend on an object's tags.
         if self.denies(operation) && self.is_allowed_unless_denied(self.base_access(), operation) {
             return self.refusal_by_policy(action, true);
@@ -445,7 +447,8 @@ pub(in crate::metadata) fn any_denies_reading(
     source: &dyn Source,
     principal: &Principal,
 ) -> Result<bool, SourceError> {
-    let (prefix, mut from) = (Section::DeniesReading.prefix().end(), None::<Vec<u8>>);
+    let prefix = Section::DeniesReading.prefix().end();
+    let mut from = None::<Vec<u8>>;
     loop {
         let names: Vec<BucketName> =
             table::values(source, &prefix, from.as_deref(), LIST_ROWS_MAX)?;

@@ -72,7 +72,8 @@ pub(in crate::metadata) fn pins_by(
     after: Option<&Cid>,
     limit: usize,
 ) -> Result<Vec<Pin>, SourceError> {
-    let (mut pins, limit) = (Vec::new(), page(limit));
+    let mut pins = Vec::new();
+    let limit = page(limit);
     if let Some(since) = account(source, user)?.since {
         let from = after.map(|root| keys::next(keys::account_pin(since, root)));
         let prefix = keys::account_pins(since).end();

@@ -102,7 +102,9 @@ pub fn contents(
     };
     let limit = page(limit).max(1);
     let after = after.map(|after| keys::next(after.0.clone())).unwrap_or_default();
-    let (mut entries, mut rows, mut bytes) = (Vec::new(), 0, 0_u64);
+    let mut entries = Vec::new();
+    let mut rows = 0;
+    let mut bytes = 0_u64;
     let mut previous = None;
     for prefix in prefixes.iter().filter(|prefix| after < keys::prefix_end(prefix)) {
         for (key, value) in table::rows(source, prefix, Some(prefix.max(&after)), limit - rows)? {
@@ -221,7 +223,8 @@ pub struct OpenUploads {
 /// # Errors
 /// [`SourceError`] if the state cannot be read.
 pub fn open_uploads(source: &dyn Source, last_session: u64) -> Result<OpenUploads, SourceError> {
-    let (mut open, mut after) = (OpenUploads::default(), None);
+    let mut open = OpenUploads::default();
+    let mut after = None;
     loop {
         let mut leases: Vec<Lease> = super::leases(source, after.as_ref(), usize::MAX)?;
         for lease in &leases {

@@ -107,7 +107,8 @@ pub(in crate::metadata) fn owned_in(
     let since = super::account(source, user)?.since.unwrap_or(0);
     let prefix = keys::owned_by(user).end();
     let mut from = after.map(|after| keys::next(keys::owned(user, &after.bucket, &after.key)));
-    let (mut found, limit) = (Vec::new(), page(limit));
+    let mut found = Vec::new();
+    let limit = page(limit);
     while found.len() < limit {
         let rows = table::rows(source, &prefix, from.as_deref(), limit - found.len())?;
         if rows.is_empty() {
@@ -227,7 +228,8 @@ pub fn public_roots(
 /// # Errors
 /// [`SourceError`] if the state cannot be read.
 pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
-    let (prefix, mut from) = (keys::public_roots(root).end(), None::<Vec<u8>>);
+    let prefix = keys::public_roots(root).end();
+    let mut from = None::<Vec<u8>>;
     while let Some((key, value)) = table::rows(source, &prefix, from.as_deref(), 1)?.pop() {
         if value.is_empty() {
             return Ok(true);

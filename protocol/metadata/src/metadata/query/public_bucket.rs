@@ -35,7 +35,8 @@ pub fn is_object_public(
 /// # Errors
 /// [`SourceError`] if the state cannot be read.
 pub fn is_listed(source: &dyn Source, row: &Published) -> Result<bool, SourceError> {
-    let (bucket, key) = (&row.name.bucket, &row.name.key);
+    let bucket = &row.name.bucket;
+    let key = &row.name.key;
     if !is_scanning(source, bucket)? {
         return Ok(true);
     }

@@ -6,7 +6,8 @@ use crate::metadata::{Access, AccessOp, Grant, Label, Op, query};
 
 impl Generator {
     pub(super) fn access_op(&mut self, world: &World) -> Op {
-        let (bucket, user) = (self.object().bucket, self.user_name());
+        let bucket = self.object().bucket;
+        let user = self.user_name();
         Op::Access(match self.below(15) {
             0 | 1 => AccessOp::CreateRestrictedUser { name: user },
             2 | 3 => AccessOp::SetRestricted { name: user, restricted: !self.one_in(3) },

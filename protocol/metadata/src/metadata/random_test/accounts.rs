@@ -18,7 +18,8 @@ impl Generator {
 
     fn group_op(&mut self) -> GroupOp {
         let group: GroupName = self.pick(&GROUPS).parse().unwrap();
-        let (bucket, user) = (self.object().bucket, self.user_name());
+        let bucket = self.object().bucket;
+        let user = self.user_name();
         match self.below(14) {
             0..=2 => GroupOp::Create { group },
             3 => GroupOp::Remove { group },
@@ -34,7 +35,9 @@ impl Generator {
     }
 
     fn login_op(&mut self, world: &World) -> LoginOp {
-        let (user, hash, ttl_ms) = (self.user_name(), PasswordHash::default(), self.below(20_000));
+        let user = self.user_name();
+        let hash = PasswordHash::default();
+        let ttl_ms = self.below(20_000);
         let secret_hash = [self.pick(&[1, 2, 3, 4, 5, 6]); 32];
         match self.below(14) {
             0 | 1 => {
@@ -64,7 +67,8 @@ impl Generator {
         if !matches!(op, Op::Login(LoginOp::OpenSession { .. })) {
             return actor;
         }
-        let (map, user) = (&world.map, self.user_name());
+        let map = &world.map;
+        let user = self.user_name();
         let tokens = query::tokens(map, Some(&user), None, 10).unwrap();
         let sessions = accounts::query::sessions(map, Some(&user), None, 1).unwrap();
         let mut ids: Vec<u64> = tokens.iter().map(|token| token.id).collect();
@@ -167,7 +171,8 @@ pub(super) fn check(world: &World) {
         [Section::Session, Section::SessionSecret, Section::UserSession, Section::SessionExpiry];
     assert_eq!(indexes.map(rows), [sessions; 4]);
 
-    let (mut members, mut grants) = (BTreeSet::new(), BTreeSet::new());
+    let mut members = BTreeSet::new();
+    let mut grants = BTreeSet::new();
     for group in accounts::query::groups(map).unwrap() {
         let names = accounts::query::members(map, &group.name).unwrap();
         assert_eq!(group.members, names.len() as u64);

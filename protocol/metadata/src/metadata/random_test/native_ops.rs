@@ -48,7 +48,8 @@ impl Generator {
     /// Returns an operation on objects, buckets, pins and uploads.
     pub(in crate::metadata) fn name_op(&mut self, world: &World) -> Op {
         let name = self.object();
-        let (bucket_name, key_name) = (name.bucket.clone(), name.key.clone());
+        let bucket_name = name.bucket.clone();
+        let key_name = name.key.clone();
         let precondition = self.precondition(world, &name);
         match self.below(24) {
             0 => Op::CreateBucket { name: bucket_name },

@@ -22,7 +22,8 @@ fn creation(name: WebhookName, max_backlog: u64) -> NotificationOp {
 }
 
 fn rule(id: u64, name: &WebhookName, prefix: &str) -> Rule {
-    let (id, events) = (id.to_string(), EVENTS.map(str::to_owned).to_vec());
+    let id = id.to_string();
+    let events = EVENTS.map(str::to_owned).to_vec();
     Rule { id, arn: name.arn(), events, prefix: prefix.to_owned(), suffix: String::new() }
 }
 
@@ -36,16 +37,19 @@ impl Generator {
             0 => NotificationOp::Remove { name, force: self.one_in(2) },
             1 => NotificationOp::Sweep,
             2 => {
-                let (max_backlog, reset_dropped) = (Some(self.below(6)), self.one_in(2));
+                let max_backlog = Some(self.below(6));
+                let reset_dropped = self.one_in(2);
                 let change = WebhookChange { max_backlog, reset_dropped, ..Default::default() };
                 NotificationOp::Change { name, change: Box::new(change) }
             }
             3 | 4 => {
-                let (id, delivered) = (outbox.id, self.below(outbox.next + 2));
+                let id = outbox.id;
+                let delivered = self.below(outbox.next + 2);
                 NotificationOp::Acknowledge { name, id, delivered, error: None }
             }
             _ => {
-                let (count, prefix) = (self.below(3), self.pick(&["", "a"]));
+                let count = self.below(3);
+                let prefix = self.pick(&["", "a"]);
                 let rules = (0..count).map(|id| rule(id, &name, prefix)).collect();
                 NotificationOp::SetRules { bucket: bucket(self.pick(&BUCKETS)), rules }
             }
@@ -55,7 +59,8 @@ impl Generator {
 
 /// Recomputes the keys of the table, and the counts in each outbox.
 pub(super) fn check(world: &World) {
-    let (mut expected, mut rules) = (BTreeSet::new(), Vec::new());
+    let mut expected = BTreeSet::new();
+    let mut rules = Vec::new();
     for name in BUCKETS.map(bucket) {
         if !query::stored_rules(&world.map, &name).unwrap().is_empty() {
             assert!(native::bucket(&world.map, &name).unwrap().is_some(), "rules without {name}");

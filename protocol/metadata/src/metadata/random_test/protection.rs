@@ -225,12 +225,14 @@ fn protected(world: &World, version: &Version) -> impl PartialEq + std::fmt::Deb
 fn run(seed: u64, level: FeatureLevel) -> Vec<(Op, bool)> {
     let (mut world, mut generator) = Generator::start_at(seed, level);
     generator.opens_buckets = false;
-    let (mut permissions, mut sent) = (Permissions::default(), Vec::new());
+    let mut permissions = Permissions::default();
+    let mut sent = Vec::new();
     for _ in 0..STEPS {
         let before = world.clone();
         let (actor, op, result) = generator.step(&mut world);
         if result.is_ok() {
-            let (before, after) = (&before, &world);
+            let before = &before;
+            let after = &world;
             let change =
                 Change { before, after, permissions: &permissions, actor: &actor, op: &op };
             change.check_permissions();

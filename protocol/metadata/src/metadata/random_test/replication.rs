@@ -104,7 +104,9 @@ proptest! {
             } else {
                 let mut request = [9; 16];
                 request[..8].copy_from_slice(&number.to_be_bytes());
-                let (at, actor, op) = (world.at, generator.actor(), generator.op(&world));
+let at = world.at;
+let actor = generator.actor();
+let op = generator.op(&world);
                 let command = Command { request: RequestId(request), at, actor, op };
                 let answer = world.apply(&command);
                 log.push((command, answer));

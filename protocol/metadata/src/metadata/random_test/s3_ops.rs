@@ -57,7 +57,8 @@ impl Generator {
             },
             13..=15 => S3Op::SetVersion { name, version, change: self.version_change(world) },
             16 => {
-                let (metadata, precondition) = (self.metadata(), Precondition::default());
+                let metadata = self.metadata();
+                let precondition = Precondition::default();
                 S3Op::SetMetadata { name, metadata, precondition }
             }
             17 => {
@@ -150,7 +151,8 @@ impl Generator {
             1 => put(name, content, object, Origin::Multipart(id)),
             _ => {
                 let Content { root, size, upload, .. } = content;
-                let (number, modified) = (self.pick(&[0, 1, 1, 2, 2]), WallTime::default());
+                let number = self.pick(&[0, 1, 1, 2, 2]);
+                let modified = WallTime::default();
                 let part =
                     Part { number, root, size, upload, md5: [0; 16], checksum: None, modified };
                 S3Op::PutPart { name, id, part }

@@ -45,11 +45,12 @@ fn rows(world: &World, letter: u8) -> usize {
 }
 
 fn check_versions(world: &World) {
-    let (mut described, mut aliased) = (0, 0);
+    let mut described = 0;
+    let mut aliased = 0;
     for name in names() {
         let ObjectName { bucket, key } = &name;
-        let (config, all) =
-            (s3::query::config(&world.map, bucket).unwrap(), versions(world, &name));
+        let config = s3::query::config(&world.map, bucket).unwrap();
+        let all = versions(world, &name);
         assert!(!config.object_lock || config.versioning == Versioning::Enabled, "{config:?}");
         if config.versioning == Versioning::Unversioned {
             assert!(all.len() <= 1 && all.iter().all(|it| it.object.content.is_some()), "{all:?}");

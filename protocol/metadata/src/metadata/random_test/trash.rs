@@ -78,7 +78,8 @@ fn check_revert(
     (to, then): (WallTime, &State),
     seen: &mut BTreeSet<&'static str>,
 ) {
-    let (mut actions, mut start) = (BTreeMap::new(), Some(String::new()));
+    let mut actions = BTreeMap::new();
+    let mut start = Some(String::new());
     while let Some(next) = start {
         let scope = Scope { prefix: String::new(), start: next, limit: 2 };
         let page = trash::plan(&world.map, bucket, &scope, to).unwrap();
@@ -92,7 +93,8 @@ fn check_revert(
             continue;
         };
         assert_eq!(*action == RevertAction::Delete, !then.contains_key(&name), "{name:?}");
-        let (mut after, precondition) = (world.clone(), Precondition::default());
+        let mut after = world.clone();
+        let precondition = Precondition::default();
         let result =
             after.system(Op::Trash(TrashOp::Revert { name: name.clone(), to, precondition }));
         let number = then.get(&name).map(|old| old.version);

@@ -35,7 +35,8 @@ pub fn version_acl(
     key: &ObjectKey,
     version: &Version,
 ) -> Result<Acl, SourceError> {
-    let (acl, number) = (version.attributes.acl(), version.object.version);
+    let acl = version.attributes.acl();
+    let number = version.object.version;
     let is_kept = acl != Acl::Private
         && !version.object.is_delete_marker()
         && (native::object(source, bucket, key)?.is_some_and(|current| current.version == number)

@@ -142,7 +142,8 @@ mod tests {
         for (algorithm, check) in checks {
             for split in 0..=9 {
                 let (head, tail) = b"123456789".split_at(split);
-                let (first, second) = (crc_of(algorithm, head), crc_of(algorithm, tail));
+                let first = crc_of(algorithm, head);
+                let second = crc_of(algorithm, tail);
                 let joined = first.concat(&second, tail.len() as u64).unwrap();
                 assert_eq!(crate::metadata::s3::hex(&joined.digest), check);
             }

@@ -70,7 +70,8 @@ pub(super) fn walk<T: DeserializeOwned>(
         Some(number) => [keys::next(at(marker)), number.to_be_bytes().to_vec()].concat(),
         None => keys::prefix_end(&keys::next(at(marker))),
     };
-    let (mut from, until) = (start.max(at(&query.prefix)), keys::prefix_end(&at(&query.prefix)));
+    let mut from = start.max(at(&query.prefix));
+    let until = keys::prefix_end(&at(&query.prefix));
     let mut page = Page { rows: Vec::new(), prefixes: Vec::new(), next: None };
     // A common prefix discards the rest of a batch, so batches start small.
     let mut batch = 2;

@@ -276,7 +276,8 @@ pub fn check_schema(document: &[u8]) -> Result<(), SchemaError> {
         return Err(SchemaError::Malformed(format!("the XML body has more than {TAGS_MAX} tags")));
     }
     let mut rest = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
-    let (mut root, mut has_stray_text) = (None, false);
+    let mut root = None;
+    let mut has_stray_text = false;
     while let Some(token) = next_token(&mut rest)? {
         match (token, root) {
             (Token::Text(text), _) => has_stray_text |= !text.trim_ascii().is_empty(),
@@ -310,7 +311,8 @@ fn check_element(
         Integer | Text | Key => &[],
         Unsupported => return Err(SchemaError::Unsupported(name)),
     };
-    let (mut text, mut seen) = (Vec::new(), vec![false; children.len()]);
+    let mut text = Vec::new();
+    let mut seen = vec![false; children.len()];
     let mut is_open = !is_empty;
     while is_open {
         match next_token(rest)?.ok_or(XmlError::Truncated)? {

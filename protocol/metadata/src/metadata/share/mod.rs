@@ -161,7 +161,8 @@ impl ShareOp {
         match self {
             Self::Create(new) => {
                 let NewShare { bucket, scope, ttl_ms, password, .. } = &**new;
-                let (kind, key) = (scope.kind().replace('_', " "), scope.key());
+                let kind = scope.kind().replace('_', " ");
+                let key = scope.key();
                 let mut text = format!("create {kind} link {index} to {bucket}/{key}");
                 if let Scope::DropBox { limit, .. } = scope {
                     let size = byte_count::format(limit.bytes);

@@ -128,7 +128,8 @@ pub(in crate::metadata) fn difference(
     current: Option<&ObjectVersion>,
     to: WallTime,
 ) -> Result<Difference, ApplyError> {
-    let (prefix, from) = (rows::changes_of(bucket, key), rows::change(bucket, key, to, u64::MAX));
+    let prefix = rows::changes_of(bucket, key);
+    let from = rows::change(bucket, key, to, u64::MAX);
     let next = table::values::<Option<Replaced>>(source, &prefix.end(), Some(&from), 1)?.pop();
     let Some(replaced) = next else {
         let is_new = current.is_some_and(|current| current.modified > to);

@@ -38,7 +38,8 @@ impl Step<'_> {
         if self.is_locked(bucket, key, current.version)? {
             return Err(S3Refusal::Locked.into());
         }
-        let (version, modified) = (self.index, self.at);
+        let version = self.index;
+        let modified = self.at;
         let amended = ObjectVersion { version, modified, ..current.clone() };
         self.amend_version(bucket, key, &current, &amended)?;
         attributes.metadata = metadata.clone();

@@ -129,7 +129,8 @@ impl Step<'_> {
         }
         if id.is_some() {
             let Some(found) = found else { return Ok(Outcome::Done) };
-            let (number, bypass) = (found.object.version, self.may_bypass(name, &found, bypass)?);
+            let number = found.object.version;
+            let bypass = self.may_bypass(name, &found, bypass)?;
             if found.attributes.legal_hold
                 || self.is_retained(bucket, key, number, found.attributes.retention, bypass)?
             {
