@@ -1,35 +1,35 @@
 //! Released public paths still compile. The simulator's `compat_test` runs them on a cluster.
 
-use node_api::token::{hash_of, new_token, text_of};
-use node_drivers::net::{GossipHabits, gossip_habits};
 #[expect(unused_imports, reason = "resolving the paths is the test")]
-use node_peer::Planted as _;
-#[expect(unused_imports, reason = "resolving the paths is the test")]
-use node_peer::compat::flows::{
+use node::flows::{
     Acquire, Asked, Catalogs, Change, Context, Description, Download, EditAt, FlowMetrics,
     FoundHit, Heal, HealMetrics, HealSettings, LockWaits, Part, Planted, Root, Scope, Scrub,
     ScrubMetrics, Search, Searched, UploadOptions, Uploaded, WorkSettings, acquire_lock,
     begin_upload, block, download, edit_object, end_upload, lock_name, pin_content, put_block,
     put_object, refer, repair_status, upload_part,
 };
-use node_peer::foreground::Served;
-use node_peer::memory::MemoryBudget;
-use node_peer::peer_key::read;
-use node_peer::search::Asked as _;
 #[expect(unused_imports, reason = "resolving the paths is the test")]
-use node_peer::{Entry, is_settled};
-use node_runtime::env::{DiskView, GuestQuestion, Home, Verdict};
-use node_services::index::Found;
-use node_services::meta::Planted as _;
-use node_services::meta::{Seated, Told};
-use node_services::store::Planted as _;
-use node_services::store::{Departed, Indexed, Proviso, Rows, RowsWanted};
-use node_services::work::LetterWish;
+use node::{
+    Entry,
+    access::{hash_of, new_token, text_of},
+    env::{DiskView, GuestQuestion, Home, Verdict},
+    foreground::Served,
+    index::Found,
+    is_settled,
+    memory::MemoryBudget,
+    meta::{Seated, Told},
+    net::{GossipHabits, gossip_habits},
+    peer_key::read,
+    search::Asked as _,
+    store::{Departed, Indexed, Proviso, Rows, RowsWanted},
+    work::LetterWish,
+};
+#[expect(unused_imports, reason = "resolving the paths is the test")]
+use node::{Planted as _, meta::Planted as _, store::Planted as _};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use protocol_base::{Cid, Codec, OwnerId};
-use protocol_blocks::repair::{self, Row, Summary};
-use protocol_blocks::work;
+use protocol::repair::{self, Row, Summary};
+use protocol::{Cid, Codec, OwnerId, work};
 
 const _: fn(&mut work::Queue, work::Planted) = work::Queue::plant;
 

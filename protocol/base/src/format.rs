@@ -102,10 +102,14 @@ pub mod blob {
     use serde::de::{Error, Visitor};
     use serde::{Deserializer, Serializer};
 
+    /// # Errors
+    /// The serializer fails.
     pub fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_bytes(bytes)
     }
 
+    /// # Errors
+    /// The input is not a byte string.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
         from.deserialize_bytes(Blob)
     }

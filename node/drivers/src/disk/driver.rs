@@ -224,6 +224,7 @@ impl RealDisk {
     }
 
     /// Returns why the block index needs a rebuild, once a read or write has found it corrupt.
+    #[doc(hidden)]
     pub fn index_corruption(&self) -> Option<String> {
         self.opened.senders().ok()?.blocks.index.corruption().cloned()
     }

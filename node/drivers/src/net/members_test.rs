@@ -59,7 +59,7 @@ async fn non_member_is_never_offered_cluster_protocols() {
     let non_member = generate();
     let member = generate();
     let connect = async |key: &SecretKey| {
-        let mut transport = transport::build(&keypair(&key), TransportOptions::fastest()).unwrap();
+        let mut transport = transport::build(&keypair(key), TransportOptions::fastest()).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let dial = transport.dial(victim.address.parse().unwrap(), options).unwrap();
         within_deadline("a connection", dial).await.unwrap().1

@@ -20,7 +20,7 @@ struct Client {
 }
 
 fn client(key: &SecretKey) -> Swarm<Client> {
-    let key = keypair(&key);
+    let key = keypair(key);
     let id = key.public().to_peer_id();
     let (circuits, relay) = relay::client::new(id);
     let transport = transport::with_relay(&key, TransportOptions::fastest(), circuits).unwrap();

@@ -79,6 +79,7 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the services needed to change the cluster's membership.
+    #[doc(hidden)]
     pub fn membership(&self) -> &ClusterContext<E> {
         &self.subsystems.cluster
     }
@@ -326,6 +327,7 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// The cluster refuses the upload or has no quorum.
+    #[doc(hidden)]
     pub async fn begin_upload_with_ttl(
         &self,
         actor: Actor,

@@ -17,6 +17,7 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// As for [`Self::search`].
+    #[doc(hidden)]
     pub async fn search_within(
         &self,
         visible: Option<Visible>,
@@ -32,6 +33,7 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// No other cluster supplies the content.
+    #[doc(hidden)]
     pub async fn download_remote(&self, root: Cid, range: ByteRange) -> Result<Download, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));
@@ -44,6 +46,7 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// No other cluster supplies the block.
+    #[doc(hidden)]
     pub async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));

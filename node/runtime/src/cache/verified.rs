@@ -20,6 +20,7 @@ impl VerifiedBlock {
     }
 
     /// Wraps bytes returned by `Store::get_verified`.
+    #[doc(hidden)]
     pub const fn from_store(cid: Cid, bytes: Bytes) -> Self {
         Self { cid, bytes }
     }

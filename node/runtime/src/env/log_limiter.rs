@@ -18,6 +18,12 @@ pub struct LogLimiter {
     last_logged: LruCache<PeerId, Instant>,
 }
 
+impl Default for LogLimiter {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl LogLimiter {
     pub fn new() -> Self {
         Self { last_logged: LruCache::new(PEERS_MAX) }

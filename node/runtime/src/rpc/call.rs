@@ -115,6 +115,7 @@ impl<E: Env> Rpc<E> {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    #[doc(hidden)]
     pub fn set_timeouts(&self, preset: TimeoutPreset) {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
     }
@@ -139,6 +140,7 @@ impl<E: Env> Rpc<E> {
 
     /// Like [`Self::call`]. On a slow link, an urgent request overtakes the block transfers that have
     /// not been sent yet.
+    #[doc(hidden)]
     pub async fn call_with(
         &self,
         to: PeerId,

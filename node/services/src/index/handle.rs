@@ -117,6 +117,7 @@ impl Index {
     }
 
     /// Returns the state given to [`Self::seal`], unless there has been a commit since.
+    #[doc(hidden)]
     pub fn sealed_state(&self) -> Result<Option<String>, Fault> {
         Ok(self.payload()?.split_once(' ').map(|(_, state)| state.to_owned()))
     }
@@ -172,6 +173,7 @@ impl Index {
     }
 
     /// Like [`Self::commit`], and records that the index holds exactly the objects of `state`.
+    #[doc(hidden)]
     pub fn seal(&self, position: u64, state: &str) -> Result<(), Fault> {
         self.commit_with(&format!("{position} {state}"))
     }
@@ -241,6 +243,7 @@ impl Index {
     }
 
     /// Like [`Self::ids`], and also returns whether each document is indexed as public.
+    #[doc(hidden)]
     pub fn ids_with_visibility(
         &self,
         after: Option<&Id>,

@@ -103,6 +103,7 @@ impl Index {
 
     /// Like [`Self::search_both`], for the `visible` local objects. Scores ignore how rare a
     /// word is, because that would reveal the words of other buckets.
+    #[doc(hidden)]
     pub fn search_within(
         &self,
         visible: &Visible,

@@ -74,6 +74,7 @@ impl ChangedObjects {
 }
 
 impl<E: Env> Meta<E> {
+    #[doc(hidden)]
     pub fn changed_objects(&self) -> &ChangedObjects {
         &self.machine().publisher().changed_objects
     }

@@ -115,6 +115,7 @@ impl<E: Env> Meta<E> {
         Self { inner: Arc::clone(&self.inner), client: Some(Arc::clone(client)) }
     }
 
+    #[doc(hidden)]
     pub const fn client(&self) -> Option<&Arc<RequestContext>> {
         self.client.as_ref()
     }
@@ -446,10 +447,12 @@ impl<E: Env> Meta<E> {
     }
 
     /// Sets the level that this peer claims to support. Only the first call has an effect.
+    #[doc(hidden)]
     pub fn limit_level(&self, level: FeatureLevel) {
         self.inner.level_limit.get_or_init(|| level.min(FeatureLevel::LATEST));
     }
 
+    #[doc(hidden)]
     pub fn supported_level(&self) -> FeatureLevel {
         self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
     }

@@ -17,7 +17,8 @@ pub struct MetaPlanted {
 
 impl MetaSettings {
     /// Returns the bugs injected on this thread plus those set through the fields.
-    pub(crate) fn bugs(&self) -> Bugs {
+    #[doc(hidden)]
+    pub fn bugs(&self) -> Bugs {
         Bugs::injected()
             .with(Bug::VoteNotSynced, self.planted.vote_not_synced)
             .with(Bug::LeaderRestoreOn, self.planted.leader_restore_on)

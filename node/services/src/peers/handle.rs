@@ -70,10 +70,12 @@ impl Peers {
     }
 
     /// Attaches the source from which the RPC handler serves this peer's statistics.
+    #[doc(hidden)]
     pub fn with_stats(self, stats: StatsSource) -> Self {
         Self { stats, ..self }
     }
 
+    #[doc(hidden)]
     pub fn stats(&self) -> &StatsSource {
         &self.stats
     }

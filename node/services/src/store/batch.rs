@@ -19,6 +19,7 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::Disk`], [`StoreError::Stopped`]
+    #[doc(hidden)]
     pub async fn get_batch(&self, cids: &[Cid]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
@@ -52,6 +53,7 @@ impl<E: Env> Store<E> {
 
     /// Verifies each block against its CID and stores those that match. Returns once they are
     /// durable. They reach the writer together, so they share a sync.
+    #[doc(hidden)]
     pub async fn put_batch(&self, blocks: Vec<OwnedBlock>) -> Vec<Option<BlockOutcome>> {
         let verify = move || -> Vec<Option<OwnedBlock>> {
             // Fragments need the further checks of a single put.

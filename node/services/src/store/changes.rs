@@ -109,6 +109,7 @@ impl ChangeTracker {
 impl<E: Env> Store<E> {
     /// Returns the owners that gained a reference since the last call, or `None` if there were more
     /// than [`GC_PENDING_MAX`]. Garbage collection must be the only caller.
+    #[doc(hidden)]
     pub fn take_new_owners(&self) -> Option<BTreeSet<OwnerId>> {
         self.shared.changes.lock().new_owners.replace(BTreeSet::new())
     }

@@ -67,11 +67,13 @@ impl<E: Env> Shared<E> {
 }
 
 impl<E: Env> Store<E> {
+    #[doc(hidden)]
     pub fn has_several_disks(&self) -> bool {
         self.shared.volumes.are_several()
     }
 
     /// Checks that every volume still responds, and lets the writer account for any that failed.
+    #[doc(hidden)]
     pub async fn check_disks(&self) -> Result<(), StoreError> {
         let volumes = self.shared.volumes.working().into_iter();
         for checked in join_all(volumes.map(|volume| self.shared.space_of(volume))).await {
@@ -84,6 +86,7 @@ impl<E: Env> Store<E> {
     }
 
     /// Measures the volumes. Takes at most a second.
+    #[doc(hidden)]
     pub async fn disk_report(&self) -> DiskReport {
         let Shared { env, volumes, settings, .. } = &*self.shared;
         let measure = |volume| env.within(REPORT_TIMEOUT, self.shared.space_of(volume));
@@ -140,6 +143,7 @@ impl<E: Env> Store<E> {
 
     /// Returns the capacity of the volumes that take new records, and what it would be if none had
     /// failed.
+    #[doc(hidden)]
     pub fn disk_capacity(&self) -> (u64, u64) {
         let volumes = &self.shared.volumes;
         let capacity_bytes = self.shared.settings.capacity_bytes;
@@ -158,6 +162,7 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the placement weight that [`Self::save_weight`] stored.
+    #[doc(hidden)]
     pub async fn saved_weight(&self) -> Result<Option<u64>, StoreError> {
         let saved = self.shared.env.disk().get(Map::Segments, WEIGHT_KEY.into()).await;
         let saved = saved.map_err(|error| self.shared.disk_error(error))?;
@@ -165,6 +170,7 @@ impl<E: Env> Store<E> {
     }
 
     /// Stores this peer's placement weight. It bypasses the writer task, which never uses this key.
+    #[doc(hidden)]
     pub async fn save_weight(&self, weight: Option<u64>) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();
@@ -177,12 +183,14 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the numbers of the segments on failed or missing volumes.
+    #[doc(hidden)]
     pub fn absent_segments(&self) -> Arc<BTreeSet<u32>> {
         self.shared.volumes.absent().0
     }
 
     /// Returns a page of a segment's blocks from offset `from` on, with their offsets. A block
     /// leaves its segment when it is freed or rewritten.
+    #[doc(hidden)]
     pub async fn records_in(&self, number: u32, from: u64) -> Result<Vec<(u64, Cid)>, StoreError> {
         self.shared.check()?;
         self.shared.records_in(number, from).await

@@ -23,17 +23,20 @@ impl<E: Env> Shared<E> {
 
 impl<E: Env> Store<E> {
     /// Returns whether blocks may lack references because the index was rebuilt.
+    #[doc(hidden)]
     pub fn has_unknown_references(&self) -> bool {
         self.shared.has_unknown_references.load(Ordering::Acquire)
     }
 
     /// Records that the references are complete again. This lasts until the next start.
+    #[doc(hidden)]
     pub fn mark_references_restored(&self) {
         self.shared.has_unknown_references.store(false, Ordering::Release);
     }
 
     /// Durably references those of `cids` that are stored. Unlike a claim, this works during a
     /// drain.
+    #[doc(hidden)]
     pub async fn restore_references(
         &self,
         cids: Vec<Cid>,

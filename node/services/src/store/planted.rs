@@ -13,7 +13,8 @@ pub struct StorePlanted {
 
 impl StoreSettings {
     /// Returns the bugs injected on this thread plus those set through the fields.
-    pub(crate) fn bugs(&self) -> Bugs {
+    #[doc(hidden)]
+    pub fn bugs(&self) -> Bugs {
         Bugs::injected().with(Bug::AckBeforeSync, self.planted.ack_before_sync)
     }
 }

@@ -62,11 +62,13 @@ impl<E: Env> Store<E> {
     }
 
     /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
+    #[doc(hidden)]
     pub async fn get_uncached(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         Ok(self.load(cid, PageCache::Bypass).await?.map(|block| block.bytes))
     }
 
     /// Like [`Self::get`], but returns a block that was just written from memory.
+    #[doc(hidden)]
     pub async fn get_recent(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         let written = self.shared.recent().written(&cid);
         if written.is_some() && self.has(vec![cid]).await? == [true] {

@@ -46,6 +46,7 @@ impl<E: Env> SummaryCache<E> {
         Self::of_class(store, StorageClass::Replicated, bugs, rows_read)
     }
 
+    #[doc(hidden)]
     pub fn of_class(store: Store<E>, class: StorageClass, bugs: Bugs, rows_read: Counter) -> Self {
         Self {
             store,
@@ -95,6 +96,7 @@ impl<E: Env> SummaryCache<E> {
 
 impl<E: Env> Store<E> {
     /// Reads the given sorted partitions, or all, from the index into a summary.
+    #[doc(hidden)]
     pub async fn summarize(
         &self,
         class: StorageClass,

@@ -15,12 +15,14 @@ pub struct ContentRoots {
 impl ContentRoots {
     /// Returns the roots of a DAG alone, without a part list.
     #[must_use]
+    #[doc(hidden)]
     pub const fn of_dag(root: Cid) -> Self {
         Self::new(root, None)
     }
 
     /// Returns the roots of a DAG and of its optional part list.
     #[must_use]
+    #[doc(hidden)]
     pub const fn new(root: Cid, manifest: Option<Cid>) -> Self {
         Self { root, manifest }
     }

@@ -225,6 +225,7 @@ impl Tags {
 
     /// Keeps the tags whose name and value satisfy the predicate.
     #[must_use]
+    #[doc(hidden)]
     pub fn retained(mut self, mut is_wanted: impl FnMut(&str, &str) -> bool) -> Self {
         self.0.retain(|name, value| is_wanted(name, value));
         self

@@ -300,6 +300,7 @@ impl Principal {
 
     /// Like [`Self::objects_of`], with bounded work. If the page is unfinished, it also returns the
     /// name to continue after. That object may be hidden, so the user must not learn its name.
+    #[doc(hidden)]
     pub fn scan_objects_of(
         &self,
         source: &dyn Source,

@@ -84,18 +84,21 @@ impl RequestContext {
 
     /// Marks a request from a mounted drive, whose commands may be steps of an editor's save. The
     /// mark reaches the log from feature level 4.
+    #[doc(hidden)]
     pub fn mark_from_drive(&mut self) {
         self.set_header(Header::Drive, Some(""));
     }
 
     /// Returns whether the request has the mark of [`Self::mark_from_drive`].
     #[must_use]
+    #[doc(hidden)]
     pub fn is_from_drive(&self) -> bool {
         self.header(Header::Drive).is_some()
     }
 
     /// Returns the part that every member of a cluster at feature level 3 can decode.
     #[must_use]
+    #[doc(hidden)]
     pub fn for_level_3(&self) -> Self {
         let mut context = self.clone();
         context.headers.retain(|(header, _)| !header.needs_level_4());

@@ -58,6 +58,9 @@ pub enum Token<'a> {
 }
 
 /// Removes the next token from `rest`, skipping comments and processing instructions.
+///
+/// # Errors
+/// The markup is malformed or unsupported.
 pub fn next_token<'a>(rest: &mut &'a [u8]) -> Result<Option<Token<'a>>, XmlError> {
     loop {
         match *rest {

@@ -104,6 +104,7 @@ impl Share {
     ///
     /// # Errors
     /// [`SourceError`] if the state cannot be read.
+    #[doc(hidden)]
     pub fn has_ended(&self, source: &dyn Source) -> Result<bool, SourceError> {
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
         let Some(group) = binding.and_then(|binding| binding.group) else { return Ok(false) };
@@ -116,6 +117,7 @@ impl Share {
     ///
     /// # Errors
     /// [`SourceError`] if the state cannot be read.
+    #[doc(hidden)]
     pub fn key_for(&self, source: &dyn Source, viewer: &Principal) -> Result<String, SourceError> {
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
         let key = self.scope.key().to_owned();

@@ -15,6 +15,7 @@ impl Rights {
     ///
     /// # Errors
     /// As [`Self::check_write`].
+    #[doc(hidden)]
     pub fn check_upload(&self, upload: &Multipart) -> Result<(), Refusal> {
         if self.level < FeatureLevel::FILES {
             return Ok(());
@@ -44,6 +45,7 @@ impl Rights {
     ///
     /// # Errors
     /// As [`Self::check`].
+    #[doc(hidden)]
     pub fn check_comparison(&self, key: &str, tags: Option<&Tags>) -> Result<(), Refusal> {
         let folder = key.trim_end_matches(|letter| letter != '/');
         let listings = [
