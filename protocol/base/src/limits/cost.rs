@@ -14,13 +14,13 @@ pub const VERSION_COST: usize = 4 << 10;
 pub const NAME_BYTE_COST: usize = 8;
 
 /// Rows removed per purge. It replaces [`super::PURGE_STEP`], because a version can have 40 KiB.
-pub const PURGE_ROWS_MAX: usize = 256;
+pub const PURGE_ROWS_MAX: usize = 128;
 
 /// Multipart uploads aborted per command when their bucket is removed.
-pub const REMOVED_UPLOADS_STEP: usize = 64;
+pub const REMOVED_UPLOADS_STEP: usize = 32;
 
 /// Share links removed per command when their bucket is removed.
-pub const REMOVED_SHARES_STEP: usize = 512;
+pub const REMOVED_SHARES_STEP: usize = 256;
 
 /// Administrators and tokens that one command examines to find a token that does not expire.
 pub const ADMIN_SEARCH_ROWS_MAX: usize = 4096;
