@@ -1,5 +1,6 @@
 //! Keeps preconditions, cursors and logs from revealing what their reader may not see.
 
+use node_services::meta::Freshness;
 use protocol_api::TrashList;
 use protocol_base::Fault;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
@@ -9,7 +10,6 @@ use protocol_metadata::metadata::{Match, ObjectName, Precondition, Source, Tag, 
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_services::meta::Freshness;
 
 /// The shortest word in a path that may be the secret of a link, or most of one.
 const SECRET_CHARS_MIN: usize = 16;
@@ -42,6 +42,23 @@ pub(super) async fn check_precondition(
     // The write itself reports a missing or hidden bucket.
     let verdict = api.node.meta().read(Freshness::Latest, read).await?.unwrap_or(Ok(()));
     verdict.map_err(|refusal| Fault::from(refusal).into())
+}
+
+/// Returns whether the caller may see the content of a version that is gone, whatever its tags were.
+pub(super) async fn may_see_trimmed(
+    api: &Api,
+    caller: &Caller,
+    name: &ObjectName,
+    version: u64,
+) -> bool {
+    let ObjectName { bucket, key } = name.clone();
+    let principal = caller.principal.clone();
+    let read = move |state: &dyn Source| {
+        let rights = principal.visible(state, &bucket)?;
+        Ok(rights.is_some_and(|rights| rights.may_find(key.as_str(), None)))
+    };
+    // The write has succeeded, so a failed read only withholds the CID.
+    api.node.meta().read(Freshness::Since(version), read).await.unwrap_or(false)
 }
 
 /// Keeps the cursor of a trash listing from naming a key inside a subfolder, if the caller may list

@@ -8,6 +8,11 @@ use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use node_peer::objects::{
+    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
+    refer_with_base, within_quota,
+};
+use node_services::meta::Freshness;
 use protocol_api::{self as api, ObjectOp};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
@@ -26,11 +31,6 @@ use crate::common::entity::Entity;
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;
 use crate::common::{Api, body, file_details, headers};
-use node_peer::objects::{
-    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
-    refer_with_base, within_quota,
-};
-use node_services::meta::Freshness;
 
 /// Header with the version of an object.
 const VERSION_HEADER: HeaderName = HeaderName::from_static(api::VERSION_HEADER);
@@ -409,7 +409,10 @@ async fn object_at(
         // The user may be allowed to write but not to read.
         unreadable => {
             let mut object = documents::written(&name, &written, requested, caller.user());
-            if !knows_content {
+            if !knows_content
+                && (unreadable.is_err()
+                    || !disclosure::may_see_trimmed(api, caller, &name, version).await)
+            {
                 object.cid = None;
                 object.size = 0;
             }
