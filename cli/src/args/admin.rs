@@ -379,7 +379,7 @@ pub(crate) enum ClusterCommand {
         /// Replication factor, from 1 to 8
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=8))]
         replicas: Option<u8>,
-        /// How long data deleted from now on can be restored; at most 30d
+        /// How long data deleted from now on can be restored, unless its bucket sets --keep-deleted; at most 30d
         #[arg(long, value_name = "TIME", value_parser = grace_period)]
         grace: Option<Duration>,
         /// Timeout preset: lan, or wan for slow or distant links

@@ -377,8 +377,8 @@ pub(crate) enum Command {
     },
     /// Start garbage collection on every peer
     #[command(after_help = "Example: shoal gc\n\n\
-                      Peers also collect garbage automatically. Deleted objects remain restorable until the \
-                      grace period ends.")]
+                      Peers also collect garbage automatically. Deleted objects remain restorable until their \
+                      bucket's trash period ends.")]
     Gc {
         /// Stop freeing blocks on all peers until --resume
         #[arg(long, conflicts_with = "resume")]

@@ -13,8 +13,8 @@ pub(crate) enum ShareCommand {
     #[command(after_help = "Examples:\n  shoal share create photos/oslo.jpg\n  \
                       shoal share create photos/2024/ --expires 7d --password\n  \
                       shoal share create inbox/wedding/ --upload --max-size 20GB\n\n\
-                      Anyone who has the URL can use the link, at the address of any peer. It serves whatever has \
-                      that name at the time, and it stops working if you lose access.")]
+                      Anyone who has the URL can use the link, at the address of any peer. It serves the \
+                      current content, and it stops working if you lose access.")]
     Create(NewShare),
     /// List links, with the URLs of your own
     #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls photos/oslo.jpg\n\n\

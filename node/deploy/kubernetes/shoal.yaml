@@ -26,8 +26,6 @@ kind: Service
 metadata:
   name: shoal
 spec:
-  # A console session is valid on one peer.
-  sessionAffinity: ClientIP
   selector: {app.kubernetes.io/name: shoal}
   ports:
     - {name: http, port: 4780}

@@ -78,7 +78,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "grace",
         value_name: "TIME",
-        help: "How long deleted data can be restored before its space is reclaimed. Applies when this peer creates the cluster; change it later with `shoal cluster config`. Default: 1h.",
+        help: "How long deleted data can be restored before its space is reclaimed, unless its bucket has its own trash period. Applies when this peer creates the cluster; change it later with `shoal cluster config`. Default: 1h.",
     },
     SettingInfo {
         name: "away",
@@ -128,7 +128,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "guest-rate",
         value_name: "BYTES",
-        help: "Maximum bytes per second of public content served to other clusters. One remote peer may use half of it. Default: 32MiB.",
+        help: "Maximum bytes per second of public content served to other clusters and anonymous clients. One remote peer may use half of it. Default: 32MiB.",
     },
     SettingInfo {
         name: "listen",
