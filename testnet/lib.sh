@@ -90,16 +90,16 @@ need_boto3() {
     install_packages python3-boto3
 }
 
-# Sets ruff to a pinned version, because its default rules change between releases.
-need_ruff() {
-    local version=0.16.9 venv
-    venv=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/ruff-$version
-    ruff=$venv/bin/ruff
-    [ ! -x "$ruff" ] || return 0
-    python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
-    say "Installing ruff into $venv"
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet --disable-pip-version-check "ruff==$version"
+# Installs a checker from PyPI and prints its path. Its version is pinned, because the default rules change.
+python_tool() { # NAME VERSION
+    local venv=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/$1-$2
+    if [ ! -x "$venv/bin/$1" ]; then
+        python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+        say "Installing $1 into $venv"
+        python3 -m venv "$venv"
+        "$venv/bin/pip" install --quiet --disable-pip-version-check "$1==$2" || fail "cannot install $1"
+    fi >&2
+    echo "$venv/bin/$1"
 }
 
 need_cargo() {
