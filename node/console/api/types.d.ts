@@ -1,4 +1,4 @@
-// The fields of the HTTP API's documents that the console uses. See protocol/src/api.
+// The fields of the HTTP API's documents that the console uses. See protocol/api.
 
 export type PageOf<Field extends string, Row> = Record<Field, Row[]> & { next: string | null };
 export type Tags = Record<string, string>;

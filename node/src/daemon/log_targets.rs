@@ -6,18 +6,24 @@ use std::io::{self, Write};
 use tracing::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Pairs a prefix of a public module path with the prefix of its log target. The first match wins.
-const TARGETS: [(&str, &str); 3] =
-    [("node::config", "node_api::config"), ("node::api", "node_api"), ("node::", "node_peer::")];
+/// Pairs a prefix of a public module path with the prefix of its log target.
+const TARGETS: [(&str, &str); 6] = [
+    ("node::config", "node_api::config"),
+    ("node::api", "node_api"),
+    ("node::", "node_peer::"),
+    ("node::", "node_services::"),
+    ("node::", "node_drivers::"),
+    ("node::", "node_runtime::"),
+];
 
-/// Rewrites the public module paths in `filter`. A bare `node` already matches every nested crate,
-/// because a filter matches targets by prefix.
+/// Repeats each directive of `filter` for the crates that may hold its module. A bare `node` already
+/// matches every nested crate, because a filter matches targets by prefix.
 pub(crate) fn translate(filter: &str) -> String {
-    let directives = filter.split(',').map(|directive| {
-        TARGETS
-            .iter()
-            .find_map(|(path, target)| Some(format!("{target}{}", directive.strip_prefix(path)?)))
-            .unwrap_or_else(|| directive.to_owned())
+    let directives = filter.split(',').flat_map(|directive| {
+        let nested = TARGETS.iter().filter_map(|(path, target)| {
+            Some(format!("{target}{}", directive.strip_prefix(path)?))
+        });
+        nested.chain([directive.to_owned()])
     });
     directives.collect::<Vec<_>>().join(",")
 }

@@ -1,12 +1,22 @@
-//! Checks that lower layers do not import higher ones, and that production code injects no bugs.
+//! Checks the rules that cargo cannot: the layers inside a crate, and that production code neither
+//! uses the compatibility paths nor injects bugs.
 #![cfg(test)]
 
 use std::fs;
 use std::path::Path;
 
-const NODE_CRATES: [&str; 3] = ["node", "node/api", "node/peer"];
+const PROTOCOL_CRATES: [&str; 5] = [
+    "protocol/base",
+    "protocol/metadata",
+    "protocol/blocks",
+    "protocol/federation",
+    "protocol/api",
+];
 
-/// The upper modules, each with the modules that may import it. Services may import none of them.
+/// The crates below `node/api`, which group their files by subsystem.
+const PEER_CRATES: [&str; 4] = ["node/runtime", "node/drivers", "node/services", "node/peer"];
+
+/// The modules of `node/peer`, each with the modules that may import it.
 const IMPORTERS: &[(&str, &[&str])] = &[
     ("node", &["compat"]),
     ("serve", &["node"]),
@@ -15,7 +25,6 @@ const IMPORTERS: &[(&str, &[&str])] = &[
     ("federation", &["compat", "node", "search"]),
     ("cluster", &["compat", "node", "repair"]),
     ("objects", &["compat", "node", "federation", "repair"]),
-    ("flows", &[]),
 ];
 
 /// Returns the relative path and the code of each source file, without comments and tests.
@@ -35,6 +44,14 @@ fn sources(package: &str) -> Vec<(String, String)> {
     }
     assert!(!sources.is_empty());
     sources
+}
+
+fn production_sources() -> impl Iterator<Item = (String, String)> {
+    ["cli", "node", "node/api"]
+        .into_iter()
+        .chain(PEER_CRATES)
+        .chain(PROTOCOL_CRATES)
+        .flat_map(sources)
 }
 
 /// Returns the first segment of each path that starts at the crate root.
@@ -84,7 +101,7 @@ fn api_imports_point_down() {
 
 #[test]
 fn only_the_crate_roots_are_outside_a_subsystem() {
-    for (file, _) in ["node", "node/peer"].into_iter().flat_map(sources) {
+    for (file, _) in PEER_CRATES.into_iter().chain(["node"]).flat_map(sources) {
         let is_root = ["lib.rs", "main.rs"].contains(&file.as_str());
         assert!(is_root || file.contains('/'), "{file} must be in the subsystem that owns it");
     }
@@ -92,23 +109,34 @@ fn only_the_crate_roots_are_outside_a_subsystem() {
 
 #[test]
 fn compat_is_used_only_to_export_released_paths() {
-    for (file, code) in NODE_CRATES.into_iter().flat_map(sources) {
-        let exports = file == "node/mod.rs";
-        let code = code.replace("pub use crate::compat::", "");
-        let uses =
-            root_imports(&file, &code).contains(&"compat") || code.contains("node.context()");
-        let uses = uses || code.contains("node_peer::flows");
+    for (file, code) in production_sources() {
+        let exports = file.starts_with("exports/");
+        let uses = code.contains("node_peer::compat");
+        let uses = uses
+            || root_imports(&file, &code).contains(&"compat")
+            || code.contains("node.context()");
         assert!(exports || !uses, "{file} must not use the compatibility adapters");
     }
 }
 
 #[test]
 fn production_code_injects_no_bugs() {
-    for (file, code) in ["protocol", "cli"].into_iter().chain(NODE_CRATES).flat_map(sources) {
-        if file != "fault_injection.rs" && !file.starts_with("compat") {
+    for (file, code) in production_sources() {
+        let is_adapter = file.starts_with("compat") || file.ends_with("/planted.rs");
+        if file != "fault_injection.rs" && !is_adapter {
             for enabler in ["inject(", ".with(Bug::", "Planted {", ".planted"] {
                 assert!(!code.contains(enabler), "{file} must not contain `{enabler}`");
             }
         }
+    }
+}
+
+#[test]
+fn facades_list_their_exports() {
+    for (file, code) in ["protocol", "node"].into_iter().flat_map(sources) {
+        assert!(
+            !file.starts_with("exports/") || !code.contains("::*"),
+            "{file} must not export a glob"
+        );
     }
 }

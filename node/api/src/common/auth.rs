@@ -9,6 +9,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use node_drivers::env::real::RealEnv;
+use node_peer::objects::ObjectContext;
+use node_runtime::env::Env;
+use node_services::meta::{Freshness, Meta};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
@@ -22,10 +26,6 @@ use super::session_store::{LocalSession, SecretHash};
 use super::{Api, Services, cookie};
 use crate::monitor::outage_reason;
 use crate::token;
-use node_drivers::env::real::RealEnv;
-use node_peer::objects::ObjectContext;
-use node_runtime::env::Env;
-use node_services::meta::{Freshness, Meta};
 
 /// The freshness that `GET` handlers read with. [`guard`] has already waited for every write that
 /// was acknowledged before the request arrived.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_metadata::metadata::policy::RequestContext;
 
@@ -13,7 +14,6 @@ use super::auth::{Caller, Credential};
 use super::passwords::is_like_token;
 use super::{Api, Services};
 use crate::token;
-use node_services::meta::Freshness;
 
 /// Returns the user name and password of a request.
 pub(crate) fn credentials(headers: &HeaderMap) -> Option<(String, String)> {

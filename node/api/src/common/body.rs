@@ -6,10 +6,9 @@ use std::time::Duration;
 use axum::body::{Body, BodyDataStream, HttpBody};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use protocol_base::{Fault, Kind};
-
 use node_peer::objects::Download;
 use node_runtime::env::Env;
+use protocol_base::{Fault, Kind};
 
 /// How long a client may send nothing in the middle of a body. It outlasts a brief Wi-Fi outage.
 const STALL_MAX: Duration = Duration::from_secs(60);

@@ -5,6 +5,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use node_peer::objects::Root;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol_api::RangeHeader;
 use protocol_base::dag::ByteRange;
@@ -16,7 +17,6 @@ use super::headers::insert;
 use super::params::Params;
 use super::problem::{self, Failure};
 use super::{Api, body};
-use node_peer::objects::Root;
 
 /// The Content Security Policy for stored content. It runs no scripts, submits no forms, loads nothing, and
 /// gives the document an opaque origin.

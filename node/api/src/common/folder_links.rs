@@ -3,6 +3,8 @@
 //! The state machine sees only the moves of single files, and moving the last file out of a folder must not
 //! take the folder's links along. The client that moved the whole folder therefore says so.
 
+use node_peer::objects::{new_request, propose};
+use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::share::ShareOp;
@@ -11,8 +13,6 @@ use protocol_metadata::metadata::{BucketName, Op, Source};
 
 use super::Api;
 use super::auth::Caller;
-use node_peer::objects::{new_request, propose};
-use node_services::meta::Freshness;
 
 /// Moves the links at or below the prefix `from`. `to` is `None` if the folder left the bucket.
 pub(crate) async fn follow(

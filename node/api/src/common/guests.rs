@@ -12,6 +12,8 @@ use axum::http::Extensions;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use lru::LruCache;
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env;
 use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Instant, Kind};
 use tokio::sync::{mpsc, oneshot};
@@ -21,8 +23,6 @@ use super::allowance::{Allowance, Claim, Holder};
 use super::client::{context_of, network_of};
 use super::problem::Failure;
 use crate::token;
-use node_drivers::env::real::RealEnv;
-use node_runtime::env::Env;
 
 const REQUESTS_PER_SECOND: u64 = 1000;
 

@@ -22,6 +22,9 @@ mod throttle;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
 use prometheus_client::registry::Registry;
 use protocol_base::Instant;
 use tokio::sync::Semaphore;
@@ -30,9 +33,6 @@ use super::monitor::Monitor;
 use allowance::Allowance;
 use cookie::CookieNames;
 use guests::GuestLimits;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
 use passwords::Passwords;
 use session_store::SessionStore;
 

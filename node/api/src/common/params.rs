@@ -211,10 +211,11 @@ fn text_of<'a>(name: &HeaderName, value: &'a HeaderValue) -> Result<&'a str, Fai
 
 #[cfg(test)]
 mod tests {
-    use super::{Params, pairs, precondition};
     use axum::http::HeaderMap;
     use protocol_base::{Cid, Codec};
     use protocol_metadata::metadata::{Match, Tag};
+
+    use super::{Params, pairs, precondition};
 
     fn headers(name: &'static str, value: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use lru::LruCache;
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env;
 use protocol_base::invite::secret_hash;
 use protocol_base::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
 use protocol_base::{Fault, Instant, Kind};
@@ -17,8 +19,6 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::session_store::SecretHash;
 use super::throttle::{Guesser, Throttle};
-use node_drivers::env::real::RealEnv;
-use node_runtime::env::Env;
 
 /// The costs of a new hash. An attempt on a subject without a password is checked against this
 /// value, so that it takes equally long.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_runtime::env::MemoryBudget;
 use protocol_base::ClusterId;
 use protocol_base::id::IdError;
 use protocol_base::invite::Ticket;
@@ -23,7 +24,6 @@ use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
 use super::{log_filter, value, website};
-use node_runtime::env::MemoryBudget;
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]

@@ -1,10 +1,12 @@
 //! Tests how layers of settings are combined, validated and printed.
 
+use std::path::PathBuf;
+
+use toml::Value;
+
 use super::Settings;
 use crate::config::describe;
 use crate::config::layers::{Layer, Source, environment};
-use std::path::PathBuf;
-use toml::Value;
 
 fn file(text: &str) -> Layer {
     let table: toml::Table = text.parse().unwrap();

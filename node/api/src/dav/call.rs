@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
+use node_peer::objects::{new_request, propose};
+use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, IfHeader};
 use protocol_base::{Kind, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
@@ -12,8 +14,6 @@ use protocol_metadata::metadata::{Op, Outcome, Source};
 use super::error::{DavError, Result};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::{Api, Services};
-use node_peer::objects::{new_request, propose};
-use node_services::meta::Freshness;
 
 /// The value of the `Depth` header.
 #[derive(Clone, Copy, PartialEq, Eq)]

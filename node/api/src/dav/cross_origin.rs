@@ -5,6 +5,7 @@
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, header};
+use node_services::meta::Freshness;
 use protocol_api::dav::DavPath;
 use protocol_base::Kind;
 use protocol_metadata::metadata::Source;
@@ -13,7 +14,6 @@ use protocol_metadata::metadata::s3::{CorsRule, query};
 use super::error::{DavError, Result};
 use crate::common::Api;
 use crate::common::headers::list;
-use node_services::meta::Freshness;
 
 /// Returns the CORS headers of the response. Fails for a preflight that no rule allows.
 pub(super) async fn response_headers(api: &Api, request: &Parts) -> Result<HeaderMap> {

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, Properties};
 use protocol_base::Kind;
 use protocol_metadata::metadata::{
@@ -14,7 +15,6 @@ use super::error::{DavError, Result};
 use super::put;
 use super::tree::Tree;
 use crate::common::auth::GUARDED;
-use node_services::meta::Freshness;
 
 /// The trash period of a new bucket, as in the console.
 const KEEP_DELETED_MS: u64 = 30 * 86_400_000;

@@ -7,6 +7,8 @@
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env;
 use protocol_api::dav::{DavPath, Holder, LockRequest, Properties, lock_name, lock_seconds};
 use protocol_base::Kind;
 use protocol_metadata::metadata::{Actor, LockName, Op, Outcome, Precondition, files, query};
@@ -17,8 +19,6 @@ use super::error::{DavError, Result};
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
 use crate::common::headers::insert;
-use node_peer::objects::{new_request, propose};
-use node_runtime::env::Env;
 
 const TOKEN_HEADER: &str = "lock-token";
 

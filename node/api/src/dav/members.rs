@@ -5,6 +5,7 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, stream};
+use node_services::meta::Freshness;
 use protocol_api::dav::DavPath;
 use protocol_base::Kind;
 use protocol_metadata::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
@@ -14,7 +15,6 @@ use super::error::{DavError, Result};
 use super::lock::{self, FileLock};
 use super::multistatus;
 use crate::common::auth::GUARDED;
-use node_services::meta::Freshness;
 
 /// Commands in flight for one request. They share Raft's syncs.
 const COMMANDS_MAX: usize = 32;

@@ -35,6 +35,8 @@ use axum::{Extension, Router};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::dav::BODY_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use tokio::sync::oneshot;
@@ -46,8 +48,6 @@ use super::common::headers::insert;
 use super::common::{Api, Services, auth, basic, body, problem};
 use call::{Call, DavRequest};
 use error::{DavError, Result};
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 pub(crate) const ROUTES: [&str; 3] = ["/dav", "/dav/", "/dav/{*path}"];
 

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
+use node_runtime::env::Env;
 use protocol_api::dav::{DavPath, PropertyQuery, escape};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::BucketName;
@@ -19,7 +20,6 @@ use super::multistatus;
 use super::quota::{self, Space};
 use super::tree::DavEntry;
 use crate::common::auth::GUARDED;
-use node_runtime::env::Env;
 
 /// The live properties that `allprop` returns.
 const LIVE_PROPERTIES: [&str; 9] = [

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
+use node_services::meta::Freshness;
 use protocol_api::dav::PropertyUpdate;
 use protocol_base::Kind;
 use protocol_metadata::metadata::policy::Action;
@@ -16,7 +17,6 @@ use super::error::{DavError, Result};
 use super::tree::DavEntry;
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
-use node_services::meta::Freshness;
 
 /// Attempts when other writes keep changing the object between the read and the commit.
 const ATTEMPTS_MAX: usize = 5;

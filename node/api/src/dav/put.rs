@@ -6,6 +6,9 @@ use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _, stream};
+use node_peer::objects::{WriteTerms, put_object_late, within_quota};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, Properties};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::{ContentType, Precondition, Written, query};
@@ -14,9 +17,6 @@ use super::call::{Call, DavRequest, DavView};
 use super::error::{DavError, Result};
 use super::get::media_type;
 use crate::common::headers::insert;
-use node_peer::objects::{WriteTerms, put_object_late, within_quota};
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// The modification time in Unix seconds, which rclone and ownCloud clients send.
 const MTIME_HEADER: &str = "x-oc-mtime";

@@ -9,16 +9,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lru::LruCache;
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_peer::objects::{Root, block_of};
+use node_services::meta::Freshness;
 use protocol_base::dag::pb::versioned_links;
 use protocol_base::limits::GATEWAY_LINKS_MAX;
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{Principal, Source, UserName, query};
 
 use super::public_index::PublicIndex;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_peer::objects::{Root, block_of};
-use node_services::meta::Freshness;
 
 /// Maps a block to a root above it. Each restricted user has their own keys, and guests use `None`.
 type RecentLinks = LruCache<(Option<UserName>, Cid), Cid>;

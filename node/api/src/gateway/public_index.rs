@@ -7,18 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_peer::objects::block_of;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_base::dag::child_blocks;
 use protocol_base::limits::{GATEWAY_INDEX_BLOCKS_MAX, GATEWAY_INDEX_ROOTS_MAX, LIST_ROWS_MAX};
 use protocol_base::{Cid, Codec, Fault, Instant};
 use protocol_metadata::metadata::{Source, query};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
-
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_peer::objects::block_of;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 const QUEUE_MAX: usize = 256;
 

@@ -1,5 +1,6 @@
 //! The permission checks of native reads.
 
+use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_metadata::metadata::policy::{Operation, Rights};
 use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
@@ -8,7 +9,6 @@ use super::missing;
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_services::meta::Freshness;
 
 /// Why a query in a bucket ended early.
 pub(super) enum Stop {

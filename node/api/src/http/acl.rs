@@ -1,6 +1,7 @@
 //! Removes S3 `public-read` ACLs, so that unpublishing ends every kind of anonymous access.
 
 use axum::http::HeaderMap;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Acl, access_settings};
@@ -13,7 +14,6 @@ use super::{PAGE_MAX, info, proposed};
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, params};
-use node_services::meta::Freshness;
 
 /// Stops anonymous listing of a bucket.
 pub(super) async fn revoke_bucket(

@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures::stream;
+use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_base::limits::UNREAD_MAX;
@@ -17,7 +18,6 @@ use tokio::sync::mpsc;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_runtime::env::Env;
 
 /// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
 ///

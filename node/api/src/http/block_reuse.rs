@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use node_peer::objects::{Base, held_blocks};
 use protocol_api as api;
 use protocol_base::limits::HAS_CIDS_MAX;
 use protocol_base::{Cid, Kind};
@@ -17,7 +18,6 @@ use super::objects::find_version;
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::objects::{Base, held_blocks};
 
 /// Finds the blocks that an upload need not send.
 ///

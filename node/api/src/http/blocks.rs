@@ -10,6 +10,8 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
+use node_peer::objects::{block_at_path, join_parts};
+use node_runtime::env::{Disk, Env};
 use percent_encoding::percent_decode;
 use protocol_api as api;
 use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX, DISK_RESERVE_BYTES_MAX};
@@ -24,8 +26,6 @@ use crate::common::entity::{Entity, Payload};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
-use node_peer::objects::{block_at_path, join_parts};
-use node_runtime::env::{Disk, Env};
 
 /// How long a lease may wait for its commit before the disk is checked.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);

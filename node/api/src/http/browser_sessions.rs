@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{self, LoginOp, LoginSession};
@@ -17,7 +18,6 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_runtime::env::Env;
 
 /// Words of a `User-Agent` header and their meanings. Order matters, because a browser's header also names
 /// browsers later in this list.

@@ -8,6 +8,8 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use node_peer::objects::dry_run;
+use node_services::meta::Freshness;
 use protocol_api::documents::{
     self, CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, PolicySummary,
     PublicAccessBlockDocument, VersioningDocument, WebsiteDocument,
@@ -28,8 +30,6 @@ use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
-use node_peer::objects::dry_run;
-use node_services::meta::Freshness;
 
 /// The size limit of a settings document. It leaves room for the indentation of the largest setting that fits
 /// in a command.

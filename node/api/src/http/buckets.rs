@@ -5,6 +5,8 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
+use node_peer::objects::{dry_run, propose};
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
@@ -18,8 +20,6 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_peer::objects::{dry_run, propose};
-use node_services::meta::Freshness;
 
 /// Lists the buckets that the caller can see, sorted by name.
 #[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketInfoList)),

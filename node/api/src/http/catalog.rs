@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use node_peer::search::{Part, QueryOutcome};
+use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_federation::catalog::{ClusterStatus, Reachability};
 use protocol_metadata::metadata::{Source, query};
@@ -12,8 +14,6 @@ use super::search::{millis, state_of};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_peer::search::{Part, QueryOutcome};
-use node_runtime::env::Env;
 
 /// Lists the known clusters and the state of their catalogs.
 #[utoipa::path(get, path = "/api/v1/catalog/clusters",

@@ -11,6 +11,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::feed::{Cursor, Page, Position, Reset, Ring, Scope};
@@ -25,7 +26,6 @@ use crate::common::auth::{self, Caller, Credential, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_runtime::env::Env;
 
 /// The default and maximum wait. It is shorter than the timeouts of common proxies.
 const WAIT_MAX: Duration = Duration::from_secs(25);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, ClassFacts, ClassPreview};
 use protocol_base::Fault;
 use protocol_base::erasure::{Coding, StorageClass};
@@ -12,7 +13,6 @@ use protocol_metadata::metadata::{FeatureLevel, Source, query};
 use crate::common::auth::GUARDED;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_services::meta::Freshness;
 
 /// Lists the storage classes, each with its overhead and the losses that it would tolerate.
 ///

@@ -6,6 +6,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_peer::cluster::removal;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
@@ -19,9 +22,6 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::monitor::cluster;
-use node_peer::cluster::removal;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// The default lifetime of a join ticket.
 const TICKET_TTL_DEFAULT: Duration = Duration::from_secs(24 * 3600);

@@ -8,6 +8,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use node_peer::objects::{Root, UploadOptions, Uploaded, refer, within_quota};
 use protocol_api as api;
 use protocol_base::dag::Chunker;
 use protocol_base::limits::REPLICAS_MAX;
@@ -21,7 +22,6 @@ use crate::common::entity::{Entity, Payload};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
-use node_peer::objects::{Root, UploadOptions, Uploaded, refer, within_quota};
 
 /// The CID segment of a path, or the error if it is not valid UTF-8.
 pub(super) type CidPath = Result<Path<String>, PathRejection>;

@@ -1,5 +1,6 @@
 //! Converts metadata records to the JSON types of the API.
 
+use node_peer::objects::Description;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::{
@@ -8,8 +9,6 @@ use protocol_metadata::metadata::{
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-
-use node_peer::objects::Description;
 
 /// Formats a time as RFC 3339, in UTC with millisecond precision.
 pub(super) fn time_text(at: WallTime) -> String {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use node_peer::cluster::all_members;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_metadata::metadata::{Op, SettingOp, Source, query};
 
@@ -12,8 +14,6 @@ use super::proposed;
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::cluster::all_members;
-use node_services::meta::Freshness;
 
 type Encryption = Result<Json<api::ClusterEncryption>, Failure>;
 

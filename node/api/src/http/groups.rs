@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{AccountRefusal, Group, GroupName, GroupOp, query};
@@ -16,7 +17,6 @@ use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()

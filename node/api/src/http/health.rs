@@ -6,6 +6,8 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use protocol_api::clock_error;
 use protocol_base::topology::Topology;
@@ -14,8 +16,6 @@ use protocol_metadata::metadata::{Source, query};
 
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// `GET /healthz`: the process serves HTTP.
 pub(super) async fn healthz() -> &'static str {

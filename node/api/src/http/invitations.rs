@@ -10,6 +10,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
 use protocol_base::Fault;
 use protocol_base::limits::INVITATION_TTL_MS;
@@ -24,9 +27,6 @@ use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, passwords};
 use crate::token;
-use node_peer::objects::{new_request, propose};
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(create, revoke))

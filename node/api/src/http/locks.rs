@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_peer::objects::{Acquire, acquire_lock, lock_name};
 use protocol_api::dav::is_lock_name;
 use protocol_api::{self as api, LockAnswer, LockOp, LockState};
 use protocol_base::Fault;
@@ -16,7 +17,6 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::objects::{Acquire, acquire_lock, lock_name};
 
 /// The default lease time of a lock.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);

@@ -2,6 +2,7 @@
 //!
 //! A bucket that is hidden from the caller is reported as missing.
 
+use node_services::meta::Freshness;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{
@@ -11,7 +12,6 @@ use protocol_metadata::metadata::{
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_services::meta::Freshness;
 
 pub(super) fn bucket(name: &BucketName) -> Failure {
     not_found(format!("bucket {name} does not exist"))

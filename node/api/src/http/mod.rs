@@ -64,6 +64,7 @@ use axum::http::HeaderMap;
 use axum::middleware;
 use axum::routing::get;
 use axum::{Extension, Router};
+use node_peer::objects::{new_request, propose};
 use protocol_api::{Listener, Listeners};
 use protocol_base::limits::GUEST_RATE;
 use protocol_metadata::metadata::{Op, Outcome, RequestId};
@@ -74,7 +75,6 @@ use super::common::Services;
 use super::common::auth::{self, Caller};
 use super::common::params::{self, Params};
 use super::common::problem::{self, Failure};
-use node_peer::objects::{new_request, propose};
 
 pub use super::common::Api;
 pub use health_socket::HealthSocket;

@@ -13,6 +13,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
+use node_runtime::env::Env;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use protocol_base::Fault;
@@ -25,7 +26,6 @@ use crate::common::{Api, Services};
 use crate::dav;
 use crate::monitor::{RouteLabels, is_failure};
 use crate::s3::{OperationName, RequestId};
-use node_runtime::env::Env;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 

@@ -9,6 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
@@ -22,7 +23,6 @@ use crate::common::auth::{Caller, Credential, unauthorized};
 use crate::common::client::context_of;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, passwords};
-use node_services::meta::Freshness;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(set, remove))

@@ -6,6 +6,7 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::request::Parts;
 use axum::response::Response;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
@@ -18,7 +19,6 @@ use crate::common::guests::{Guest, redact};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use node_services::meta::Freshness;
 
 /// Downloads the current version of a published object, without a token.
 ///

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use node_services::work::FailedJobAction;
 use protocol_api as api;
 
 use super::id_of;
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_services::work::FailedJobAction;
 
 /// Returns this peer's job queue.
 ///

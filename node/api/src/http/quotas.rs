@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_metadata::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
@@ -14,7 +15,6 @@ use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
-use node_services::meta::Freshness;
 
 /// Returns a user's quota and usage.
 ///

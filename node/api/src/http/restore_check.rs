@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use node_peer::objects::new_request;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, RestoreCheck, TrashRequest};
 use protocol_base::Fault;
 use protocol_metadata::metadata::policy::Rights;
@@ -15,9 +18,6 @@ use super::{access, named};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::objects::new_request;
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 /// Checks changes for `POST /api/v1/trash/{bucket}` in order, and changes nothing.
 ///

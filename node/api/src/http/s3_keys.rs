@@ -5,6 +5,8 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_metadata::metadata::{
     CreateS3Key, Label, Op, Outcome, S3AccessKey, S3Credentials, S3SecretKey, Source, UserName,
@@ -15,8 +17,6 @@ use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Creates an S3 access key. The secret appears only in this response.
 ///

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
+use node_peer::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
+use node_runtime::env::Env;
+use node_services::index::{Page, Visible};
 use protocol_api as api;
 use protocol_base::WallTime;
 use protocol_base::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
@@ -17,9 +20,6 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
-use node_runtime::env::Env;
-use node_services::index::{Page, Visible};
 
 /// The default page size.
 const PAGE_HITS_DEFAULT: usize = 20;

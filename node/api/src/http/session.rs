@@ -9,6 +9,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use axum::{Extension, Json};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
@@ -25,8 +27,6 @@ use crate::common::problem::Failure;
 use crate::common::session_store::LocalSession;
 use crate::common::{Api, Services, body, cookie};
 use crate::token;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Limits on a body that is read before the client is authenticated.
 const BODY_BYTES_MAX: usize = 8192;

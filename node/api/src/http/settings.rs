@@ -6,6 +6,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use futures::future::join_all;
+use node_peer::cluster::all_members;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_base::limits::{GRACE_MS_MAX, REPLICAS_MAX};
@@ -16,8 +18,6 @@ use super::{propose, proposed, request_id};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
-use node_peer::cluster::all_members;
-use node_services::meta::Freshness;
 
 type Settings = Result<Json<api::ClusterSettings>, Failure>;
 

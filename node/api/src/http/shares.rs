@@ -7,6 +7,8 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::limits::{DROP_BYTES_DEFAULT, DROP_FILES_DEFAULT, LIST_ROWS_MAX};
 use protocol_base::{Fault, WallTime};
@@ -27,8 +29,6 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services, folder_links, passwords};
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// The timeout for committing a share link. It covers a leader election with some margin.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

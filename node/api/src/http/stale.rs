@@ -5,10 +5,10 @@ use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::middleware::{self, Next};
 use axum::response::Response;
+use node_services::meta::allow_stale_reads;
 use protocol_api::STALE_HEADER;
 
 use super::RouterOptions;
-use node_services::meta::allow_stale_reads;
 
 /// Applies the setting to every route of `router`.
 pub(super) fn apply(router: Router, options: RouterOptions) -> Router {

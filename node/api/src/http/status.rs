@@ -7,6 +7,7 @@ use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures::stream;
+use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_base::Fault;
 
@@ -15,7 +16,6 @@ use crate::common::auth::{Caller, Credential};
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 use crate::monitor::INTERVAL;
-use node_runtime::env::Env;
 
 /// Returns the health of the cluster and the load of every peer.
 ///

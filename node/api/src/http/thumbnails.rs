@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, header};
 use axum::response::Response;
+use node_peer::objects::{ThumbnailSize, thumbnail};
 use protocol_api as api;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::{Refusal, SettingRefusal};
@@ -16,7 +17,6 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::entity::{Entity, Payload};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::objects::{ThumbnailSize, thumbnail};
 
 /// Returns a thumbnail of a JPEG, PNG, GIF or WebP object, as an upright WebP image.
 ///

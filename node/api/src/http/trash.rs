@@ -6,6 +6,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, TrashRequest};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
@@ -28,9 +31,6 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_peer::objects::{new_request, propose};
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 /// How far a client's clock may be ahead before its time counts as a mistake.
 const FUTURE_MAX: Duration = Duration::from_secs(60);

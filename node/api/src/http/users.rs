@@ -5,6 +5,8 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::{
@@ -18,8 +20,6 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::token;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Returns the authenticated user.
 #[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::UserDetails)))]

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_drivers::env::check_webhook;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
 use protocol_base::WallTime;
 use protocol_metadata::metadata::Op;
@@ -23,9 +26,6 @@ use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
-use node_drivers::env::check_webhook;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Body of `POST webhooks`.
 // The released `api::NewWebhook` and `api::SetWebhook` cannot gain fields.

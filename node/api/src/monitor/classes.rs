@@ -1,5 +1,9 @@
 //! Metrics of the storage classes, measured from local state when Prometheus scrapes them.
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -7,10 +11,6 @@ use protocol_api::{ClassFacts, Peer, PeerStatus, RepairStatus};
 
 use super::LOCAL_TIMEOUT;
 use super::gauges::gauge;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Registers nothing if the local metadata cannot be read in time.
 pub(super) async fn register(

@@ -1,5 +1,7 @@
 //! Metrics that are measured when Prometheus scrapes them.
 
+use node_runtime::env::{Disk, Env};
+use node_services::store::DiskReport;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -9,8 +11,6 @@ use protocol_api::{DiskState, DiskStatus, Peer, RepairStatus};
 
 use super::process::ProcessUsage;
 use super::{LOCAL_TIMEOUT, Monitor, classes, cluster, webhooks};
-use node_runtime::env::{Disk, Env};
-use node_services::store::DiskReport;
 
 impl Monitor {
     /// Returns the process, HTTP, cluster, disk and repair metrics. Waits for no other peer.

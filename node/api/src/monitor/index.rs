@@ -1,11 +1,11 @@
 //! Stops a peer whose block index was found corrupt, because a rebuild needs a restart.
 
-use protocol_metadata::metadata::voters::may_leave;
-
-use super::INTERVAL;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use protocol_metadata::metadata::voters::may_leave;
+
+use super::INTERVAL;
 
 pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
     let env = node.env();

@@ -1,14 +1,13 @@
 //! The member list, combined from local metadata, the failure detector and Raft.
 
-use protocol_api as api;
-use protocol_base::Fault;
-use protocol_base::membership::Liveness;
-use protocol_metadata::metadata::{Member, MemberState, Source, query};
-
 use node_drivers::env::real::RealEnv;
 use node_peer::cluster::all_members;
 use node_peer::node::Node;
 use node_services::meta::{Freshness, RaftId};
+use protocol_api as api;
+use protocol_base::Fault;
+use protocol_base::membership::Liveness;
+use protocol_metadata::metadata::{Member, MemberState, Source, query};
 
 /// Returns the cluster as this peer sees it. Needs no quorum.
 pub(crate) async fn cluster(node: &Node<RealEnv>) -> Result<api::Cluster, Fault> {

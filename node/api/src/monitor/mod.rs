@@ -16,13 +16,12 @@ mod webhooks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_api::StatusReport;
-use protocol_base::{Fault, Instant};
-use tokio::sync::Mutex;
-
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use protocol_api::StatusReport;
+use protocol_base::{Fault, Instant};
+use tokio::sync::Mutex;
 
 pub(crate) use members::cluster;
 pub(crate) use quorum::outage_reason;

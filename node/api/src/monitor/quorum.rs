@@ -1,14 +1,14 @@
 //! Detects and logs the loss and return of quorum.
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::{Disk, Env};
 use protocol_api as api;
 use protocol_base::WallTime;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use tracing::{error, info, warn};
 
 use super::{INTERVAL, LOCAL_TIMEOUT, cluster};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::{Disk, Env};
 
 /// Consecutive failed checks before a warning. One can fail just because this process was paused.
 const FAILED_CHECKS: u32 = 2;

@@ -2,14 +2,14 @@
 
 use std::collections::VecDeque;
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
 use protocol_api::{Moved, PeerStats};
 use protocol_base::Instant;
 
 use super::process::ProcessUsage;
 use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
 
 /// Samples kept, one per interval. Rates are measured from the oldest.
 const SAMPLES_MAX: usize = 5;

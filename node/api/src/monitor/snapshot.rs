@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::peers::fetch_stats;
 use protocol_api::{
     Capacity, ClassFacts, Health, Peer, PeerStatus, RepairStatus, Status, StatusReport,
 };
@@ -11,11 +16,6 @@ use protocol_base::{Fault, PeerId};
 use protocol_metadata::metadata::{Source, query};
 
 use super::cluster;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
-use node_services::peers::fetch_stats;
 
 /// How long a snapshot waits for a peer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);

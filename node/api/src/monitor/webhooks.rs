@@ -2,15 +2,15 @@
 //!
 //! They have no label for the webhook, because `/metrics` may be readable without a token.
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use prometheus_client::registry::Registry;
 use protocol_metadata::metadata::notification::query;
 
 use super::LOCAL_TIMEOUT;
 use super::gauges::gauge;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Registers nothing if the local metadata cannot be read in time.
 pub(super) async fn register(registry: &mut Registry, node: &Node<RealEnv>) {

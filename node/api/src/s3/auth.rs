@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_api::s3::{ChunkSigner, Head, Signature};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Acl, Rights};
@@ -17,10 +21,6 @@ use s3s::{S3Result, s3_error};
 use super::error::{Error, Result, error};
 use super::handoff::Received;
 use super::{OperationName, call, screen};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
-use node_services::meta::Freshness;
 
 /// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
 /// the key is too new for this peer to know it.

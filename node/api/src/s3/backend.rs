@@ -1,6 +1,8 @@
 //! Routes each supported operation to its handler, and names the action that a policy knows it by.
 //! Any other returns `NotImplemented`.
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
 use protocol_metadata::metadata::policy::Action;
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
@@ -11,8 +13,6 @@ use super::ops::{
     policy, read, settings, tagging, unconfigured, write,
 };
 use super::{details, encryption, scope};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
 
 pub(super) struct Backend {
     pub(super) node: Node<RealEnv>,

@@ -4,6 +4,11 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, HeaderValue};
 use bytes::Bytes;
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_peer::objects::s3::{self, Staged};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::s3::Form;
 use protocol_metadata::metadata::policy::{
     Acl, Action, Operation, Ownership, RequestContext, Rights,
@@ -26,11 +31,6 @@ use super::ops::read;
 use super::render::Appendix;
 use super::wanted::{self, Wanted};
 use crate::common::client::context_of;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_peer::objects::s3::{self, Staged};
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 #[derive(Clone)]
 pub(super) struct Call {

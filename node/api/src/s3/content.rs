@@ -5,6 +5,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use node_drivers::env::real::RealEnv;
+use node_peer::objects::{Root, s3};
+use node_runtime::env::Env as _;
 use protocol_api::s3::customer_key::{Nonce, ObjectKey};
 use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Fault};
@@ -13,9 +16,6 @@ use s3s::dto::StreamingBlob;
 
 use super::call::Call;
 use super::error::Result;
-use node_drivers::env::real::RealEnv;
-use node_peer::objects::{Root, s3};
-use node_runtime::env::Env as _;
 
 type Pieces = BoxStream<'static, std::result::Result<Bytes, Fault>>;
 

@@ -2,14 +2,14 @@
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_services::meta::Freshness;
 use protocol_metadata::metadata::s3::query;
 use protocol_metadata::metadata::{BucketName, Source};
 
 use super::error::{Result, error};
 use super::fields::{header, insert_header};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_services::meta::Freshness;
 
 /// Returns the CORS headers of the response. Fails for a preflight that no rule allows.
 pub(super) async fn response_headers(

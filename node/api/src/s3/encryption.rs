@@ -5,6 +5,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::s3::customer_key::{CustomerKey, ObjectKey};
 use protocol_metadata::metadata::s3::Attributes;
 use protocol_metadata::metadata::{Refusal, SettingRefusal, query};
@@ -14,8 +16,6 @@ use super::call::Call;
 use super::digest::Hasher;
 use super::error::{Result, error};
 use super::fields::header;
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 const SERVER_SIDE: &str = "x-amz-server-side-encryption";
 const ALGORITHM: &str = "x-amz-server-side-encryption-customer-algorithm";

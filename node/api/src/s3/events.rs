@@ -9,6 +9,8 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::request::Parts;
 use futures::{StreamExt as _, stream};
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::S3_REGION;
 use protocol_api::s3::Head;
 use protocol_base::WallTime;
@@ -28,8 +30,6 @@ use super::{OperationName, auth, screen, wanted};
 use crate::common::Api;
 use crate::common::allowance::{Allowance, Claim, Holder};
 use crate::common::client::context_of;
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 const OPERATION: &str = "ListenBucketNotification";
 

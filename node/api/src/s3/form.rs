@@ -6,6 +6,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use protocol_api::s3::{Form, FormReader, Head, Policy, Signature, encode_path, encode_query};
 use s3s::dto::{PostObjectInput, PostResponse};
@@ -18,9 +21,6 @@ use super::fields::insert_header;
 use super::handoff::Received;
 use super::intake::{self, Pieces};
 use super::{OperationName, auth, screen, wanted};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
 
 const OPERATION: &str = "PostObject";
 

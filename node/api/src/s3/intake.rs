@@ -9,6 +9,8 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
+use node_drivers::env::real::RealEnv;
+use node_runtime::env::Env as _;
 use protocol_api::s3::{BodyDecoder, Head, expand_references};
 use protocol_base::Fault;
 use protocol_base::limits::{POLICY_BYTES_MAX, S3_XML_BYTES_MAX};
@@ -19,8 +21,6 @@ use super::digest::{Declared, Hasher};
 use super::error::{Error, Result, error};
 use super::fields::insert_header;
 use super::handoff::{Received, TrailerSlot};
-use node_drivers::env::real::RealEnv;
-use node_runtime::env::Env as _;
 
 /// The memory budget for the XML bodies of all requests. Once it is exhausted, the peer rejects
 /// bodies larger than [`GUARANTEED_BYTES`].

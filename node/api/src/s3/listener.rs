@@ -12,6 +12,9 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_runtime::env::Env;
 use protocol_api::s3::{BodyDecoder, Domains, FormReader, Head, Signature};
 use protocol_base::{Fault, Kind};
 use s3s::service::S3Service;
@@ -25,9 +28,6 @@ use super::{auth, call, cross_origin, events, form, render, wanted};
 use crate::common::allowance::Claim;
 use crate::common::guests::Guest;
 use crate::common::{Api, Services, body};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_runtime::env::Env;
 
 /// The shortest time between two warnings about signatures, so that clients cannot flood the log.
 const WARNING_INTERVAL_S: u64 = 10;

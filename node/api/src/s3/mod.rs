@@ -27,12 +27,12 @@ mod screen;
 mod wanted;
 pub(crate) mod website;
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
 use s3s::service::{S3Service, S3ServiceBuilder};
 
 use auth::Gate;
 use backend::Backend;
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
 
 pub(crate) use error::error_document;
 pub(crate) use listener::{OperationName, RequestId, router};

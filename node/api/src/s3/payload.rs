@@ -4,6 +4,9 @@ use bytes::Bytes;
 use futures::future::join;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node_drivers::env::real::RealEnv;
+use node_peer::objects::s3::{self, Staged};
+use node_runtime::env::Env;
 use protocol_api::s3::customer_key::{Nonce, ObjectKey};
 use protocol_base::limits::S3_PUT_BYTES_MAX;
 use protocol_base::{Fault, Kind, OwnerId};
@@ -16,9 +19,6 @@ use super::content::{self, Readable};
 use super::digest::{Declared, Digests, Hasher};
 use super::error::{Error, Result, error};
 use super::handoff::TrailerSlot;
-use node_drivers::env::real::RealEnv;
-use node_peer::objects::s3::{self, Staged};
-use node_runtime::env::Env;
 
 /// Pieces of a body that may wait for the hasher. The HTTP server reads up to 512 KiB at a time.
 const UNHASHED_PIECES_MAX: usize = 2;

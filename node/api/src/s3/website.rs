@@ -11,6 +11,7 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use node_services::meta::Freshness;
 use percent_encoding::percent_decode_str;
 use protocol_api::s3::{Domains, encode_path};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
@@ -26,7 +27,6 @@ use crate::common::guests::{Guest, redact};
 use crate::common::headers::insert;
 use crate::common::problem::{self, Failure};
 use crate::common::{Api, Services};
-use node_services::meta::Freshness;
 
 struct Sites {
     api: Arc<Api>,

@@ -39,7 +39,7 @@ impl NodeSettings {
         self.planted.bugs()
     }
 
-    pub(crate) const fn planted_fields(&self) -> Planted {
+    pub(crate) const fn bug_fields(&self) -> Planted {
         self.planted
     }
 

@@ -122,7 +122,7 @@ impl<E: Env> Node<E> {
         let mut subsystems = Subsystems::new(objects, settings.placements.clone());
         subsystems.repair.conversion_space = conversion_space;
         let subsystems = Arc::new(subsystems);
-        let planted = settings.planted_fields();
+        let planted = settings.bug_fields();
         let search = Search::over(settings.index);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
         let node = Self {

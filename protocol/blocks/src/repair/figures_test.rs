@@ -1,5 +1,5 @@
 //! Measures the traffic of inventory comparisons. To print the figures for `docs/internals/benchmarks.md`,
-//! run `cargo test --release -p protocol --lib repair::figures -- --nocapture`.
+//! run `./testnet/edit test protocol-blocks repair::figures --nocapture`.
 
 use protocol_base::Prng;
 

@@ -21,6 +21,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use percent_encoding::percent_decode_str;
 use protocol_api::s3::encode_path;
 use protocol_base::{Fault, Kind};
@@ -35,8 +37,6 @@ use crate::common::headers::{insert, list};
 use crate::common::params::Params;
 use crate::common::problem::{self, Failure};
 use crate::common::{Api, Services, body};
-use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 
 pub(super) use routes::{ROUTES, router};
 

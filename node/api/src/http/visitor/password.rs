@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
+use node_runtime::env::Env as _;
 use protocol_api::s3::parse_query;
 use protocol_base::{Fault, Kind};
 
@@ -14,7 +15,6 @@ use crate::common::params::Params;
 use crate::common::passwords::Attempt;
 use crate::common::problem::{self, Failure};
 use crate::common::{basic, body, cookie};
-use node_runtime::env::Env as _;
 
 const COOKIE_NAME: &str = "shoal_link";
 const COOKIE_LIFETIME_S: u64 = 86_400;

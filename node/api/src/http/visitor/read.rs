@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
+use node_services::meta::Freshness;
 use protocol_api::dav::Properties;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::share::Scope;
@@ -14,7 +15,6 @@ use super::{Visit, guest_of, unavailable};
 use crate::common::entity::Entity;
 use crate::common::problem::Failure;
 use crate::http::zip::{self, Budget, Plan, Selection};
-use node_services::meta::Freshness;
 
 /// Files and folders on one page.
 const PAGE_ROWS: usize = 500;

@@ -7,6 +7,8 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node_peer::objects::{s3, within_quota};
+use node_services::meta::Freshness;
 use protocol_api::s3::{BodyDecoder, FormReader, Rejection};
 use protocol_base::limits::S3_FORM_FIELDS_BYTES_MAX;
 use protocol_base::{Fault, Kind};
@@ -19,8 +21,6 @@ use super::{Pieces, Visit, pages, path_of, see_other, unavailable};
 use crate::common::client::context_of;
 use crate::common::file_details;
 use crate::common::problem::Failure;
-use node_peer::objects::{s3, within_quota};
-use node_services::meta::Freshness;
 
 /// The most that a form adds to its file: fields before it and after it.
 const FORM_OVERHEAD_BYTES: u64 = 2 * S3_FORM_FIELDS_BYTES_MAX as u64;

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_peer::objects::Root;
+use node_peer::objects::loss::ensure_not_lost;
+use node_services::meta::Freshness;
 use protocol_api::FileAttributes;
 use protocol_base::limits::{KEY_BYTES_MAX, LIST_ROWS_MAX};
 use protocol_base::{Fault, Kind};
@@ -16,9 +19,6 @@ use super::format::ArchiveEntry;
 use super::names::Paths;
 use crate::common::Api;
 use crate::common::allowance::{Allowance, Claim, Holder};
-use node_peer::objects::Root;
-use node_peer::objects::loss::ensure_not_lost;
-use node_services::meta::Freshness;
 
 /// Names in one selection.
 pub(super) const NAMES_MAX: usize = 10_000;

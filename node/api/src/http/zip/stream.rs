@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use node_peer::objects::{Download, Root};
+use node_runtime::env::Env as _;
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Kind};
@@ -17,8 +19,6 @@ use tracing::{Instrument as _, debug};
 use super::format::{self, ArchiveEntry};
 use super::plan::Plan;
 use crate::common::Api;
-use node_peer::objects::{Download, Root};
-use node_runtime::env::Env as _;
 
 /// Output is collected until it has this many bytes, so that small files share a write.
 const PIECE_BYTES_MIN: usize = 64 << 10;

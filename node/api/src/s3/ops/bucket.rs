@@ -1,5 +1,8 @@
 //! Buckets and their versioning state.
 
+use node_drivers::env::real::RealEnv;
+use node_peer::node::Node;
+use node_services::meta::Freshness;
 use protocol_api::S3_REGION;
 use protocol_api::documents::VersioningDocument;
 use protocol_base::limits::TAGS_MAX;
@@ -18,9 +21,6 @@ use crate::s3::auth::{self, Caller};
 use crate::s3::call::{Call, Opened, unsigned};
 use crate::s3::error::{Result, error};
 use crate::s3::{describe, fields};
-use node_drivers::env::real::RealEnv;
-use node_peer::node::Node;
-use node_services::meta::Freshness;
 
 /// The highest `max-buckets`, as in S3.
 const BUCKETS_PER_PAGE_MAX: usize = 10_000;

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use futures::FutureExt as _;
+use node_peer::objects::s3::assemble_as;
+use node_runtime::env::Env;
 use percent_encoding::utf8_percent_encode;
 use protocol_api::s3::customer_key::Nonce;
 use protocol_base::Cid;
@@ -24,8 +26,6 @@ use crate::s3::digest::{self, Declared, Hasher, get_checksum, set_checksum};
 use crate::s3::encryption::{self, Subject};
 use crate::s3::error::{Result, error};
 use crate::s3::fields;
-use node_peer::objects::s3::assemble_as;
-use node_runtime::env::Env;
 
 /// If a completion takes longer than this, the peer starts the response and pads it with
 /// whitespace, so that the client does not time out. Such a response has no version id, because the

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_runtime::env::Env;
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::s3::{
     Attributes, LifecycleRule, NewObject, Origin, PutObject, ReadCondition, ReadVerdict, S3Op,
@@ -19,7 +20,6 @@ use crate::s3::encryption::{self, Subject};
 use crate::s3::error::{Result, error};
 use crate::s3::payload::Payload;
 use crate::s3::{describe, fields};
-use node_runtime::env::Env;
 
 /// The most attempts for one copy. A copy is retried if its source is replaced before it commits.
 const ATTEMPTS_MAX: usize = 4;

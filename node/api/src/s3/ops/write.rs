@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::HeaderMap;
+use node_peer::objects::s3::Staged;
 use protocol_api::s3::customer_key::{Nonce, ObjectKey};
 use protocol_metadata::metadata::s3::{
     Attributes, ChecksumType, Condition, LifecycleRule, NewObject, Origin, PutObject, S3Op,
@@ -18,7 +19,6 @@ use crate::s3::digest::{self, set_checksum};
 use crate::s3::error::{Result, error};
 use crate::s3::payload::Payload;
 use crate::s3::{auth, describe, encryption, fields, screen, wanted};
-use node_peer::objects::s3::Staged;
 
 pub(in crate::s3) async fn put(call: &Call, input: PutObjectInput) -> Result<PutObjectOutput> {
     let object = describe::new_object(&call.headers, Some(&input.key), input.metadata)?;
