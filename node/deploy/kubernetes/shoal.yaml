@@ -26,6 +26,8 @@ kind: Service
 metadata:
   name: shoal
 spec:
+  # Optional. A console session that starts while the cluster has no quorum is valid on only one peer.
+  sessionAffinity: ClientIP
   selector: {app.kubernetes.io/name: shoal}
   ports:
     - {name: http, port: 4780}
