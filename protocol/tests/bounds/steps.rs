@@ -85,7 +85,7 @@ fn a_history_that_is_too_long_to_move_stays_whole_and_can_be_discarded() {
 
 #[test]
 fn a_bucket_with_many_uploads_and_links_is_removed_in_steps() {
-    for (level, expected) in LEVELS.into_iter().zip([1, 4]) {
+    for (level, expected) in LEVELS.into_iter().zip([1, 7]) {
         let mut world = World::new(level);
         for _ in 0..130 {
             world.run(create_multipart(&small_object()));
