@@ -71,7 +71,7 @@ fn detects_ack_before_sync() {
 
 #[test]
 fn detects_skipped_hash_check() {
-    assert_detected(InjectedBug::SkipHashCheck, 133);
+    assert_detected(InjectedBug::SkipHashCheck, 9);
 }
 
 #[test]
@@ -81,12 +81,12 @@ fn detects_early_replica_drop() {
 
 #[test]
 fn detects_skipped_partitions() {
-    assert_detected(InjectedBug::SkipPartitions, 7);
+    assert_detected(InjectedBug::SkipPartitions, 1);
 }
 
 #[test]
 fn detects_double_counted_replica() {
-    assert_detected(InjectedBug::CountTwice, 23);
+    assert_detected(InjectedBug::CountTwice, 1);
 }
 
 #[test]

@@ -55,15 +55,15 @@ fn detects_stale_read() {
 
 #[test]
 fn detects_unsynced_vote() {
-    assert_detected(InjectedBug::VoteNotSynced, 1, 100);
+    assert_detected(InjectedBug::VoteNotSynced, 41, 100);
 }
 
 #[test]
 fn detects_reused_raft_id() {
-    assert_detected(InjectedBug::ReusedId, 1, 20);
+    assert_detected(InjectedBug::ReusedId, 7, 20);
 }
 
 #[test]
 fn detects_lock_with_two_holders() {
-    assert_detected(InjectedBug::LeaseCutShort, 1, 100);
+    assert_detected(InjectedBug::LeaseCutShort, 7, 100);
 }
