@@ -29,8 +29,9 @@ Stop any old peer that still runs: it may keep serving, or accepting writes, on 
 
 const NEXT_STEPS: &str = "\
 Recovered. Next:
-  1. Start this peer as usual. Add --reset-admin-token if your token is lost or newer than the backup.
+  1. Start this peer as usual. Add --reset-admin-token if your token is lost or newer than the recovered metadata.
   2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
+     Replace each lost peer in the same way, with --join TICKET.
   3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
      rest for good with `shoal fsck --delete-lost`.
   4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.";
