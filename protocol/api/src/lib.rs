@@ -26,6 +26,7 @@ mod info;
 mod listeners;
 mod lock;
 mod object;
+mod peer_details;
 mod permissions;
 mod queue;
 mod quota;
@@ -78,6 +79,7 @@ pub use object::{
     Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,
     UploadBegun, Versions,
 };
+pub use peer_details::{DetailedStatus, PeerDetails, PeerReport};
 pub use permissions::{
     AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants,
     NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser,

@@ -46,7 +46,7 @@ pub(super) async fn explain_waits(
     }
     let facts = api.node.meta().read(Freshness::Local, ClassFacts::read).await?;
     // Only the members themselves know whether they are full.
-    let report = services.monitor.status().await?;
+    let report = &services.monitor.status().await?.report;
     let shortage = api.node.conversion_shortage().await;
     for bucket in buckets {
         if let Some(conversion) = &mut bucket.conversion

@@ -19,7 +19,7 @@ use std::time::Duration;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::StatusReport;
+use protocol_api::DetailedStatus;
 use protocol_base::{Fault, Instant};
 use tokio::sync::Mutex;
 
@@ -38,7 +38,7 @@ pub(crate) struct Monitor {
     node: Node<RealEnv>,
     pub(crate) requests: RequestMetrics,
     start_time_s: u64,
-    latest: Mutex<Option<(Instant, Arc<StatusReport>)>>,
+    latest: Mutex<Option<(Instant, Arc<DetailedStatus>)>>,
 }
 
 impl Monitor {
@@ -59,14 +59,14 @@ impl Monitor {
     }
 
     /// Returns a recent snapshot. Clients share it, so more clients cause no more peer traffic.
-    pub(crate) async fn status(&self) -> Result<Arc<StatusReport>, Fault> {
+    pub(crate) async fn status(&self) -> Result<Arc<DetailedStatus>, Fault> {
         let mut latest = self.latest.lock().await;
-        if let Some((taken, report)) = &*latest
+        if let Some((taken, snapshot)) = &*latest
             && self.node.env().now().since(*taken) < INTERVAL
             // A client whose check has just found a loss must not be told that all is well.
-            && report.status.health.lost_objects >= self.node.lost_objects()
+            && snapshot.report.status.health.lost_objects >= self.node.lost_objects()
         {
-            return Ok(Arc::clone(report));
+            return Ok(Arc::clone(snapshot));
         }
         let status = Arc::new(snapshot::take(&self.node).await?);
         *latest = Some((self.node.env().now(), Arc::clone(&status)));

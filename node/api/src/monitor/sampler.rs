@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::{Moved, PeerStats};
+use protocol_api::{Moved, PeerDetails, PeerReport, PeerStats};
 use protocol_base::Instant;
+use protocol_metadata::metadata::FeatureLevel;
 
 use super::process::ProcessUsage;
 use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics};
@@ -60,11 +61,18 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
             Some(request) = requests.recv() => {
                 // A requester that has timed out needs no measurement.
                 if !request.is_closed() {
-                    request.send(measure(&node, samples[0], CounterSample::take(&node, &http)).await).ok();
+                    let stats = measure(&node, samples[0], CounterSample::take(&node, &http)).await;
+                    request.send(PeerReport { stats, details: details() }).ok();
                 }
             }
         }
     }
+}
+
+fn details() -> PeerDetails {
+    let mut details = PeerDetails::default();
+    details.supported_level = Some(FeatureLevel::LATEST.0);
+    details
 }
 
 async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -> PeerStats {

@@ -1,5 +1,6 @@
 //! Builds a status snapshot by querying every online member. Needs no quorum.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -9,7 +10,8 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::fetch_stats;
 use protocol_api::{
-    Capacity, ClassFacts, Health, Peer, PeerStatus, RepairStatus, Status, StatusReport,
+    Capacity, ClassFacts, DetailedStatus, Health, Peer, PeerDetails, PeerStatus, RepairStatus,
+    Status, StatusReport,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
@@ -20,9 +22,15 @@ use super::cluster;
 /// How long a snapshot waits for a peer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
+pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> {
     let cluster = cluster(node).await?;
-    let mut peers = join_all(cluster.peers.iter().map(|peer| query(node, peer.clone()))).await;
+    let responses = join_all(cluster.peers.iter().map(|peer| query(node, peer))).await;
+    let mut peers = Vec::new();
+    let mut peer_details = BTreeMap::new();
+    for (peer, MemberResponse { status, details }) in cluster.peers.iter().zip(responses) {
+        peer_details.extend(details.map(|details| (peer.peer_id.clone(), details)));
+        peers.push(PeerStatus { peer: peer.clone(), ..status });
+    }
     peers.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));
     let reports = peers.iter().filter_map(|status| status.repair.clone());
     let mut repair = reports.reduce(|sum, report| sum.and(&report)).unwrap_or_default();
@@ -63,39 +71,46 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<StatusReport, Fault> {
         repair,
         peers,
     };
-    Ok(StatusReport { status, classes })
+    Ok(DetailedStatus { report: StatusReport { status, classes }, peer_details })
 }
 
-async fn query(node: &Node<RealEnv>, peer: Peer) -> PeerStatus {
-    let status = match peer.peer_id.parse::<PeerId>() {
+#[derive(Default)]
+struct MemberResponse {
+    status: PeerStatus,
+    details: Option<PeerDetails>,
+}
+
+async fn query(node: &Node<RealEnv>, peer: &Peer) -> MemberResponse {
+    match peer.peer_id.parse::<PeerId>() {
         Ok(id) if id == node.peers().view().own() => query_local(node).await,
         Ok(id) if peer.is_online() => query_remote(node, id).await,
-        Ok(_) | Err(_) => PeerStatus::default(),
-    };
-    PeerStatus { peer, ..status }
+        Ok(_) | Err(_) => MemberResponse::default(),
+    }
 }
 
-async fn query_local(node: &Node<RealEnv>) -> PeerStatus {
-    let (stats, repair) = tokio::join!(
+async fn query_local(node: &Node<RealEnv>) -> MemberResponse {
+    let (report, repair) = tokio::join!(
         node.env().within(PEER_TIMEOUT, node.peers().stats().local()),
         node.env().in_time(PEER_TIMEOUT, node.repair_status()),
     );
-    PeerStatus {
+    let (stats, details) = report.flatten().map(|report| (report.stats, report.details)).unzip();
+    let status = PeerStatus {
         reachable: true,
         rtt_ms: Some(0),
         clock_offset_ms: Some(0),
         repair: repair.ok(),
-        stats: stats.flatten(),
+        stats,
         ..PeerStatus::default()
-    }
+    };
+    MemberResponse { status, details }
 }
 
-async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
+async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> MemberResponse {
     let env = node.env();
     let rpc = &node.objects().rpc;
     let sent = env.now();
     let sent_ms = env.wall().as_unix_millis();
-    let ((stats, rtt), repair) = tokio::join!(
+    let ((report, rtt), repair) = tokio::join!(
         async { (fetch_stats(rpc, peer, PEER_TIMEOUT).await, env.now().since(sent)) },
         rpc.call(peer, Class::Control, Request::RepairStatus, PEER_TIMEOUT),
     );
@@ -103,10 +118,16 @@ async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
         Ok(Reply::RepairStatus { body }) => RepairStatus::decode(&body).ok(),
         Ok(_) | Err(_) => None,
     };
-    let Ok(stats) = stats else { return PeerStatus { repair, ..PeerStatus::default() } };
+    let Ok(report) = report else {
+        return MemberResponse {
+            status: PeerStatus { repair, ..PeerStatus::default() },
+            details: None,
+        };
+    };
+    let (stats, details) = report.map(|report| (report.stats, report.details)).unzip();
     let rtt_ms = u64::try_from(rtt.as_millis()).unwrap_or(u64::MAX);
     let midpoint_ms = sent_ms.saturating_add(rtt_ms / 2);
-    PeerStatus {
+    let status = PeerStatus {
         reachable: true,
         rtt_ms: Some(rtt_ms),
         clock_offset_ms: stats
@@ -115,5 +136,6 @@ async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> PeerStatus {
         repair,
         stats,
         ..PeerStatus::default()
-    }
+    };
+    MemberResponse { status, details }
 }

@@ -44,7 +44,7 @@ pub enum Map {
     Peers,
     /// Other clusters' catalogs; see `node_peer::federation`.
     Catalogs,
-    /// The job queue; see `node_services::work`.
+    /// The job queue and other local tables, each under its own key prefix.
     Jobs,
     /// Entries of the Raft log, by index.
     RaftLog,

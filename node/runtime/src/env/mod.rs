@@ -11,6 +11,7 @@ mod log_limiter;
 mod memory;
 mod net;
 mod secret_key;
+mod side_table;
 mod values;
 mod webhook;
 
@@ -31,6 +32,7 @@ pub use net::{
     NetEvent,
 };
 pub use secret_key::SecretKey;
+pub use side_table::SideTable;
 pub use values::ValueCipher;
 pub use webhook::WebhookClient;
 

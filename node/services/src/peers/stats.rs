@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_runtime::env::Env;
 use node_runtime::rpc::{Handler, Rpc};
-use protocol_api::PeerStats;
+use protocol_api::PeerReport;
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, Kind, PeerId};
 use tokio::sync::{mpsc, oneshot};
@@ -22,7 +22,7 @@ const REQUEST_BODY: &[u8] = &[1, 128];
 const QUEUED_MAX: usize = 64;
 
 /// A pending request for this peer's statistics.
-pub(crate) type StatsRequest = oneshot::Sender<PeerStats>;
+pub(crate) type StatsRequest = oneshot::Sender<PeerReport>;
 
 /// Connects the RPC handler to the task that measures this peer. Simulated peers have no such task.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl StatsSource {
     }
 
     /// Returns this peer's statistics, unless it is starting or stopping.
-    pub async fn local(&self) -> Option<PeerStats> {
+    pub async fn local(&self) -> Option<PeerReport> {
         let (request, response) = oneshot::channel();
         self.0.get()?.send(request).await.ok()?;
         response.await.ok()
@@ -77,7 +77,7 @@ pub async fn fetch_stats<E: Env>(
     rpc: &Rpc<E>,
     peer: PeerId,
     timeout: Duration,
-) -> Result<Option<PeerStats>, Fault> {
+) -> Result<Option<PeerReport>, Fault> {
     let request = Request::Inventory { body: Bytes::from_static(REQUEST_BODY) };
     match rpc.call(peer, Class::Control, request, timeout).await {
         Ok(Reply::Inventory { body }) => Ok(serde_json::from_slice(&body).ok()),

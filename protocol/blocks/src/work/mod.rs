@@ -18,6 +18,7 @@
 //! - Largest job first: Graham, "Bounds on multiprocessing timing anomalies", 1969.
 //! - Waiters: Saraswat et al., "Lifeline-based global load balancing", 2011.
 
+mod action;
 mod borrow;
 mod collect;
 mod compare;
@@ -38,6 +39,7 @@ mod summary;
 mod table;
 mod waiters;
 
+pub use action::JobAction;
 pub use collect::Collect;
 pub use interface::{Affinity, AffinityFn, Change, Input, Output, Policy, StealAmount};
 pub(crate) use job::BlockCopy;

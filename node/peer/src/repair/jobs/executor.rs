@@ -15,7 +15,7 @@ use protocol_base::wire::Class;
 use protocol_base::{Fault, Instant, Kind};
 use protocol_blocks::repair::{Budget, BudgetSettings, Restore};
 use protocol_blocks::transfer::ForwardJob;
-use protocol_blocks::work::{Collect, JobSpec, LeaseId, Outcome, Priority, Subject};
+use protocol_blocks::work::{JobAction, JobSpec, LeaseId, Outcome, Priority, Subject};
 use tokio::sync::mpsc;
 use tracing::debug;
 
@@ -256,10 +256,11 @@ async fn run_background<E: Env>(
     metrics: &HealMetrics,
     spec: &JobSpec,
 ) -> Result<u64, Fault> {
-    if Collect::of(spec).is_some() {
-        return gc::full_sweep(context).await.map(|()| 0);
-    }
-    let (cid, job) = Restore::of(spec).ok_or_else(|| unknown(spec))?;
+    let (cid, job) = match JobAction::of(spec) {
+        Some(JobAction::Collect(_)) => return gc::full_sweep(context).await.map(|()| 0),
+        Some(JobAction::Restore(cid, job)) => (cid, job),
+        _ => return Err(unknown(spec)),
+    };
     let (restored, bytes) = context
         .env
         .in_time(context.rpc.timeouts().scale(BLOCK_JOB_TIMEOUT), restore(context, cid, &job))
@@ -270,7 +271,9 @@ async fn run_background<E: Env>(
 
 /// Runs a relay job, which an upload is waiting for.
 async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result<(), Fault> {
-    let (cid, ForwardJob { owner, target }) = ForwardJob::of(spec).ok_or_else(|| unknown(spec))?;
+    let Some(JobAction::Forward(cid, ForwardJob { owner, target })) = JobAction::of(spec) else {
+        return Err(unknown(spec));
+    };
     // A remote target verifies the bytes, but the local store takes them as verified.
     let is_remote = target != context.objects.peers.view().own();
     let bytes = match context.store.get_recent(cid).await?.filter(|_| is_remote) {

@@ -17,8 +17,8 @@ use node_runtime::env::{DiskError, Env};
 use node_services::meta::Freshness;
 use node_services::work::{Inbox, SuitabilityFn, run};
 use protocol_base::PeerId;
-use protocol_blocks::repair::{BudgetSettings, Restore};
-use protocol_blocks::work::{Affinity, Collect, JobKind, JobSpec, Policy, Subject};
+use protocol_blocks::repair::BudgetSettings;
+use protocol_blocks::work::{Affinity, JobAction, JobSpec, Policy, Subject};
 use protocol_metadata::metadata::{FeatureLevel, query};
 use tracing::error;
 
@@ -93,11 +93,10 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
 }
 
 fn affinity(peers: &node_services::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
-    match (spec.kind, spec.subject) {
-        (JobKind::Repair | JobKind::Rebalance | JobKind::Scrub, _) => {
-            Restore::of(spec).map_or(Affinity::Not, |(_, restore)| restore.suits(peer))
-        }
-        (JobKind::Collect, _) => Collect::of(spec).map_or(Affinity::Not, |job| job.suits(peer)),
+    match (JobAction::of(spec), spec.subject) {
+        (Some(JobAction::Restore(_, job)), _) => job.suits(peer),
+        (Some(JobAction::Collect(job)), _) => job.suits(peer),
+        _ if spec.kind.is_background() => Affinity::Not,
         (_, Subject::Block(cid)) => {
             let holds = peers.view().holders(&cid).iter().any(|candidate| candidate.peer == peer);
             if holds { Affinity::Well } else { Affinity::Enough }

@@ -1,0 +1,48 @@
+//! Local tables that share one map, each under its own key prefix.
+
+use bytes::Bytes;
+
+use super::Map;
+
+/// A table in [`Self::MAP`]. [`Map`] is frozen, so a new local table is a variant here. The
+/// discriminant is the first byte of the table's keys.
+///
+/// Values are encrypted at rest, and keys are not. An index rebuild empties every table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+#[non_exhaustive]
+pub enum SideTable {
+    /// The queued jobs, by job number.
+    Jobs = b'j',
+    /// One row with the limit of the reserved job numbers.
+    JobNumbers = b'n',
+}
+
+impl SideTable {
+    /// Released builds read this map only by prefix, so they ignore tables that they do not know.
+    pub const MAP: Map = Map::Jobs;
+
+    /// Returns the key in [`Self::MAP`] of one of this table's rows.
+    #[must_use]
+    pub fn key(self, row: &[u8]) -> Bytes {
+        [&[self as u8], row].concat().into()
+    }
+
+    /// Returns the first key after this table's rows.
+    #[must_use]
+    pub fn end(self) -> Bytes {
+        vec![self as u8 + 1].into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SideTable;
+
+    #[test]
+    fn keys_keep_their_stored_form() {
+        assert_eq!(SideTable::Jobs.key(&[0, 7]), b"j\0\x07"[..]);
+        assert_eq!(SideTable::Jobs.end(), "k");
+        assert_eq!(SideTable::JobNumbers.key(&[]), "n");
+    }
+}

@@ -1,0 +1,54 @@
+//! The extensible part of a status snapshot.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{PeerStats, StatusReport};
+
+/// What a member reports about itself in addition to its statistics.
+// `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PeerDetails {
+    /// The highest feature level that the member's build supports.
+    pub supported_level: Option<u32>,
+}
+
+/// A member's response to a statistics request. Older members read it as a `PeerStats`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PeerReport {
+    #[serde(flatten)]
+    pub stats: PeerStats,
+    #[serde(default)]
+    pub details: PeerDetails,
+}
+
+/// A status snapshot with each member's details.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct DetailedStatus {
+    #[serde(flatten)]
+    pub report: StatusReport,
+    /// The details of each member that responded, by peer id.
+    #[serde(default)]
+    pub peer_details: BTreeMap<String, PeerDetails>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{PeerDetails, PeerReport, PeerStats};
+
+    #[test]
+    fn old_and_new_members_read_each_others_reports() {
+        let stats = PeerStats { uptime_s: 7, requests_per_s: 1.5, ..PeerStats::default() };
+        let details = PeerDetails { supported_level: Some(4) };
+        let new = serde_json::to_vec(&PeerReport { stats: stats.clone(), details }).unwrap();
+        assert_eq!(serde_json::from_slice::<PeerStats>(&new).unwrap(), stats);
+
+        let old = serde_json::to_vec(&stats).unwrap();
+        let expected = PeerReport { stats, details: PeerDetails::default() };
+        assert_eq!(serde_json::from_slice::<PeerReport>(&old).unwrap(), expected);
+    }
+}
