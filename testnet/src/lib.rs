@@ -4,14 +4,13 @@
 pub mod bench;
 #[cfg(feature = "fault-tests")]
 pub mod chaos;
-pub mod content;
 pub mod harness;
 pub mod http;
 #[cfg(feature = "benchmarks")]
 pub mod plot;
 #[cfg(feature = "fault-tests")]
 mod process;
+
+pub use testnet_data::content;
 #[cfg(feature = "fault-tests")]
-pub mod sim;
-#[cfg(feature = "fault-tests")]
-mod words;
+pub use testnet_sim as sim;

@@ -31,6 +31,8 @@ async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {
     eventually("a1's request rate, seen through a0", async || {
         a1.admin("GET /api/v1/cluster").expect(200).await;
         let status = a0.admin("GET /api/v1/status").expect(200).await.json();
+        let details = &status["peer_details"][status["peers"][1]["peer_id"].as_str().unwrap()];
+        details["supported_level"].as_u64().filter(|level| *level >= 4)?;
         status["peers"][1]["stats"]["requests_per_s"].as_f64().filter(|rate| *rate > 0.0)
     })
     .await;

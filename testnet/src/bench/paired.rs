@@ -19,7 +19,7 @@ use crate::chaos::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
-use crate::words;
+use testnet_data::words;
 
 pub(super) const SIZE_DEFAULT: u64 = 256 << 20;
 

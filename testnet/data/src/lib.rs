@@ -1,0 +1,4 @@
+//! Generated content for the simulator, the scenarios and the benchmarks. This crate is internal.
+
+pub mod content;
+pub mod words;

@@ -1,0 +1,43 @@
+//! Deterministic simulation: runs the real daemon code on a virtual clock, network and disks.
+//!
+//! The seed determines every delay, lost message and crash, and the data that survives a power cut.
+//! Two runs of a seed print the same digest. A simulated daemon never uses the host's clock,
+//! entropy, files or sockets.
+//!
+//! Use this crate as `shoal_testnet::sim`.
+
+mod clock;
+mod command;
+mod compat;
+pub mod consensus;
+mod disk;
+pub mod federation;
+pub mod history;
+mod lock;
+mod machine;
+mod net;
+mod oracle;
+pub mod overlay;
+pub mod placement;
+mod plant;
+pub mod properties;
+pub mod regressions;
+mod rng;
+pub mod scenario;
+pub mod steal;
+mod trace;
+mod world;
+#[cfg(test)]
+mod world_test;
+
+pub use clock::Clock;
+pub use command::{BugName, SimArgs, main};
+#[doc(hidden)]
+pub use compat::root::*;
+pub use disk::{Device, DiskProfile, MetadataBackup, SimDisk, SimFile, SimView};
+pub use machine::{CrashKind, Machine, SimEnv};
+pub use net::{LinkProfile, Network, SimNet};
+pub use oracle::{Object, Oracle, Stats};
+pub use plant::SimCommand;
+pub use trace::Trace;
+pub use world::{World, run};

@@ -1,0 +1,79 @@
+//! Clients that publish and withdraw their cluster's objects.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream;
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, UploadOptions};
+use protocol_base::Prng;
+use protocol_metadata::metadata::{ObjectName, Op, Precondition};
+
+use super::super::cluster::{Cluster, Host};
+use super::super::requests::{actor, new_request, object_name};
+use crate::SimEnv;
+
+/// Objects per cluster.
+pub const OBJECTS: u64 = 12;
+/// Timeout of a request.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Mean pause between two changes, in milliseconds.
+const MEAN_INTERVAL_MS: u64 = 1_000;
+
+fn key(number: u64) -> String {
+    format!("buoy {number}")
+}
+
+/// Uploads a cluster's objects as public, before faults start.
+pub(super) async fn publish(cluster: &Arc<Cluster>) {
+    for number in 0..OBJECTS {
+        let Some(host) = cluster.hosts().first().cloned() else { return };
+        let stored = host.call(TIMEOUT, async move |node| {
+            let (name, request) = (object_name(&key(number)), new_request(node.env()));
+            let precondition = Precondition::default();
+            let change = Change { actor: actor(), request, name, precondition };
+            let description = Description { public: true, ..Description::default() };
+            let bytes = stream::iter([Ok(Bytes::from(key(number)))]);
+            node.put_object(change, description, bytes, UploadOptions::default()).await
+        });
+        if !matches!(stored.await, Some(Ok(_))) {
+            cluster.world.record(format_args!("{} was not stored", key(number)), &[]);
+        }
+    }
+}
+
+/// Publishes and withdraws random objects until `until`. Counts acknowledged requests in `changes`.
+pub(super) async fn run_client(
+    cluster: Arc<Cluster>,
+    mut prng: Prng,
+    until: u64,
+    changes: Arc<AtomicU64>,
+) {
+    let clock = cluster.world.clock();
+    while clock.nanos() < until {
+        clock.sleep(Duration::from_millis(prng.below(2 * MEAN_INTERVAL_MS))).await;
+        let (number, is_public) = (prng.below(OBJECTS), prng.chance(1, 2));
+        let hosts = cluster.hosts();
+        let Some(host) = prng.index(hosts.len()).and_then(|at| hosts.get(at)) else { continue };
+        if set_public(host, number, is_public).await {
+            changes.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Publishes or withdraws an object. Returns whether the request was acknowledged.
+pub async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
+    let ObjectName { bucket, key } = object_name(&key(number));
+    let op = Op::SetObject {
+        bucket,
+        key,
+        tags: None,
+        content_type: None,
+        public: Some(is_public),
+        precondition: Precondition::default(),
+    };
+    let request = async move |node: Node<SimEnv>| node.meta().propose(op, actor(), TIMEOUT).await;
+    matches!(host.call(TIMEOUT, request).await, Some(Ok(_)))
+}

@@ -1,0 +1,74 @@
+//! A save removes only redundant versions, and a link stays with its file or ends.
+
+use protocol_metadata::metadata::s3::Version;
+use protocol_metadata::metadata::share::{Scope, Share, ShareOp};
+use protocol_metadata::metadata::{ObjectName, Op};
+
+use super::Change;
+use crate::scenario::storage::policy::{Sender, Verb};
+use crate::scenario::storage::view::View;
+
+/// Returns whether a save may remove a version: it is empty, or its bucket still has its content.
+pub(super) fn is_redundant(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
+    let root = |version: &Version| version.object.content.as_ref().map(|it| it.root);
+    let sender = Sender::of(&change.command.actor, change.context);
+    let mut kept = change.after.all_versions().filter(|(other, _)| other.bucket == name.bucket);
+    change.context.is_from_drive()
+        && !change.before.buckets[&name.bucket].denies(sender, Verb::Erase, name.key.as_str())
+        && (old.object.size() == 0 || kept.any(|(_, new)| root(new) == root(old)))
+}
+
+/// Returns whether a command moved a link's file or folder to where the link now leads.
+pub(super) fn has_followed(change: &Change<'_>, old: &Share, new: &Share) -> bool {
+    let keys = (old.scope.key(), new.scope.key());
+    let is_moved = if let Op::Move { from, to, .. } = &change.command.op {
+        [&from.bucket, &to.bucket] == [&old.bucket; 2]
+            && keys == (from.key.as_str(), to.key.as_str())
+    } else {
+        matches!(&change.command.op, Op::Share(ShareOp::Follow { id, from, to: Some(to) })
+            if *id == old.id && keys == (from.as_str(), to.as_str()))
+    };
+    let mut expected = old.clone();
+    expected.scope = new.scope.clone();
+    is_moved && expected == *new && old.room() == new.room()
+}
+
+pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, .. } = change;
+    for (id, share) in before.shares.iter().filter(|(id, _)| after.shares.contains_key(id)) {
+        let defect = match [before, after].map(|view| view.ended_shares.contains(id)) {
+            [true, false] => "works again after it ended",
+            [false, true] if has_files(before, share) => "ended although its files existed",
+            [false, false] if is_taken_over(change, share) => "leads to another file",
+            [false, false] if after.shares[id] == *share && must_follow(change, share) => {
+                "did not follow its file"
+            }
+            _ => continue,
+        };
+        return Err(format!("{share:?} {defect}"));
+    }
+    Ok(())
+}
+
+fn has_files(view: &View, share: &Share) -> bool {
+    let mut names = view.objects.keys().filter(|name| name.bucket == share.bucket);
+    names.any(|name| share.scope.covers(name.key.as_str()) && view.root(name).is_some())
+}
+
+fn must_follow(change: &Change<'_>, share: &Share) -> bool {
+    let Op::Move { from, to, .. } = &change.command.op else { return false };
+    [&from.bucket, &to.bucket] == [&share.bucket; 2]
+        && share.scope == Scope::File(from.key.clone())
+        && !change.context.is_from_drive()
+        && change.before.buckets[&share.bucket].access.policy.is_empty()
+}
+
+/// Returns whether new content took the name of a link's file in the trash, other than by a save.
+fn is_taken_over(change: &Change<'_>, share: &Share) -> bool {
+    let Change { before, after, context, .. } = change;
+    let Scope::File(key) = &share.scope else { return false };
+    let name = ObjectName { bucket: share.bucket.clone(), key: key.clone() };
+    !context.is_from_drive()
+        && before.is_deleted(&name)
+        && after.root(&name).is_some_and(|new| before.uploads.values().all(|root| *root != new))
+}

@@ -1,0 +1,61 @@
+//! A restore produces exactly the earlier content, and a trash period changes only on request.
+
+use std::time::Duration;
+
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
+
+use super::Change;
+
+/// Events without which the checks of trash periods and restores are vacuous.
+pub(in crate::scenario::storage) const EVENTS: [&str; 3] =
+    ["object purged after its bucket's period", "earlier content restored", "newer object deleted"];
+
+pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, times, command, .. } = change;
+    let (name, expected) = if let Op::Trash(TrashOp::Undelete { name, .. }) = &command.op {
+        if before.root(name).is_some() {
+            return Err(format!("{name:?} was replaced from the trash"));
+        }
+        let mut contents = before.versions(name).iter().filter_map(|it| it.object.content.as_ref());
+        (name, contents.next().map(|content| content.root))
+    } else if let Op::Trash(TrashOp::Revert { name, to, .. }) = &command.op
+        && let Some(then) = times.timeline.at(*to)
+        && !then.is_placeholder(name, before)
+    {
+        (name, then.root(name))
+    } else {
+        return Ok(());
+    };
+    match after.root(name) {
+        root if root == expected => Ok(()),
+        root => Err(format!("{name:?} was restored to {root:?} instead of {expected:?}")),
+    }
+}
+
+pub(super) fn periods(change: &Change<'_>) -> Result<(), String> {
+    for name in change.after.buckets.keys() {
+        let mut expected = change.before.own_period(name);
+        if let Op::Setting(SettingOp::Bucket { name: target, setting }) = &change.command.op
+            && let BucketSetting::KeepDeleted(period) = setting
+            && target == name
+        {
+            expected = period.map(Duration::from_millis);
+        }
+        if change.after.own_period(name) != expected {
+            return Err(format!("bucket {name} has a trash period that nobody asked for"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the entry of [`EVENTS`] that a change reaches.
+pub(in crate::scenario::storage) fn event(change: &Change<'_>) -> Option<&'static str> {
+    let [purged, restored, deleted] = EVENTS;
+    if let Op::Trash(TrashOp::Revert { name, to, .. }) = &change.command.op {
+        let then = change.times.timeline.at(*to)?;
+        return Some(if then.root(name).is_some() { restored } else { deleted });
+    }
+    let has_period = change.removed().any(|(it, _)| change.before.own_period(&it.bucket).is_some());
+    (change.is_purge() && has_period).then_some(purged)
+}

@@ -1,0 +1,182 @@
+//! The `storage` scenario: every operation that changes stored state, under faults, clock jumps,
+//! index rebuilds and disaster recovery. The `erasure` scenario is the same with another `workload`.
+//!
+//! Clients run `operations` while `incidents` happen. The `ledger` replays the Raft log and passes
+//! each change to the `checks`. The `audit` reads everything back and looks for garbage.
+
+mod audit;
+mod checks;
+mod client;
+mod erasure;
+mod incidents;
+mod ledger;
+mod operations;
+mod policy;
+mod recovery;
+mod timeline;
+mod view;
+mod webhooks;
+mod workload;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_services::peers::Placements;
+use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::{Prng, WallTime};
+
+use super::cluster::Cluster;
+use super::plan::Plan;
+use super::{nemesis, operator};
+use crate::properties::{Property, Violation};
+use crate::rng::nanos;
+use crate::{Oracle, World, world};
+use incidents::Site;
+use ledger::Ledger;
+use webhooks::Receiver;
+pub use workload::Workload;
+
+/// Each round ends with an audit, before later writes can hide a loss.
+const ROUNDS: usize = 2;
+
+/// An episode is a few seconds of faults, followed by one incident.
+const EPISODES_PER_ROUND: usize = 3;
+
+const CLIENTS: usize = 3;
+
+/// Placements kept between runs. Each takes about 400 KiB.
+const PLACEMENTS: usize = 256;
+
+/// The settings that a seed does not determine.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The requests and incidents.
+    pub workload: Workload,
+    /// The number of peers.
+    pub peers: Option<usize>,
+    /// A bug to inject.
+    pub bug: Option<Bug>,
+    /// Whether to keep the lines of the trace.
+    pub verbose: bool,
+    /// A cache shared by runs. It does not affect their results.
+    pub placements: Placements,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            workload: Workload::default(),
+            peers: None,
+            bug: None,
+            verbose: false,
+            placements: Placements::keeping(PLACEMENTS),
+        }
+    }
+}
+
+/// The result of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// One line about the run, with its seed and digest.
+    pub summary: String,
+    /// The violations found.
+    pub violations: Vec<Violation>,
+    /// How often each operation succeeded, each incident happened and each deadline was checked.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// The trace, if it was requested.
+    pub lines: Vec<String>,
+}
+
+/// Returns the property that an injected bug violates, or `None` if this scenario does not cover it.
+#[must_use]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other scenarios cover the other bugs")]
+pub const fn violated_by(bug: Bug) -> Option<Property> {
+    match bug {
+        Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
+        Bug::IgnoreDeny => Some(Property::Permitted),
+        Bug::TrustWallClock => Some(Property::Deadline),
+        Bug::ReleaseEarly => Some(Property::Synced),
+        Bug::AckBeforeDelivery => Some(Property::Delivered),
+        _ => None,
+    }
+}
+
+/// Runs one seed on this thread.
+///
+/// # Errors
+/// Fails if the operating system cannot create a runtime.
+pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
+    world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
+}
+
+async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
+    let _bugs = inject(options.bug);
+    let mut prng = world.prng();
+    let oracle = Oracle::new(&world);
+    let ledger = Ledger::new(&world, &oracle, options.workload);
+    let receiver = Arc::new(Receiver::new(world.clock(), Prng::new(!seed)));
+    let has_webhooks = options.workload == Workload::Storage;
+    if has_webhooks {
+        world.set_webhooks(Arc::<Receiver>::clone(&receiver));
+    }
+    let plan = Plan {
+        observer: Some(ledger.observer()),
+        ..options.workload.plan(&mut prng, options.peers)
+    };
+    let shape = format!("peers {} replicas {}", plan.zones.len(), plan.replicas.get());
+    let cluster =
+        Cluster::new(&world, &oracle, plan.with_varied_stores(seed), options.placements.clone());
+    ledger.attach(&cluster);
+    if prng.chance(1, 8) {
+        cluster.hosts().iter().for_each(|host| host.machine.set_clock(WallTime::default()));
+    }
+    let mut site = Site::new(cluster, Arc::clone(&ledger), prng.fork());
+    if operator::form(&site.cluster).await
+        && client::populate(&site.cluster).await
+        && (!has_webhooks || webhooks::populate(&site.cluster).await)
+    {
+        for _ in 0..ROUNDS {
+            if oracle.violations().is_empty() {
+                round(&mut site).await;
+                webhooks::audit(&site, &receiver).await;
+            }
+        }
+    } else {
+        oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
+    }
+    for failure in world.failures() {
+        oracle.record_violation(Property::Sound, failure);
+    }
+    let (digest, changes, events) = (world.digest(), ledger.position(), world.events());
+    Outcome {
+        summary: format!("seed {seed} digest {digest} {shape} changes {changes} events {events}"),
+        violations: oracle.violations(),
+        counts: ledger.counts(),
+        lines: world.lines(),
+    }
+}
+
+async fn round(site: &mut Site) {
+    let (cluster, ledger) = (Arc::clone(&site.cluster), Arc::clone(&site.ledger));
+    let clients = (0..CLIENTS).map(|_| client::run_client(&cluster, &ledger, site.prng.fork()));
+    let clients = futures::future::join_all(clients.collect::<Vec<_>>());
+    let episodes = async {
+        for _ in 0..EPISODES_PER_ROUND {
+            site.take_backup().await;
+            let length = Duration::from_millis(1_000 + site.prng.below(4_000));
+            let until = cluster.world.clock().nanos() + nanos(length);
+            nemesis::run(Arc::clone(&cluster), site.prng.fork(), until).await;
+            site.end_faults();
+            site.run_for(Duration::from_secs(2)).await;
+            site.poll_drain().await;
+            incidents::run_random(site).await;
+        }
+    };
+    tokio::select! {
+        biased; // the clients run until they are dropped
+        () = episodes => {}
+        _ = clients => {}
+    }
+    audit::run(site).await;
+}

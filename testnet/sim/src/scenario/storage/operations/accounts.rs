@@ -1,0 +1,86 @@
+//! Requests that change groups, passwords and browser sessions.
+
+use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::{
+    GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
+};
+use protocol_metadata::metadata::{Access, Actor, Label, Op, Outcome, UserName};
+
+use crate::properties::Property;
+use crate::scenario::storage::client::Client;
+
+fn team() -> GroupName {
+    "team".parse().expect("the name is valid")
+}
+
+/// Creates the group if it is missing, so that the request is likely to have an effect.
+async fn ensure_group(client: &Client) -> Result<(), Fault> {
+    if !client.view.groups.contains_key(&team()) {
+        let op = Op::Group(GroupOp::Create { group: team() });
+        client.commit(Actor::User(UserName::admin()), op, None).await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn change_group(mut client: Client) -> Result<(), Fault> {
+    ensure_group(&client).await?;
+    let (group, user) = (team(), client.user()?);
+    let actor = if client.one_in(4) { client.user()? } else { UserName::admin() };
+    let is_added = !client.one_in(3);
+    let op = if is_added {
+        GroupOp::AddMember { group, user: user.clone() }
+    } else if client.one_in(4) {
+        GroupOp::Remove { group }
+    } else {
+        GroupOp::RemoveMember { group, user: user.clone() }
+    };
+    client.commit(Actor::User(actor), Op::Group(op), None).await?;
+    client.expect(Property::Permitted, &format!("the membership of {user} changed"), |view| {
+        view.groups.get(&team()).is_some_and(|members| members.contains(&user)) == is_added
+    });
+    Ok(())
+}
+
+pub(super) async fn set_group_grant(mut client: Client) -> Result<(), Fault> {
+    ensure_group(&client).await?;
+    let (bucket, group) = (client.bucket()?, team());
+    let access = client.pick([None, Some(Access::Read), Some(Access::Write)])?;
+    let op = match access {
+        Some(access) => GroupOp::Grant(GroupGrant { bucket: bucket.clone(), group, access }),
+        None => GroupOp::Revoke { bucket: bucket.clone(), group },
+    };
+    client.send(&bucket, Access::Manage, Op::Group(op)).await?;
+    client.expect(Property::Permitted, &format!("the group has {access:?} on {bucket}"), |view| {
+        view.buckets.get(&bucket).is_some_and(|it| it.group_grants.get(&team()).copied() == access)
+    });
+    Ok(())
+}
+
+/// Sets a password, signs in with it and ends the session. It must then stay ended.
+pub(super) async fn end_session(mut client: Client) -> Result<(), Fault> {
+    let (user, admin) = (client.user()?, Actor::User(UserName::admin()));
+    let set = || {
+        let (user, hash) = (user.clone(), PasswordHash::default());
+        Op::Login(LoginOp::SetPassword { user, hash, verified: None })
+    };
+    let bearer = |token: u64| Actor::Bearer { user: user.clone(), token };
+    let password = created(client.commit(admin.clone(), set(), None).await?);
+    let mut secret_hash = [0; 32];
+    secret_hash[..8].copy_from_slice(&password.to_be_bytes());
+    let open = LoginOp::OpenSession { secret_hash, ttl_ms: 86_400_000, client: Label::default() };
+    let id = created(client.commit(bearer(password), Op::Login(open), None).await?);
+    let close_all = Op::Login(LoginOp::CloseSessions { user: user.clone() });
+    let ending =
+        client.pick([set(), close_all.clone(), Op::Login(LoginOp::CloseSession { id })])?;
+    client.commit(admin, ending, None).await?;
+    if client.commit(bearer(id), close_all, None).await.is_ok() {
+        let detail = format!("session {id} of {user} was accepted after it had ended");
+        client.ledger.record_violation(Property::Permitted, detail);
+    }
+    Ok(())
+}
+
+/// Returns the id of a new password or session, or else one that nothing has.
+fn created(outcome: Outcome) -> u64 {
+    if let Outcome::TokenCreated { id } = outcome { id } else { 0 }
+}

@@ -1,0 +1,123 @@
+//! The requests of a mounted drive: editors' saves, and renames of shared files and folders.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol_base::Fault;
+use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::{
+    Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition, Tags,
+};
+
+use crate::scenario::storage::client::Client;
+
+#[derive(Clone, Copy)]
+enum SaveStep {
+    MakeBackup,
+    DeleteBackup,
+    Delete,
+    WriteEmpty,
+    Write,
+    ReplaceWithTemporary,
+}
+
+/// Saves a file in one of the orders that editors use. Faults and other clients interrupt it.
+pub(super) async fn save(mut client: Client) -> Result<(), Fault> {
+    use SaveStep::{Delete, DeleteBackup, MakeBackup, ReplaceWithTemporary, Write, WriteEmpty};
+
+    Arc::make_mut(&mut client.context).mark_from_drive();
+    let (document, _) = client.version()?;
+    let backup = with_key(&document, &format!("{}~", document.key));
+    let temporary = with_key(&document, "save.tmp");
+    let actor = client.actor(&document.bucket, Access::Write)?;
+    let bytes = client.content();
+    for step in client.pick([
+        &[WriteEmpty, Write, Write][..],
+        &[Delete, Write],
+        &[MakeBackup, WriteEmpty, DeleteBackup, Write],
+        &[MakeBackup, ReplaceWithTemporary, DeleteBackup],
+    ])? {
+        match step {
+            MakeBackup => rename(&client, &actor, &document, &backup).await?,
+            DeleteBackup => delete(&client, &actor, &backup).await?,
+            Delete => delete(&client, &actor, &document).await?,
+            WriteEmpty => write(&client, &actor, &document, Bytes::new()).await?,
+            Write => write(&client, &actor, &document, bytes.clone()).await?,
+            ReplaceWithTemporary => {
+                write(&client, &actor, &temporary, bytes.clone()).await?;
+                rename(&client, &actor, &temporary, &document).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Renames the file or folder of a link.
+pub(super) async fn rename_shared(mut client: Client) -> Result<(), Fault> {
+    let view = Arc::clone(&client.view);
+    let share = client.pick(view.shares.values().filter(|it| !it.scope.key().is_empty()))?;
+    let from = share.scope.key();
+    let to = from.strip_prefix("moved-").map_or_else(|| format!("moved-{from}"), str::to_owned);
+    let actor = client.actor(&share.bucket, Access::Write)?;
+    for name in view.objects.keys().filter(|it| it.bucket == share.bucket) {
+        if let Some(rest) = name.key.as_str().strip_prefix(from)
+            && view.root(name).is_some()
+        {
+            rename(&client, &actor, name, &with_key(name, &format!("{to}{rest}"))).await?;
+        }
+    }
+    if from.ends_with('/') {
+        let op = ShareOp::Follow { id: share.id, from: from.to_owned(), to: Some(to) };
+        client.commit(actor, Op::Share(op), None).await?;
+    }
+    Ok(())
+}
+
+fn with_key(name: &ObjectName, key: &str) -> ObjectName {
+    ObjectName { bucket: name.bucket.clone(), key: ObjectKey::new(key).expect("the key is valid") }
+}
+
+async fn write(
+    client: &Client,
+    actor: &Actor,
+    name: &ObjectName,
+    bytes: Bytes,
+) -> Result<(), Fault> {
+    let staged = client.stage(bytes).await?;
+    let op = Op::Put {
+        bucket: name.bucket.clone(),
+        key: name.key.clone(),
+        content: Content {
+            root: staged.root(),
+            size: staged.size(),
+            content_type: ContentType::default(),
+            upload: staged.owner(),
+        },
+        tags: Tags::default(),
+        public: false,
+        precondition: Precondition::default(),
+        create_bucket: false,
+    };
+    client.commit(actor.clone(), op, Some(staged)).await.map(drop)
+}
+
+async fn rename(
+    client: &Client,
+    actor: &Actor,
+    from: &ObjectName,
+    to: &ObjectName,
+) -> Result<(), Fault> {
+    let op = Op::Move {
+        from: from.clone(),
+        to: to.clone(),
+        from_precondition: Precondition::default(),
+        to_precondition: Precondition::default(),
+    };
+    client.commit(actor.clone(), op, None).await.map(drop)
+}
+
+async fn delete(client: &Client, actor: &Actor, name: &ObjectName) -> Result<(), Fault> {
+    let ObjectName { bucket, key } = name.clone();
+    let op = Op::Delete { bucket, key, precondition: Precondition::default() };
+    client.commit(actor.clone(), op, None).await.map(drop)
+}

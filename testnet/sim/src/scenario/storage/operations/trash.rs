@@ -1,0 +1,108 @@
+//! Requests that set trash periods, restore or discard deleted objects, and go back in time.
+
+use std::sync::Arc;
+
+use node_services::meta::Freshness;
+use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::s3::Versioning;
+use protocol_metadata::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};
+use protocol_metadata::metadata::{
+    Access, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp, Source,
+    Tag, query,
+};
+
+use crate::properties::Property;
+use crate::scenario::storage::client::{Client, bucket};
+
+/// Periods that are shorter and longer than a short grace period. Only skipped time ends the last.
+const PERIODS_MS: [Option<u64>; 5] = [None, Some(1_000), Some(8_000), Some(8_000), Some(3_600_000)];
+
+fn everything() -> Scope {
+    Scope { prefix: String::new(), start: String::new(), limit: LIST_ROWS_MAX }
+}
+
+/// Draws a bucket, usually the one that starts out native.
+fn target(client: &mut Client) -> Result<BucketName, Fault> {
+    if client.one_in(3) { client.bucket() } else { Ok(bucket("native")) }
+}
+
+pub(super) async fn set_trash_period(mut client: Client) -> Result<(), Fault> {
+    let (name, setting) =
+        (target(&mut client)?, BucketSetting::KeepDeleted(client.pick(PERIODS_MS)?));
+    let op = Op::Setting(SettingOp::Bucket { name: name.clone(), setting });
+    client.send(&name, Access::Manage, op).await
+}
+
+/// Lists a bucket's trash, checks the listing, and draws an entry.
+async fn pick_deleted(client: &mut Client) -> Result<(ObjectName, Deleted), Fault> {
+    let view = Arc::clone(&client.view);
+    let deleted = view.objects.keys().filter(|name| view.root(name).is_none());
+    let bucket = client.pick(deleted)?.bucket.clone();
+    let listed = bucket.clone();
+    let read = move |state: &dyn Source| {
+        trash::list(state, &listed, &everything(), None, WallTime::default())
+    };
+    let rows = client.node.meta().read(Freshness::Latest, read).await?.rows;
+    client.expect(Property::Named, &format!("the trash of {bucket} is {rows:?}"), |view| {
+        let keys = view.objects.keys().filter(|it| it.bucket == bucket && view.root(it).is_none());
+        let is_native = view.mode(&bucket) == Some(Versioning::Native);
+        keys.map(|name| &name.key).eq(rows.iter().map(|(key, _)| key))
+            && rows.iter().all(|(_, entry)| entry.left.is_some() || !is_native)
+    });
+    let (key, entry) = client.pick(rows)?;
+    Ok((ObjectName { bucket, key }, entry))
+}
+
+pub(super) async fn undelete(mut client: Client) -> Result<(), Fault> {
+    let (name, entry) = pick_deleted(&mut client).await?;
+    let (bucket, version) = (name.bucket.clone(), client.pick(entry.content)?.version);
+    client.send(&bucket, Access::Write, Op::Trash(TrashOp::Undelete { name, version })).await
+}
+
+pub(super) async fn discard(mut client: Client) -> Result<(), Fault> {
+    let (name, entry) = pick_deleted(&mut client).await?;
+    let (bucket, marker) = (name.bucket.clone(), entry.marker.version);
+    client.send(&bucket, Access::Write, Op::Trash(TrashOp::Discard { name, marker })).await
+}
+
+/// Plans the return of a bucket to a recent time, checks the plan, and carries it out.
+pub(super) async fn restore_to_time(mut client: Client) -> Result<(), Fault> {
+    let (bucket, timeline) = (target(&mut client)?, client.ledger.timeline());
+    let (to, planned) = (client.pick(timeline.times())?, bucket.clone());
+    let read = move |state: &dyn Source| {
+        let Some(record) = query::bucket(state, &planned)? else {
+            return Ok(Err(Refusal::NoBucket { bucket: planned.clone() }));
+        };
+        if let Err(refusal) = trash::check_revertible(state, &record, to)? {
+            return Ok(Err(Refusal::from(refusal)));
+        }
+        Ok(Ok(trash::plan(state, &record, &everything(), to)?.rows))
+    };
+    let mut steps = client.node.meta().read(Freshness::Latest, read).await??;
+    // A later command can have got the same timestamp, or an earlier one.
+    if let Some((then, again)) = timeline.at(to).zip(client.ledger.timeline().at(to))
+        && Arc::ptr_eq(then, again)
+    {
+        client.expect(Property::Named, &format!("{steps:?} returns {bucket} to {to:?}"), |view| {
+            let names = view.objects.keys().chain(then.objects.keys());
+            names.filter(|name| name.bucket == bucket && !then.is_placeholder(name, view)).all(
+                |name| match steps.iter().find(|(key, _)| *key == name.key) {
+                    Some((_, step)) => {
+                        (step.action == RevertAction::Delete) == then.root(name).is_none()
+                    }
+                    None => view.root(name) == then.root(name),
+                },
+            )
+        });
+    }
+    steps.retain(|(_, step)| step.action != RevertAction::Lost);
+    for (key, step) in steps {
+        let precondition =
+            step.current.map_or(Precondition::absent(), |it| Precondition::is(Tag::Version(it)));
+        let op =
+            TrashOp::Revert { name: ObjectName { bucket: bucket.clone(), key }, to, precondition };
+        client.send(&bucket, Access::Write, Op::Trash(op)).await?;
+    }
+    Ok(())
+}
