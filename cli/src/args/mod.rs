@@ -5,6 +5,7 @@ mod admin;
 pub(crate) mod bucket_settings;
 mod car;
 pub(crate) mod changes;
+pub(crate) mod folder;
 pub(crate) mod moment;
 mod object;
 pub(crate) mod parse;
@@ -94,6 +95,9 @@ pub(crate) enum Action {
 // Commands that set up the client, and so run without an existing profile.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalCommand {
+    /// Keep folders in sync on all your computers, in the background
+    #[command(subcommand, after_help = "Example: shoal folder add ~/Documents shoal://ann/docs")]
+    Folder(folder::FolderCommand),
     /// Log in with a token or a password, and save a token and the endpoints as a profile
     #[command(
         after_help = "Examples:\n  shoal login https://a0.example:4780 https://a1.example:4780\n  \
@@ -162,9 +166,10 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
                       shoal sync ~/photos shoal://backup/photos --watch --delete\n  \
+                      shoal sync --two-way ~/Documents shoal://ann/documents\n  \
                       shoal sync shoal://photos shoal://photos --from-profile home --to-profile away\n  \
                       shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
-                      The contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
+                      Without --two-way, the contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
                       compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \
                       file does not stop the others, and running the command again resumes. --delete deletes \
                       nothing unless SRC was listed completely. It also keeps the files of a source directory that is \

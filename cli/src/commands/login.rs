@@ -15,7 +15,7 @@ use crate::client::profile::{self, Profile, Profiles};
 use crate::client::request::ApiRequest;
 use crate::client::token::Token;
 use crate::failure::{Failure, io_fault};
-use crate::output;
+use crate::{output, platform};
 
 /// Verifies a token, or creates one with the password of `user`, and saves it. A failed login leaves
 /// the saved profiles unchanged.
@@ -81,7 +81,7 @@ async fn exchange_password(
 ) -> Result<String, Fault> {
     let endpoints = Endpoints::with_ca_cert(urls, &Token::None, ca_cert)?;
     let password = SecretText(secret::read(&format!("Password of {user}")).await?);
-    let label = format!("shoal login on {}", rustix::system::uname().nodename().to_string_lossy());
+    let label = format!("shoal login on {}", platform::host_name());
     let body = Login { user: user.to_owned(), password, label, expires_in_ms: None };
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");
     let created: Result<SecretDetails, Fault> =

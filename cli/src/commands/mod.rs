@@ -14,6 +14,7 @@ pub(crate) mod cluster;
 pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
+mod folder;
 pub(crate) mod fsck;
 pub(crate) mod grant;
 mod group;
@@ -58,6 +59,9 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
                 return Box::pin(sync::run(options, args)).await;
             }
             remote(&profile::endpoints(options)?, command, options.json).await
+        }
+        Action::Local(LocalCommand::Folder(command)) => {
+            Box::pin(folder::run(options, command)).await
         }
         Action::Local(LocalCommand::Login { user, .. }) => {
             login::login(options, user.as_deref()).await

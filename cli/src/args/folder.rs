@@ -1,0 +1,99 @@
+//! Options of `shoal folder`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::Pattern;
+use super::sync::rate;
+use super::target::{BucketPrefix, SCHEME};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FolderCommand {
+    /// Register a folder, and install the per-user service that syncs it
+    #[command(after_help = "Example: shoal folder add ~/Documents shoal://ann/documents\n\n\
+                      The folder uses a profile that `shoal login` saved. A missing directory or bucket is \
+                      created, and files that exist on either side are merged.")]
+    Add(AddFolder),
+    /// Show each folder's state, progress, conflicts and errors
+    #[command(after_help = "Examples:\n  shoal folder ls\n  shoal folder ls ~/Documents --json")]
+    Ls {
+        /// Show only this folder, in more detail. It need not be registered
+        #[arg(value_name = "DIR")]
+        directory: Option<PathBuf>,
+    },
+    /// Stop syncing a folder until it is resumed
+    #[command(after_help = "Example: shoal folder pause ~/Documents")]
+    Pause(SelectedFolder),
+    /// Sync a paused folder again
+    #[command(after_help = "Example: shoal folder resume ~/Documents")]
+    Resume(SelectedFolder),
+    /// Stop syncing a folder and unregister it, without deleting any file
+    #[command(after_help = "Example: shoal folder rm ~/Documents\n\n\
+                      Removing the last folder also uninstalls the service.")]
+    Rm(SelectedFolder),
+    /// Let a stopped folder continue, and accept its deletions
+    #[command(after_help = "Example: shoal folder confirm ~/Documents\n\n\
+                      A folder stops after a mass deletion, or if its directory, bucket or cluster looks \
+                      unmounted or replaced. The folder need not be registered.")]
+    Confirm(SelectedFolder),
+    /// Let a stopped folder continue, and copy the deleted files back
+    #[command(after_help = "Example: shoal folder merge ~/Documents\n\n\
+                      The folder need not be registered.")]
+    Merge(SelectedFolder),
+    /// Sync the registered folders in the foreground, as the service does
+    #[command(after_help = "Example: shoal folder run\n\n\
+                      The command runs until it is interrupted or no folder is registered.")]
+    Run,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SelectedFolder {
+    /// The folder's local directory
+    #[arg(value_name = "DIR")]
+    pub(crate) directory: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AddFolder {
+    /// Local directory to sync
+    #[arg(value_name = "DIR", value_parser = local)]
+    pub(crate) directory: PathBuf,
+    /// Remote folder to sync it with, as shoal://BUCKET/PREFIX
+    #[arg(value_name = "REMOTE", value_parser = remote)]
+    pub(crate) remote: BucketPrefix,
+    /// Ignore matching paths on both sides, such as '*.tmp' or /build/ (repeatable)
+    #[arg(long, value_name = "GLOB", value_parser = glob)]
+    pub(crate) exclude: Vec<String>,
+    /// Upload at most this many bytes per second, such as 2MB
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    pub(crate) limit_upload: Option<u64>,
+    /// Download at most this many bytes per second
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    pub(crate) limit_download: Option<u64>,
+    /// Stop and wait for confirmation if more than N files would be deleted
+    #[arg(long, value_name = "N")]
+    pub(crate) max_delete: Option<usize>,
+    /// Install no service. The folder then syncs while `shoal folder run` is running
+    #[arg(long)]
+    pub(crate) no_service: bool,
+}
+
+fn local(text: &str) -> Result<PathBuf, String> {
+    if text.is_empty() || text.contains("://") {
+        return Err("expected a local directory, followed by shoal://BUCKET/PREFIX".to_owned());
+    }
+    Ok(text.into())
+}
+
+fn remote(text: &str) -> Result<BucketPrefix, String> {
+    if !text.starts_with(SCHEME) {
+        return Err("expected shoal://BUCKET/PREFIX".to_owned());
+    }
+    text.parse()
+}
+
+/// Validates a glob and keeps its text, which the registry stores.
+fn glob(text: &str) -> Result<String, String> {
+    text.parse::<Pattern>().map(|_| text.to_owned())
+}

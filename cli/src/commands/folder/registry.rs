@@ -1,0 +1,167 @@
+//! Stores the registered folders in `folders.toml`, beside the profiles.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use protocol_base::{Fault, Kind};
+use serde::{Deserialize, Serialize};
+
+use super::files;
+use crate::args::{Common, JOBS_DEFAULT, Pattern};
+use crate::client::endpoint::Endpoints;
+use crate::client::profile;
+use crate::failure::io_fault;
+use crate::transfer::filter::Filter;
+use crate::transfer::remote::Folder;
+use crate::transfer::sync::two_way::TwoWay;
+
+const REGISTRY_FILE: &str = "folders.toml";
+/// The lock file that a process holds while it changes the registry or acts on its contents.
+pub(super) const REGISTRY_LOCK: &str = "folders.lock";
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Registry {
+    #[serde(default, rename = "folder", skip_serializing_if = "Vec::is_empty")]
+    pub(super) folders: Vec<RegisteredFolder>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct RegisteredFolder {
+    pub(super) directory: PathBuf,
+    /// The remote folder, as `shoal://BUCKET/PREFIX`.
+    pub(super) remote: String,
+    pub(super) profile: String,
+    #[serde(default)]
+    pub(super) paused: bool,
+    #[serde(default)]
+    pub(super) exclude: Vec<String>,
+    /// The upload limit in bytes per second.
+    pub(super) limit_upload: Option<u64>,
+    /// The download limit in bytes per second.
+    pub(super) limit_download: Option<u64>,
+    pub(super) max_delete: Option<usize>,
+}
+
+impl Registry {
+    pub(super) fn load() -> Result<Self, Fault> {
+        let path = files::config_path(REGISTRY_FILE)?;
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
+            Err(error) => return Err(io_fault("cannot read", &path, &error)),
+        };
+        let invalid = |reason: &str| {
+            let detail = format!("cannot read {}: {reason}; correct the file", path.display());
+            Fault::new(Kind::Invalid, detail)
+        };
+        let parsed = toml::from_str::<Self>(&text).map_err(|error| invalid(error.message()))?;
+        let mut registry = Self::default();
+        for folder in parsed.folders {
+            registry.add(folder).map_err(|fault| invalid(&fault.detail))?;
+        }
+        Ok(registry)
+    }
+
+    /// Applies `change` under the lock, and replaces the file atomically.
+    pub(super) fn update(change: impl FnOnce(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
+        let _lock = files::lock(REGISTRY_LOCK)?;
+        let mut registry = Self::load()?;
+        change(&mut registry)?;
+        files::replace(&files::config_path(REGISTRY_FILE)?, &registry.encode()?)
+    }
+
+    /// Returns the text of the file. Fails for a path that is not UTF-8.
+    pub(super) fn encode(&self) -> Result<String, Fault> {
+        toml::to_string(self).map_err(|error| {
+            Fault::new(Kind::Invalid, format!("cannot register the folder: {error}"))
+        })
+    }
+
+    /// Appends a folder, unless it is invalid or overlaps a registered one.
+    pub(super) fn add(&mut self, folder: RegisteredFolder) -> Result<(), Fault> {
+        let new = &folder.directory;
+        let refuse = |kind: Kind, reason: &str| -> Result<(), Fault> {
+            Err(Fault::new(kind, format!("{} {reason}", new.display())))
+        };
+        if !new.is_absolute() {
+            return refuse(Kind::Invalid, "is not an absolute path");
+        }
+        if folder.limit_upload == Some(0) || folder.limit_download == Some(0) {
+            return refuse(Kind::Invalid, "has a bandwidth limit of 0");
+        }
+        for RegisteredFolder { directory, remote, .. } in &self.folders {
+            if new == directory {
+                let reason =
+                    format!("already syncs with {remote}; `shoal folder rm` unregisters it");
+                return refuse(Kind::Conflict, &reason);
+            }
+            if new.starts_with(directory) || directory.starts_with(new) {
+                let reason = format!("overlaps {}; folders cannot be nested", directory.display());
+                return refuse(Kind::Conflict, &reason);
+            }
+        }
+        self.folders.push(folder);
+        Ok(())
+    }
+
+    /// Finds the folder that a path from the command line names.
+    pub(super) fn require(&mut self, directory: &Path) -> Result<&mut RegisteredFolder, Fault> {
+        let resolved = files::resolve(directory)?;
+        // A registered directory may since have been replaced by a symlink.
+        let found = self.folders.iter_mut().find(|folder| {
+            files::resolve(&folder.directory).is_ok_and(|registered| registered == resolved)
+        });
+        found.ok_or_else(|| {
+            let directory = resolved.display();
+            let detail = format!("{directory} is not a registered folder; see `shoal folder ls`");
+            Fault::new(Kind::NotFound, detail)
+        })
+    }
+}
+
+impl RegisteredFolder {
+    /// Loads the folder's profile, and calls `action` with the sync that the settings describe.
+    pub(super) async fn with_sync<T>(
+        &self,
+        action: impl AsyncFnOnce(TwoWay<'_>) -> T,
+    ) -> Result<T, Fault> {
+        let endpoints = self.endpoints()?;
+        let location =
+            self.remote.parse().map_err(|reason: String| invalid(&self.remote, &reason))?;
+        let folder = Folder::new(location);
+        let filter = Filter { patterns: self.patterns()?, ..Filter::default() };
+        let sync = TwoWay {
+            endpoints: &endpoints,
+            directory: &self.directory,
+            folder: &folder,
+            filter: &filter,
+            jobs: JOBS_DEFAULT.into(),
+            max_delete: self.max_delete,
+            checksum: false,
+        };
+        Ok(action(sync).await)
+    }
+
+    pub(super) fn patterns(&self) -> Result<Vec<Pattern>, Fault> {
+        let globs = self.exclude.iter();
+        globs.map(|glob| glob.parse::<Pattern>().map_err(|reason| invalid(glob, &reason))).collect()
+    }
+
+    fn endpoints(&self) -> Result<Endpoints, Fault> {
+        let endpoints = profile::endpoints(&Common {
+            endpoints: Vec::new(),
+            token: None,
+            profile: Some(self.profile.clone()),
+            ca_cert: None,
+            json: false,
+        })?;
+        endpoints.limit_bandwidth(self.limit_upload, self.limit_download);
+        Ok(endpoints)
+    }
+}
+
+fn invalid(value: &str, reason: &str) -> Fault {
+    Fault::new(Kind::Invalid, format!("invalid value {value:?} in {REGISTRY_FILE}: {reason}"))
+}
