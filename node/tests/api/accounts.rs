@@ -101,6 +101,32 @@ async fn changing_a_password_needs_the_old_one_and_ends_other_sessions() {
 }
 
 #[tokio::test]
+async fn a_restricted_user_revokes_the_token_of_one_device_in_a_browser() {
+    let daemon = Daemon::start(&[]).await;
+    create_user(&daemon, "ann").await;
+    let log_in = |label: &str| {
+        post(&daemon, "login", &json!({ "user": "ann", "password": PASSWORD, "label": label }))
+    };
+    let laptop = log_in("laptop").expect(201).await.text("token");
+    let desktop = log_in("desktop").expect(201).await.text("token");
+    let whoami = |token: &str| daemon.guest("GET /api/v1/whoami").bearer_auth(token);
+    assert_eq!(whoami(&laptop).expect(200).await.json()["restricted"], true);
+
+    let session = sign_in(&daemon, "ann", PASSWORD).expect(200).await;
+    let listed = browser(&daemon, &session, "GET tokens").expect(200).await.json();
+    let tokens = listed["tokens"].as_array().unwrap();
+    assert!(tokens.iter().all(|token| token["user"] == "ann"), "{listed}");
+    let lost = tokens.iter().find(|token| token["label"] == "laptop").unwrap();
+    let revoke = format!("DELETE tokens/{}", lost["id"].as_str().unwrap());
+    browser(&daemon, &session, &revoke).expect(204).await;
+    whoami(&laptop).expect(401).await;
+    whoami(&desktop).expect(200).await;
+
+    daemon.admin("DELETE /api/v1/users/ann").expect(204).await;
+    whoami(&desktop).expect(401).await;
+}
+
+#[tokio::test]
 async fn guessing_is_throttled_per_address_and_reveals_no_user_names() {
     let daemon = Daemon::start(&["--trusted-proxy", "127.0.0.1/32"]).await;
     create_user(&daemon, "ann").await;
