@@ -40,6 +40,45 @@ jobs:
           path: packages
           if-no-files-found: error
 
+  clients:
+    needs: test
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: windows-2025, platform: windows-x86_64, binary: shoal.exe }
+          - { runner: macos-15, platform: macos-aarch64, binary: shoal }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    # These clients are previews. One that fails is left out of the release.
+    continue-on-error: true
+    env:
+      # The Windows runner has no assembler for aws-lc.
+      AWS_LC_SYS_PREBUILT_NASM: "1"
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: cargo test --locked --profile dist --package cli --bins
+      - run: cargo build --locked --profile dist --package cli
+      - name: Pack the client
+        env:
+          PLATFORM: ${{ matrix.platform }}
+          BINARY: ${{ matrix.binary }}
+        run: |
+          name=shoal-client-${GITHUB_REF_NAME#v}-$PLATFORM
+          mkdir "$name" packages
+          cp "target/dist/$BINARY" LICENSE-APACHE LICENSE-MIT "$name"
+          "$name/$BINARY" --version
+          tar -czf "packages/$name.tar.gz" "$name"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.runner }}
+          path: packages
+          if-no-files-found: error
+
   images:
     needs: packages
     strategy:
@@ -69,7 +108,7 @@ jobs:
           docker push "$image"
 
   publish:
-    needs: images
+    needs: [images, clients]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

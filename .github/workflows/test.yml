@@ -52,3 +52,26 @@ jobs:
           name: browser-test-results
           path: testnet/browser/test-results
           if-no-files-found: ignore
+
+  client:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [windows-2025, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    # These clients are previews, so they do not block a release.
+    continue-on-error: ${{ github.ref_type == 'tag' }}
+    env:
+      # The Windows runner has no assembler for aws-lc.
+      AWS_LC_SYS_PREBUILT_NASM: "1"
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo run --locked --release --package cli -- --version
+      # The integration tests need Linux.
+      - run: cargo test --locked --release --package cli --bins

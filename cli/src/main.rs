@@ -1,13 +1,14 @@
 //! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
 //!
 //! A module imports only those listed after it: `commands`, `transfer`, `client`, `args`, `output`,
-//! `failure`.
+//! `failure`, `platform`.
 
 mod args;
 mod client;
 mod commands;
 mod failure;
 mod output;
+mod platform;
 mod transfer;
 
 use std::process::ExitCode;

@@ -1,14 +1,12 @@
 //! Stores login profiles, and combines them with flags and environment variables.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy;
 use protocol_base::{Fault, Kind};
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use crate::args::Common;
@@ -17,6 +15,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::token::Token;
 use crate::failure::io_fault;
 use crate::output;
+use crate::platform::{self, FileFacts};
 
 /// The profile used when none is named.
 pub(crate) const DEFAULT: &str = "default";
@@ -43,7 +42,8 @@ impl Profiles {
     /// Reads the file, and warns if other users can read it too.
     pub(crate) fn load() -> Result<Self, Fault> {
         let Some(path) = path() else { return Ok(Self::default()) };
-        if fs::metadata(&path).is_ok_and(|file| file.mode() & 0o077 != 0) {
+        let mode = fs::metadata(&path).ok().and_then(|file| FileFacts::of(&file).mode);
+        if mode.is_some_and(|mode| mode & 0o077 != 0) {
             let path = path.display();
             output::warning(&format!("other users can access your tokens; run `chmod 600 {path}`"));
         }
@@ -77,10 +77,9 @@ impl Profiles {
         let path = fs::canonicalize(&path).unwrap_or(path);
         let failed = |error: io::Error| io_fault("cannot write", &path, &error);
         let parent = path.parent().unwrap_or(Path::new("."));
-        DirBuilder::new().recursive(true).mode(0o700).create(parent).map_err(failed)?;
-        let directory = File::open(parent).map_err(failed)?;
+        platform::create_private(parent).map_err(failed)?;
         // NFS cannot lock a directory. There, the last of two concurrent updates wins.
-        flock(&directory, FlockOperation::LockExclusive).unwrap_or(());
+        let _lock = platform::lock_directory(parent).map_err(failed)?;
         let mut profiles = Self::read(path.clone())?;
         change(&mut profiles)?;
         let text = toml::to_string(&profiles.by_name).map_err(io::Error::other).map_err(failed)?;
@@ -88,7 +87,7 @@ impl Profiles {
         let mut file = tempfile::NamedTempFile::new_in(parent).map_err(failed)?;
         file.write_all(text.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
         file.persist(&path).map_err(|error| failed(error.error))?;
-        directory.sync_all().map_err(failed)?;
+        platform::sync_directory_strictly(parent).map_err(failed)?;
         Ok(path)
     }
 

@@ -8,7 +8,6 @@ use std::path::Path;
 use protocol_base::sealing::{BackupEncryptor, SALT_BYTES, Secret};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::{BackupDecoder, BackupHeader};
-use rustix::rand::{GetRandomFlags, getrandom};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::timeout;
@@ -20,6 +19,7 @@ use crate::client::request::ApiRequest;
 use crate::client::response::root_cause;
 use crate::failure::{Failure, io_fault};
 use crate::output;
+use crate::platform;
 use crate::transfer::download::partial::{already_exists, existing};
 
 const OPERATION: &str = "back up the metadata";
@@ -53,7 +53,7 @@ pub(crate) async fn run(
     partial.as_file().sync_all().map_err(failed)?;
     let saved = if force { partial.persist(path) } else { partial.persist_noclobber(path) };
     let bytes = saved.map_err(|error| failed(error.error))?.metadata().map_err(failed)?.len();
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    platform::sync_directory_strictly(directory).map_err(failed)?;
     let BackupHeader { cluster, name, index, .. } = header;
     if json {
         let (file, cluster) = (path.to_string_lossy(), cluster.to_string());
@@ -93,8 +93,8 @@ fn read_secret(key_file: &Path, backup: &Path) -> Result<Secret, Fault> {
 /// Each attempt needs its own salt, because it encrypts different bytes.
 fn start_encrypting(secret: &Secret) -> io::Result<BackupEncryptor> {
     let mut salt = [0; SALT_BYTES];
-    // Linux fills a request of up to 256 bytes completely.
-    getrandom(&mut salt[..], GetRandomFlags::empty())?;
+    let random = rustls::crypto::aws_lc_rs::default_provider().secure_random;
+    random.fill(&mut salt).map_err(|_| io::Error::other("the random number generator failed"))?;
     Ok(BackupEncryptor::with_secret(secret, salt))
 }
 

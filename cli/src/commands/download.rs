@@ -4,9 +4,7 @@
 //! A file or tree is built beside its target and renamed into place once it is complete. Nothing is
 //! overwritten without `--force`, and no name in a tree can lead outside it.
 
-use std::fs::File;
-use std::os::fd::AsFd;
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, is_separator};
 
 use bytes::Bytes;
 use protocol_api::{FileAttributes, Object};
@@ -22,6 +20,7 @@ use crate::client::origin::Origin;
 use crate::commands::{import, object};
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::{self, ObjectRow, Progress};
+use crate::platform;
 use crate::transfer::dag::dag_fault;
 use crate::transfer::download::fetch::{DownloadSize, Fetch, FetchError};
 use crate::transfer::download::target::FileTarget;
@@ -171,15 +170,19 @@ pub(super) const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> 
 
 /// Returns the default output file name.
 fn default_name(target: &Target) -> Result<PathBuf, Fault> {
-    match target {
-        Target::Content(cid) => Ok(PathBuf::from(cid.to_string())),
-        Target::Name(name) => name.file_name().map(PathBuf::from).ok_or_else(|| {
-            let detail = format!(
-                "{name} does not end in a file name; name one with -o, or use -r for a folder"
-            );
-            Fault::new(Kind::Invalid, detail)
-        }),
-    }
+    let name = match target {
+        Target::Content(cid) => return Ok(PathBuf::from(cid.to_string())),
+        Target::Name(name) => name,
+    };
+    let file_name = name.file_name().ok_or_else(|| {
+        let detail =
+            format!("{name} does not end in a file name; name one with -o, or use -r for a folder");
+        Fault::new(Kind::Invalid, detail)
+    })?;
+    platform::check_download_path(file_name).map_err(|reason| {
+        Fault::new(Kind::Invalid, format!("cannot download {name}: {reason}; name a file with -o"))
+    })?;
+    Ok(PathBuf::from(file_name))
 }
 
 async fn to_stdout(
@@ -200,11 +203,9 @@ async fn to_stdout(
         return Err(is_directory(cid, "download it to a path with -o").into());
     };
     let range = byte_range(cid, range, size)?;
-    let stdout = std::io::stdout().as_fd().try_clone_to_owned();
-    let stdout = stdout.map_err(|error| stdout_failure(&error))?;
+    let stdout = platform::stdout_file().map_err(|error| stdout_failure(&error))?;
     let progress = Progress::start("cat", Some(bytes_of(range, size)));
-    let fetched =
-        fetch(endpoints, (origin, cid), root, range, &progress).run(File::from(stdout), 0).await;
+    let fetched = fetch(endpoints, (origin, cid), root, range, &progress).run(stdout, 0).await;
     progress.finish();
     match fetched {
         Ok(_) => Ok(()),
@@ -248,7 +249,7 @@ async fn folder(
 ) -> Result<(), Failure> {
     let last =
         location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(&location.bucket);
-    let default = (!matches!(last, "." | "..")).then(|| PathBuf::from(last));
+    let default = platform::check_download_path(last).is_ok().then(|| PathBuf::from(last));
     let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
         let detail = format!("cannot download {location}: name a directory with -o");
         return Err(Fault::new(Kind::Invalid, detail).into());
@@ -279,8 +280,8 @@ pub(super) fn is_stdout(path: &Path) -> bool {
 
 /// Whether the syntax alone denotes a directory, as in `out/` or `.`.
 fn has_directory_syntax(path: &Path) -> bool {
-    let text = path.as_os_str().as_encoded_bytes();
-    path.file_name().is_none() || text.ends_with(b"/") || text.ends_with(b"/.")
+    let text = path.to_string_lossy();
+    path.file_name().is_none() || text.strip_suffix('.').unwrap_or(&text).ends_with(is_separator)
 }
 
 fn fetch<'a>(

@@ -4,11 +4,11 @@
 use std::io::{self, IsTerminal};
 
 use protocol_base::{Fault, Kind};
-use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 
 use crate::client::token::TOKEN_BYTES_MAX;
 use crate::output;
+use crate::platform::HiddenInput;
 
 /// Reads one line, without its line break. On a terminal, prompts and hides what is typed.
 pub(crate) async fn read(prompt: &str) -> Result<String, Fault> {
@@ -59,25 +59,4 @@ pub(crate) async fn password_change(
 
 fn failed(error: io::Error) -> Fault {
     Fault::new(Kind::Invalid, format!("cannot read standard input: {error}"))
-}
-
-/// Turns terminal echo off until dropped, which includes cancellation by Ctrl-C.
-struct HiddenInput(Termios);
-
-impl HiddenInput {
-    fn start() -> io::Result<Self> {
-        let original = tcgetattr(io::stdin())?;
-        let mut hidden = original.clone();
-        hidden.local_modes.remove(LocalModes::ECHO);
-        hidden.local_modes.insert(LocalModes::ECHONL);
-        tcsetattr(io::stdin(), OptionalActions::Now, &hidden)?;
-        Ok(Self(original))
-    }
-}
-
-impl Drop for HiddenInput {
-    fn drop(&mut self) {
-        // Fails only if the terminal is gone.
-        tcsetattr(io::stdin(), OptionalActions::Now, &self.0).unwrap_or(());
-    }
 }

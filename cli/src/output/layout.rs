@@ -3,13 +3,14 @@
 use unicode_width::UnicodeWidthStr;
 
 use super::plain;
+use crate::platform;
 
 /// The width that reports are laid out for.
 pub(crate) const COLUMNS: usize = 100;
 
 /// Returns the line width for prose: [`COLUMNS`], or less on a narrower terminal.
 pub(crate) fn prose_width() -> usize {
-    let columns = rustix::termios::tcgetwinsize(std::io::stdout()).map_or(0, |size| size.ws_col);
+    let columns = platform::terminal_columns();
     if columns == 0 { COLUMNS } else { usize::from(columns).clamp(50, COLUMNS) }
 }
 

@@ -1,13 +1,14 @@
 //! Locates and writes the records that syncs keep in the user's cache directory.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy;
 use protocol_base::{Cid, Codec};
 use tempfile::NamedTempFile;
+
+pub(super) use crate::platform::create_private;
 
 /// Returns the client's cache directory, which may not exist.
 pub(super) fn directory() -> io::Result<PathBuf> {
@@ -17,11 +18,6 @@ pub(super) fn directory() -> io::Result<PathBuf> {
 /// Returns the path of the record with this key in the subdirectory `kind`.
 pub(super) fn path(kind: &str, key: &[u8]) -> io::Result<PathBuf> {
     Ok(directory()?.join(format!("{kind}/{}.v1", Cid::of(Codec::Raw, key))))
-}
-
-/// Creates a directory that only the user can enter.
-pub(super) fn create_private(directory: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }
 
 /// Replaces a record atomically.

@@ -1,8 +1,7 @@
 //! `--preserve`: keeps the modes and modification times of files in user metadata.
 
-use std::fs::{File, Metadata, Permissions};
+use std::fs::{File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use protocol_api::{
     ClusterSettings, FileAttributes, InvalidAttribute, ObjectDetails, ObjectOp, ObjectRequest,
@@ -10,13 +9,13 @@ use protocol_api::{
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::FeatureLevel;
 use reqwest::Method;
-use rustix::fs::{Timespec, Timestamps, UTIME_OMIT};
 
 use crate::args::Match;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::cid_of;
 use crate::client::request::ApiRequest;
+use crate::platform::{self, FileFacts};
 
 /// Fails unless the cluster can store user metadata.
 pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
@@ -33,7 +32,15 @@ pub(crate) async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> 
 }
 
 pub(super) fn of_file(metadata: &Metadata) -> FileAttributes {
-    FileAttributes::of_stat(metadata.mode(), metadata.mtime(), metadata.mtime_nsec())
+    let FileFacts { mode, modified: (seconds, nanos), .. } = FileFacts::of(metadata);
+    let attributes = FileAttributes::of_stat(mode.unwrap_or(0), seconds, nanos);
+    if mode.is_some() {
+        return attributes;
+    }
+    // Windows has no modes, and an invented one would replace the mode that another system stored.
+    let mut entries = attributes.to_metadata();
+    entries.remove("mode");
+    FileAttributes::parse(&entries).unwrap_or_default()
 }
 
 /// Returns the mode and modification time stored in the user metadata of an object version.
@@ -53,14 +60,10 @@ pub(super) fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
 /// Sets the file's modification time and mode from `attributes`. An attribute that is absent from
 /// `attributes` is left unchanged.
 pub(super) fn apply(attributes: FileAttributes, file: &File) -> io::Result<()> {
-    if let Some((tv_sec, tv_nsec)) = attributes.mtime() {
-        let times = Timestamps {
-            last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
-            last_modification: Timespec { tv_sec, tv_nsec },
-        };
-        rustix::fs::futimens(file, &times)?;
+    if let Some(time) = attributes.mtime() {
+        platform::set_modified(file, time)?;
     }
-    attributes.mode().map_or(Ok(()), |mode| file.set_permissions(Permissions::from_mode(mode)))
+    attributes.mode().map_or(Ok(()), |mode| platform::set_mode(file, mode))
 }
 
 /// Stores `attributes` in an object's user metadata and keeps its other metadata. Fails if the

@@ -13,6 +13,7 @@ use super::filter::Filter;
 use super::report::Report;
 use super::sync::scope::Scope;
 use crate::failure::io_fault;
+use crate::platform;
 
 /// The most entries in a local or remote listing, which is held in memory.
 pub(super) const LISTING_ENTRIES_MAX: usize = 10_000_000;
@@ -78,7 +79,7 @@ impl Scan {
             let relative = path.strip_prefix(root).unwrap_or(&path);
             let is_directory = found.as_ref().is_ok_and(|entry| entry.file_type().is_dir());
             if let Some(scope) = scope.filter(|_| path != root) {
-                let name = relative.to_string_lossy();
+                let name = platform::relative_key(relative);
                 let is_file = found.as_ref().is_ok_and(|entry| entry.file_type().is_file());
                 let is_wanted = if is_file { scope.contains(&name) } else { scope.touches(&name) };
                 if !is_wanted {
@@ -89,7 +90,7 @@ impl Scan {
                 }
             }
             let is_excluded = path != root && filter.excludes(relative, is_directory);
-            let name = relative.to_str();
+            let name = relative.to_str().map(|_| platform::relative_key(relative));
             if is_directory && (is_excluded || name.is_none()) {
                 walk.skip_current_dir();
             }
@@ -109,7 +110,7 @@ impl Scan {
                     }
                 },
             };
-            scan.entries.insert(name.to_owned(), kind);
+            scan.entries.insert(name, kind);
             if scan.entries.len() > LISTING_ENTRIES_MAX {
                 return Err(too_large(&root.display()));
             }
@@ -172,13 +173,16 @@ fn kind_of(entry: &DirEntry) -> walkdir::Result<EntryKind> {
 /// Returns a reason to skip `path` if it vanished or is a broken symlink. Any other error is
 /// returned, because the path may hold data.
 fn skip_reason(path: &Path, error: walkdir::Error) -> io::Result<&'static str> {
-    use rustix::io::Errno;
     const LOOP: &str = "it is a symlink loop";
     let Some(error) = error.into_io_error() else { return Ok(LOOP) };
-    match Errno::from_io_error(&error) {
-        Some(Errno::LOOP) => Ok(LOOP),
-        Some(Errno::NOENT | Errno::NOTDIR) if path.is_symlink() => Ok("it is a dangling symlink"),
-        Some(Errno::NOENT) => Ok(VANISHED),
-        _ => Err(error),
+    let is_missing = error.kind() == io::ErrorKind::NotFound;
+    if platform::is_symlink_loop(&error) {
+        Ok(LOOP)
+    } else if (is_missing || error.kind() == io::ErrorKind::NotADirectory) && path.is_symlink() {
+        Ok("it is a dangling symlink")
+    } else if is_missing {
+        Ok(VANISHED)
+    } else {
+        Err(error)
     }
 }

@@ -1,4 +1,6 @@
 //! Runs the `shoal` binary against fake peers that inject faults.
+// The fixtures isolate the client through XDG variables, which it ignores on Windows.
+#![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod accounts;

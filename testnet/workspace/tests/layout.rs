@@ -132,6 +132,18 @@ fn production_code_injects_no_bugs() {
 }
 
 #[test]
+fn the_client_makes_system_specific_calls_only_in_its_platform_module() {
+    for (file, code) in sources("cli") {
+        let is_test = file.ends_with("/tests.rs") || file.contains("/tests/");
+        if !is_test && !file.starts_with("platform/") {
+            for api in ["rustix", "os::unix", "os::fd", "signal::unix", "os::windows"] {
+                assert!(!code.contains(api), "{file} must use `platform` instead of `{api}`");
+            }
+        }
+    }
+}
+
+#[test]
 fn facades_list_their_exports() {
     for (file, code) in ["protocol", "node"].into_iter().flat_map(sources) {
         assert!(

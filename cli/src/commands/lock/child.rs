@@ -1,24 +1,18 @@
 //! Starts, signals and stops the child process that runs under a lock.
-//!
-//! On a terminal the child stays in the foreground process group, so that it can read input and
-//! receives the terminal's signals directly. Otherwise it leads its own group, so that its
-//! descendants are stopped with it.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: a command takes real time to end"
 )]
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use protocol_base::{Fault, Kind};
-use rustix::process::{Pid, Signal as SystemSignal, kill_process, kill_process_group};
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::signals::Signal;
+use crate::platform::{Process, Signal};
 
 /// The time between SIGTERM and SIGKILL.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
@@ -28,10 +22,7 @@ const FENCE_VARIABLE: &str = "SHOAL_FENCE";
 /// The child process.
 #[derive(Debug)]
 pub(super) struct ChildProcess {
-    child: Child,
-    /// The process id, which is also the group id if `leads_group`.
-    pid: Option<Pid>,
-    leads_group: bool,
+    child: Process,
     program_name: String,
 }
 
@@ -43,18 +34,13 @@ impl ChildProcess {
     /// another system error.
     pub(super) fn start(words: &[OsString], fence: u64) -> Result<Self, Fault> {
         let (program, arguments) = words.split_first().expect("a command has a word");
-        let leads_group = !io::stdin().is_terminal();
         let mut command = Command::new(program);
         command.args(arguments).env(FENCE_VARIABLE, fence.to_string()).kill_on_drop(true);
-        if leads_group {
-            command.process_group(0);
-        }
         let program_name = program.to_string_lossy().into_owned();
-        let child = command.spawn().map_err(|error| {
+        let child = Process::spawn(&mut command).map_err(|error| {
             crate::failure::io_fault("cannot run", std::path::Path::new(program), &error)
         })?;
-        let pid = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-        Ok(Self { child, pid, leads_group, program_name })
+        Ok(Self { child, program_name })
     }
 
     /// Waits for the process to exit. Cancel-safe.
@@ -69,10 +55,7 @@ impl ChildProcess {
 
     /// Forwards a signal that this process received.
     pub(super) fn forward(&self, signal: Signal) {
-        // The terminal has already sent its own signals to the whole foreground group.
-        if self.leads_group || !signal.is_sent_by_terminal() {
-            self.signal(signal.to_system());
-        }
+        self.child.forward(signal);
     }
 
     /// Sends SIGTERM, and SIGKILL once the process has exited or [`GRACE`] has passed.
@@ -80,26 +63,13 @@ impl ChildProcess {
     /// # Errors
     /// As [`ChildProcess::wait`].
     pub(super) async fn terminate(&mut self) -> Result<(), Fault> {
-        self.signal(SystemSignal::TERM);
+        self.child.terminate();
         let result = timeout(GRACE, self.wait()).await;
         // Descendants may have outlived it or ignored SIGTERM.
-        self.signal(SystemSignal::KILL);
+        self.child.kill();
         match result {
             Ok(result) => result.map(drop),
             Err(_) => self.wait().await.map(drop),
         }
-    }
-
-    fn signal(&self, signal: SystemSignal) {
-        let Some(pid) = self.pid else { return };
-        let sent = if self.leads_group {
-            kill_process_group(pid, signal)
-        } else if self.child.id().is_some() {
-            kill_process(pid, signal)
-        } else {
-            return;
-        };
-        // This fails if the process has already exited, which is fine.
-        sent.unwrap_or(());
     }
 }

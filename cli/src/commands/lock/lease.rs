@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::{ApiRequest, millis, random_hex};
+use crate::platform;
 
 /// Bounds on the timeout for a renewal or release, which needs a durable Raft commit.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10);
@@ -47,8 +48,7 @@ pub(super) struct Grant {
 impl<'a> Lease<'a> {
     /// Creates a unique owner name. It includes the host name and process id for diagnosis.
     pub(super) fn new(endpoints: &'a Endpoints, name: &'a str, ttl: Duration) -> Self {
-        let uname = rustix::system::uname();
-        let host = uname.nodename().to_string_lossy();
+        let host = platform::host_name();
         let owner = format!("{host}/{}/{}", std::process::id(), random_hex());
         Self { endpoints, name, owner, ttl }
     }

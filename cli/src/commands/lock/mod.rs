@@ -1,7 +1,7 @@
 //! `shoal lock`: runs a command while holding a cluster lock, and stops it before the lease can
 //! expire.
 //!
-//! [`lease`] sends the requests, [`child`] controls the child process and [`signals`] receives
+//! [`lease`] sends the requests, [`child`] controls the child process and [`Signals`] receives
 //! signals. A lease is timed from when its request was sent, so it always ends here before it ends
 //! in the cluster.
 #![expect(
@@ -12,7 +12,6 @@
 mod child;
 mod exclusive;
 mod lease;
-mod signals;
 
 pub(super) use exclusive::exclusively;
 
@@ -30,9 +29,9 @@ use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
 use crate::output;
+use crate::platform::{self, Signals};
 use child::ChildProcess;
 use lease::{Grant, Lease};
-use signals::Signals;
 
 /// The longest wait in one request. It is well below the time after which a peer counts as failed.
 const POLL_MAX: Duration = Duration::from_secs(20);
@@ -231,8 +230,7 @@ async fn hold(
 
 /// Returns a command's exit status as a shell would report it.
 fn exit_status(status: ExitStatus) -> u8 {
-    use std::os::unix::process::ExitStatusExt;
-    match (status.code(), status.signal()) {
+    match (status.code(), platform::exit_signal(status)) {
         (Some(code), _) => u8::try_from(code).unwrap_or(1),
         (None, Some(signal)) => signal_status(signal),
         (None, None) => 1,

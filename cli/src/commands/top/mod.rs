@@ -6,12 +6,12 @@
 mod view;
 
 use std::io::{self, IsTerminal};
+use std::pin::pin;
 use std::time::Duration;
 
 use protocol_api::StatusReport;
 use protocol_base::{Fault, Kind};
 use ratatui::crossterm::event;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use crate::args::Top;
@@ -19,6 +19,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::status;
 use crate::failure::Failure;
 use crate::output;
+use crate::platform;
 use view::View;
 
 /// How often to check for key presses and resizes.
@@ -60,7 +61,7 @@ impl Drop for RestoreTerminal {
 }
 
 async fn interact(endpoints: &Endpoints, interval: Duration, mut view: View) -> io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut terminate = pin!(platform::termination()?);
     let _restore = RestoreTerminal;
     let mut terminal = ratatui::try_init()?;
     let poll = || async {
@@ -80,7 +81,7 @@ async fn interact(endpoints: &Endpoints, interval: Duration, mut view: View) -> 
                     return Ok(());
                 }
             }
-            _ = terminate.recv() => return Ok(()),
+            () = &mut terminate => return Ok(()),
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Writes a DAG as a CAR, in depth-first order and without duplicate blocks.
 
-use std::io;
-use std::os::fd::AsFd;
 use std::path::Path;
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -19,6 +17,7 @@ use crate::client::endpoint::Endpoints;
 use crate::client::origin::Origin;
 use crate::failure::{Failure, io_fault, stdout_failure};
 use crate::output::Progress;
+use crate::platform;
 use crate::transfer::blocking;
 use crate::transfer::dag::dag_fault;
 
@@ -34,8 +33,7 @@ pub(crate) struct CarExport<'a> {
 
 impl CarExport<'_> {
     pub(crate) async fn write_to_stdout(self) -> Result<(), Failure> {
-        let stdout = io::stdout().as_fd().try_clone_to_owned();
-        let stdout = std::fs::File::from(stdout.map_err(|error| stdout_failure(&error))?);
+        let stdout = platform::stdout_file().map_err(|error| stdout_failure(&error))?;
         match self.write(stdout.into()).await {
             Ok(_) => Ok(()),
             Err(FetchError::Write(error)) => Err(stdout_failure(&error)),

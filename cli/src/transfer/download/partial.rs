@@ -2,22 +2,18 @@
 //!
 //! Its name derives from the target and the CID, so that the next run finds it and resumes.
 
-use std::fs::{self, File, Metadata, Permissions, TryLockError};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use protocol_api::FileAttributes;
 use protocol_base::{Cid, Codec, Fault, Kind};
-use rustix::fs::{CWD, Mode, OFlags, RenameFlags, XattrFlags};
-use rustix::io::Errno;
 
 use crate::failure::io_fault;
+use crate::platform::{self, rename_new};
 
 /// Longest name of a partial file. Encrypting file systems such as eCryptfs allow no more.
 const NAME_BYTES_MAX: usize = 143;
-/// Linux limit for the value of an extended attribute, and for the list of names.
-const XATTR_BYTES_MAX: usize = 64 << 10;
 
 /// Returns the metadata of `path` without following a symlink, or `None` if the path does not
 /// exist.
@@ -88,27 +84,15 @@ impl PartialFile {
         // The final mode may be restrictive, so other users must not be able to read the partial
         // file in the meantime.
         let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
-        let mode = Mode::from_raw_mode(if is_replacement || attributes.mode().is_some() {
-            0o600
-        } else {
-            0o666
-        });
-        let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let (file, is_new) =
-            match rustix::fs::open(&path, flags | OFlags::CREATE | OFlags::EXCL, mode) {
-                Err(Errno::EXIST) => (rustix::fs::open(&path, flags, mode), false),
-                created => (created, true),
-            };
-        let file = File::from(file.map_err(|error| failed(error.into()))?);
+        let is_private = is_replacement || attributes.mode().is_some();
+        let (file, is_new) = platform::open_or_create(&path, is_private).map_err(failed)?;
         // Some network file systems have no locks; the download proceeds there.
         let is_locked = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
         // The previous lock holder may have renamed the file since it was opened.
-        let opened = file.metadata().map_err(failed)?;
-        if is_locked || existing(&path)?.is_none_or(|found| found.ino() != opened.ino()) {
+        if is_locked || !platform::is_open_at(&file, &path).map_err(failed)? {
             return Err(conflict("is in use by another download"));
         }
-        let is_own = opened.uid() == rustix::process::geteuid().as_raw();
-        if !(is_new || (is_own && opened.is_file() && opened.nlink() == 1)) {
+        if !is_new && !platform::is_own_file(&file).map_err(failed)? {
             return Err(conflict("is not a partial file of this user; remove it"));
         }
         Ok(Self { file, path, target: target.to_owned(), attributes })
@@ -130,8 +114,8 @@ impl PartialFile {
     /// Syncs the file to disk and renames it to the target. Without `replace`, fails if the target
     /// exists at the time of the rename.
     pub(crate) fn commit(self, replace: bool) -> Result<(), Fault> {
-        if replace && let Some(old) = existing(&self.target)?.filter(Metadata::is_file) {
-            self.inherit(&old);
+        if replace {
+            platform::inherit(&self.file, &self.target);
         }
         let applied = crate::transfer::preserve::apply(self.attributes, &self.file);
         let renamed = applied.and_then(|()| self.file.sync_all()).and_then(|()| {
@@ -149,66 +133,17 @@ impl PartialFile {
         sync_parent(&self.target)
     }
 
-    /// Copies owner, permissions, ACL and extended attributes from the file being replaced, as far
-    /// as the user's privileges and the file system allow. New content gets no set-ID bits or
-    /// capabilities.
-    fn inherit(&self, old: &Metadata) {
-        let (mut names, mut value) = (vec![0; XATTR_BYTES_MAX], vec![0; XATTR_BYTES_MAX]);
-        let length = rustix::fs::listxattr(&self.target, &mut names[..]).unwrap_or(0);
-        for name in names[..length].split(|byte| *byte == 0) {
-            if name != b"security.capability"
-                && let Ok(length) = rustix::fs::getxattr(&self.target, name, &mut value[..])
-            {
-                rustix::fs::fsetxattr(&self.file, name, &value[..length], XattrFlags::empty()).ok();
-            }
-        }
-        // If the old group cannot be kept, clear the group bits, so that a different group does not
-        // gain its access.
-        let mask = if fchown(&self.file, None, Some(old.gid())).is_ok() { 0o777 } else { 0o707 };
-        drop(self.file.set_permissions(Permissions::from_mode(old.mode() & mask)));
-        drop(fchown(&self.file, Some(old.uid()), None));
-    }
-
     pub(crate) fn discard(self) {
         // If this fails, the next download reuses or truncates the file.
         drop(fs::remove_file(&self.path));
     }
 }
 
-/// Renames a file or directory unless `to` exists.
-pub(crate) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
-    match rustix::fs::renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::PERM) => {
-            rename_new_portably(from, to)
-        }
-        renamed => Ok(renamed?),
-    }
-}
-
-/// Like [`rename_new`], but without `RENAME_NOREPLACE`, which NFS and many FUSE file systems lack.
-fn rename_new_portably(from: &Path, to: &Path) -> io::Result<()> {
-    if fs::hard_link(from, to).is_ok() {
-        return fs::remove_file(from);
-    }
-    // Directories have no hard links, and neither do some file systems.
-    match fs::symlink_metadata(to) {
-        Ok(_) => Err(Errno::EXIST.into()),
-        Err(error) if error.kind() == ErrorKind::NotFound => fs::rename(from, to),
-        Err(error) => Err(error),
-    }
-}
-
 /// Makes the directory entry of `target` durable, unless the directory is write-only or the file
 /// system cannot sync directories.
 pub(crate) fn sync_parent(target: &Path) -> Result<(), Fault> {
-    use ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     let parent = parent_of(target);
-    match File::open(parent).and_then(|directory| directory.sync_all()) {
-        Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => {
-            Ok(())
-        }
-        synced => synced.map_err(|error| io_fault("cannot sync", parent, &error)),
-    }
+    platform::sync_directory(parent).map_err(|error| io_fault("cannot sync", parent, &error))
 }
 
 #[cfg(test)]
@@ -218,7 +153,7 @@ mod tests {
 
     use protocol_base::Kind;
 
-    use super::{PartialFile, rename_new, rename_new_portably};
+    use super::PartialFile;
 
     fn open(target: &std::path::Path) -> Result<PartialFile, protocol_base::Fault> {
         PartialFile::open(target, "cid", protocol_api::FileAttributes::default())
@@ -237,33 +172,6 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_not_replaced_even_if_it_is_empty() {
-        let home = tempfile::tempdir().unwrap();
-        let (from, to) = (home.path().join("from"), home.path().join("to"));
-        fs::create_dir(&from).unwrap();
-        fs::create_dir(&to).unwrap();
-        assert!(rename_new(&from, &to).is_err());
-        fs::remove_dir(&to).unwrap();
-        rename_new(&from, &to).unwrap();
-    }
-
-    #[test]
-    fn the_portable_rename_moves_files_and_directories_and_replaces_nothing() {
-        let home = tempfile::tempdir().unwrap();
-        let at = |name: &str| home.path().join(name);
-        fs::create_dir_all(at("tree/inner")).unwrap();
-        fs::create_dir(at("empty")).unwrap();
-        fs::write(at("new"), "new").unwrap();
-        fs::write(at("old"), "old").unwrap();
-        assert!(rename_new_portably(&at("tree"), &at("empty")).is_err());
-        assert!(rename_new_portably(&at("new"), &at("old")).is_err());
-        rename_new_portably(&at("tree"), &at("moved")).unwrap();
-        rename_new_portably(&at("new"), &at("moved/inner/file")).unwrap();
-        assert_eq!(fs::read(at("moved/inner/file")).unwrap(), b"new");
-        assert!(!at("new").exists());
-    }
-
-    #[test]
     fn concurrent_downloads_of_one_target_conflict() {
         let home = tempfile::tempdir().unwrap();
         let target = home.path().join("target");
@@ -274,6 +182,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn does_not_follow_a_symlink_at_the_partial_path() {
         let home = tempfile::tempdir().unwrap();
         let victim = home.path().join("victim");

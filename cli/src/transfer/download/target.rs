@@ -1,12 +1,12 @@
 //! Decides where the download of a single file goes, following the rules of `cp`.
 
-use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use protocol_base::{Fault, Kind};
 
 use super::partial::{already_exists, existing};
 use crate::failure::io_fault;
+use crate::platform;
 
 #[derive(Debug)]
 pub(crate) enum FileTarget {
@@ -27,15 +27,16 @@ impl FileTarget {
         let Some(entry) = existing(path)? else { return Ok(Self::Regular(path.to_owned())) };
         // A dangling symlink is replaced like a file.
         let followed = path.metadata().ok().filter(|_| is_explicit && entry.is_symlink());
-        let kind = followed.as_ref().unwrap_or(&entry).file_type();
+        let metadata = followed.as_ref().unwrap_or(&entry);
+        let kind = metadata.file_type();
         let is_special = !kind.is_file() && !kind.is_symlink();
         if kind.is_dir() {
             return conflict("it is a directory; choose another name with -o");
         }
-        if kind.is_socket() || (is_special && !is_explicit) {
+        if platform::is_socket(metadata) || (is_special && !is_explicit) {
             return conflict("it is a device, FIFO or socket; name the output with -o");
         }
-        if !force && !kind.is_char_device() && !kind.is_fifo() {
+        if !force && !platform::is_stream(metadata) {
             return Err(already_exists(path));
         }
         if is_special {

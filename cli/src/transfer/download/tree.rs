@@ -1,12 +1,10 @@
 //! Downloads a directory DAG into a temporary directory beside the target, and renames it into
 //! place.
 //!
-//! The DAG is untrusted. `protocol_base::dag` rejects names that would leave their directory, every
+//! The DAG is untrusted. Names that would leave their directory on this system are rejected, every
 //! entry is created exclusively, and the depth and number of entries are bounded.
 
-use std::ffi::OsStr;
 use std::fs::File;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,12 +16,13 @@ use protocol_base::limits::BLOCK_BYTES_MAX;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::fetch::{Fetch, FetchError};
-use super::partial::{parent_of, rename_new, sync_parent};
+use super::partial::{parent_of, sync_parent};
 use crate::args::JOBS_DEFAULT;
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::origin::Origin;
 use crate::failure::io_fault;
 use crate::output::Progress;
+use crate::platform;
 use crate::transfer::dag::{dag_fault, links_of};
 use crate::transfer::upload::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
@@ -83,7 +82,7 @@ pub(crate) async fn run(
         .await;
     progress.finish();
     let bytes = fetched?;
-    rename_new(&tree, target).map_err(failed)?;
+    platform::rename_new(&tree, target).map_err(failed)?;
     sync_parent(target)?;
     Ok(bytes)
 }
@@ -125,7 +124,8 @@ impl TreeDownload<'_> {
                 },
             }
         }
-        make_durable(&top_path).map_err(|error| io_fault("cannot write", &top_path, &error))?;
+        platform::sync_tree(&top_path)
+            .map_err(|error| io_fault("cannot write", &top_path, &error))?;
         Ok(bytes)
     }
 
@@ -136,7 +136,7 @@ impl TreeDownload<'_> {
         if let Some(target) = link {
             // Every entry is created exclusively, so no later entry can be written through this
             // symlink.
-            std::os::unix::fs::symlink(OsStr::from_bytes(&target), &task.path)
+            platform::create_symlink(&target, &task.path)
                 .map_err(|error| io_fault("cannot write", &task.path, &error))?;
             return Ok(Outcome::File(0));
         }
@@ -180,6 +180,12 @@ impl TreeDownload<'_> {
         std::fs::create_dir(&task.path)
             .map_err(|error| io_fault("cannot write", &task.path, &error))?;
         let entries = self.entries(task, root).await?;
+        for (entry, _) in &entries {
+            platform::check_download_path(&entry.name).map_err(|reason| {
+                let detail = format!("cannot download {:?} in {}: {reason}", entry.name, task.cid);
+                Fault::new(Kind::Invalid, detail)
+            })?;
+        }
         let tasks = entries.into_iter().map(|(entry, ancestors)| Task {
             cid: entry.cid,
             ancestors,
@@ -229,16 +235,4 @@ impl TreeDownload<'_> {
         }
         Ok(entries)
     }
-}
-
-/// Makes everything below `path` durable.
-///
-/// It syncs the whole file system, because syncing thousands of small files one by one takes
-/// minutes.
-fn make_durable(path: &Path) -> std::io::Result<()> {
-    #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(File::open(path)?)?;
-    #[cfg(not(target_os = "linux"))]
-    rustix::fs::sync();
-    Ok(())
 }

@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -16,6 +15,7 @@ use protocol_base::Fault;
 use serde::{Deserialize, Serialize};
 
 use super::SyncContext;
+use crate::platform::{FileFacts, file_number, file_system_id};
 use crate::transfer::{blocking, cache, parents};
 
 /// The relative path of the synced directory itself.
@@ -48,20 +48,23 @@ pub(super) struct DirectoryId {
 }
 
 impl DirectoryId {
-    fn of(metadata: &Metadata, file_system: u64) -> Self {
+    fn of(path: &Path, metadata: &Metadata, file_system: u64) -> Self {
         let created = metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        Self { file_system, inode: metadata.ino(), created }
+        Self { file_system, inode: file_number(path, metadata), created }
     }
 
     /// Returns an identity that also survives a renumbering of devices, if possible. A creation
     /// time with nanoseconds is unique without the file system's ID.
     pub(super) fn persistent(path: &Path) -> Option<Self> {
         let metadata = path.metadata().ok()?;
-        let id = Self::of(&metadata, 0);
+        let id = Self::of(path, &metadata, 0);
         if id.created.is_some_and(|created| created.subsec_nanos() != 0) {
             return Some(id);
         }
-        Some(Self { file_system: file_system_id(path).unwrap_or(metadata.dev()), ..id })
+        Some(Self {
+            file_system: file_system_id(path).unwrap_or(FileFacts::of(&metadata).device),
+            ..id
+        })
     }
 }
 
@@ -111,11 +114,11 @@ impl Layout {
         for relative in paths {
             let path = root.join(&relative);
             let Ok(metadata) = path.metadata() else { continue };
-            let device = metadata.dev();
+            let device = FileFacts::of(&metadata).device;
             let file_system = *file_systems
                 .entry(device)
                 .or_insert_with(|| file_system_id(&path).unwrap_or(device));
-            let id = DirectoryId::of(&metadata, file_system);
+            let id = DirectoryId::of(&path, &metadata, file_system);
             if is_mount_point(&path) {
                 layout.mounts.insert(relative.clone());
             }
@@ -134,14 +137,8 @@ impl Layout {
     }
 }
 
-/// Returns the file system ID from `statvfs`. Unlike a device number, it survives a reboot on most
-/// file systems that have one.
-fn file_system_id(path: &Path) -> Option<u64> {
-    rustix::fs::statvfs(path).ok().map(|stats| stats.f_fsid).filter(|id| *id != 0)
-}
-
 fn is_mount_point(path: &Path) -> bool {
-    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    let device = |path: &Path| path.metadata().ok().map(|metadata| FileFacts::of(&metadata).device);
     device(path).zip(device(&path.join(".."))).is_some_and(|(own, parent)| own != parent)
 }
 

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::baseline::{DirectoryId, ROOT};
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::read_bucket;
+use crate::platform;
 use crate::transfer::blocking;
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
@@ -53,8 +54,7 @@ impl Locations<'_> {
         let (directory, filter) = (directory.to_owned(), self.filter.clone());
         blocking(move || {
             let Ok(root) = fs::canonicalize(directory) else { return Ok(Directories::new()) };
-            let table = fs::read("/proc/self/mountinfo").unwrap_or_default();
-            let mounts = mounts_below(&String::from_utf8_lossy(&table), &root).into_iter();
+            let mounts = platform::mounts_below(&root).into_iter();
             let mounts = mounts.filter(|path| !filter.excludes_directory(path));
             let identify = |path: String| {
                 let id = DirectoryId::persistent(&root.join(&path))?;
@@ -78,32 +78,5 @@ impl Locations<'_> {
             }
             _ => "the source looked missing or replaced when the watch began".to_owned(),
         }
-    }
-}
-
-/// Returns the mount points below `root` that the kernel's mount table lists, as relative paths.
-fn mounts_below(table: &str, root: &Path) -> Vec<String> {
-    const ESCAPES: [(&str, &str); 4] =
-        [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-    let relative = |line: &str| {
-        let escaped = line.split(' ').nth(4)?.to_owned();
-        let path = ESCAPES.into_iter().fold(escaped, |path, (from, to)| path.replace(from, to));
-        Some(Path::new(&path).strip_prefix(root).ok()?.to_str()?.to_owned())
-    };
-    table.lines().filter_map(relative).filter(|path| !path.is_empty()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::mounts_below;
-
-    #[test]
-    fn finds_the_mount_points_below_a_directory() {
-        let table = ["/", "/a\\040b", "/a\\040b/c\\134040", "/a\\040bc/d", "/a\\040b/e/f"]
-            .map(|path| format!("30 1 8:1 / {path} rw - ext4 /dev/sda1 rw\n"))
-            .concat();
-        assert_eq!(mounts_below(&(table + "cut"), Path::new("/a b")), ["c\\040", "e/f"]);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use protocol_base::{Fault, Kind};
 
 use crate::failure::io_fault;
-use crate::transfer::upload::source::{Source, open_regular};
+use crate::platform::{open_regular, read_exact_at};
+use crate::transfer::upload::source::Source;
 use crate::transfer::{blocking, cache, preserve};
 
 const PIECE_BYTES: u64 = 1 << 20;
@@ -45,7 +45,7 @@ fn have_same_start(first: &File, second: &File, bytes: u64) -> io::Result<bool> 
         let length = (bytes - offset).min(PIECE_BYTES);
         let read = |file: &File| -> io::Result<Option<Vec<u8>>> {
             let mut piece = vec![0; usize::try_from(length).map_err(io::Error::other)?];
-            match file.read_exact_at(&mut piece, offset) {
+            match read_exact_at(file, &mut piece, offset) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
                 outcome => outcome.map(|()| Some(piece)),
             }

@@ -1,7 +1,6 @@
-//! Observes a local directory: its files through inotify, and its identity by polling.
+//! Observes a local directory: its files through the system's events, and its identity by polling.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,11 +11,11 @@ use notify::{
     Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher,
 };
 use protocol_base::Fault;
-use rustix::io::Errno;
 
 use super::queue::Queue;
-use super::writers::{descriptors, written_path};
 use crate::output;
+use crate::platform::names::System;
+use crate::platform::{self, FileFacts, descriptors, written_path};
 use crate::transfer::download::partial;
 use crate::transfer::filter::Filter;
 use crate::transfer::sync::identity::Locations;
@@ -68,7 +67,7 @@ pub(super) async fn find_writers(
     .await
 }
 
-/// The inotify watches on a source directory.
+/// The watches on a source directory.
 #[derive(Clone, Default)]
 pub(super) struct Watches(Arc<Mutex<Option<(RecommendedWatcher, PathBuf)>>>);
 
@@ -146,7 +145,7 @@ impl Handler {
             Ok(event) => self.change(&event),
             // The pass reports an unreadable directory, unless it is excluded.
             Err(notify::Error { kind: ErrorKind::Io(error), .. })
-                if matches!(Errno::from_io_error(&error), Some(Errno::ACCESS | Errno::LOOP)) => {}
+                if platform::is_access_denied(&error) || platform::is_symlink_loop(&error) => {}
             // A symlink loop, which the pass skips too.
             Err(notify::Error { kind: ErrorKind::Generic(reason), .. })
                 if reason.contains("loop") => {}
@@ -155,6 +154,13 @@ impl Handler {
     }
 
     fn change(&self, event: &Event) {
+        // Windows also reports the directory of each changed file, which would widen the pass.
+        if System::CURRENT == System::Windows
+            && event.kind == EventKind::Modify(ModifyKind::Any)
+            && event.paths.iter().all(|path| path.is_dir())
+        {
+            return;
+        }
         let paths: Vec<String> =
             event.paths.iter().filter_map(|path| self.relative(path)).collect();
         // Only a full pass adds watches to the target of a new symlink.
@@ -179,14 +185,20 @@ impl Handler {
     }
 
     fn track_writer(&self, kind: EventKind, path: &str) {
+        // Without close events a file would stay open forever, so only the settle time applies.
+        if !platform::HAS_CLOSE_EVENTS {
+            return;
+        }
         let file = || self.root.join(path).symlink_metadata().ok().filter(fs::Metadata::is_file);
         let is_opened = if matches!(kind, EventKind::Create(_)) {
             // A new hard link has no writer.
-            file().is_some_and(|file| file.len() == 0 && file.nlink() == 1)
+            file().is_some_and(|file| file.len() == 0 && FileFacts::of(&file).links == 1)
         } else if matches!(kind, EventKind::Modify(ModifyKind::Data(_))) {
             // Setting the modification time causes the same event as a write, but no closing.
-            let is_written =
-                |it: fs::Metadata| (it.mtime(), it.mtime_nsec()) == (it.ctime(), it.ctime_nsec());
+            let is_written = |file: fs::Metadata| {
+                let facts = FileFacts::of(&file);
+                facts.modified == facts.changed
+            };
             !self.queue.is_open(path) && file().is_some_and(is_written)
         } else {
             false
@@ -205,11 +217,11 @@ impl Handler {
 
     /// Returns a path relative to the root, unless the sync ignores it.
     fn relative(&self, path: &Path) -> Option<String> {
-        let relative = path.strip_prefix(&self.root).ok()?.to_string_lossy();
+        let relative = platform::relative_key(path.strip_prefix(&self.root).ok()?);
         let is_ignored = self.cache.as_ref().is_some_and(|cache| path.starts_with(cache))
             || relative.rsplit('/').next().is_some_and(partial::is_partial)
             || self.filter.excludes_key(&relative);
-        (relative.is_empty() || !is_ignored).then(|| relative.into_owned())
+        (relative.is_empty() || !is_ignored).then_some(relative)
     }
 
     fn fail(&self, error: &notify::Error) {
@@ -220,12 +232,14 @@ impl Handler {
 
 fn explain(root: &Path, error: &notify::Error) -> String {
     let root = root.display();
-    if matches!(error.kind, ErrorKind::MaxFilesWatch) {
+    let uses_inotify = System::CURRENT == System::Linux;
+    if uses_inotify && matches!(error.kind, ErrorKind::MaxFilesWatch) {
         return format!(
             "cannot watch all of {root}: each directory needs an inotify watch, and this user has none left; raise the sysctl fs.inotify.max_user_watches"
         );
     }
-    if matches!(&error.kind, ErrorKind::Io(error) if Errno::from_io_error(error) == Some(Errno::MFILE))
+    if uses_inotify
+        && matches!(&error.kind, ErrorKind::Io(error) if platform::is_out_of_descriptors(error))
     {
         return format!(
             "cannot watch {root}: this user has too many inotify instances or open files; raise the sysctl fs.inotify.max_user_instances"
@@ -278,6 +292,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn the_watch_limit_names_its_setting_and_starts_polling() {
         let (handler, error) = (handler(), Error::new(ErrorKind::MaxFilesWatch));
         assert!(explain(&handler.root, &error).contains("fs.inotify.max_user_watches"));

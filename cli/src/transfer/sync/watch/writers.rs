@@ -1,9 +1,6 @@
 //! Tracks which files of a watched directory are open for writing, and when to upload them anyway.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::schedule::SETTLE_TIMES_MAX;
@@ -91,21 +88,6 @@ impl Writers {
         }
         states
     }
-}
-
-/// Yields the descriptors in `/proc` that this user may inspect.
-pub(super) fn descriptors() -> impl Iterator<Item = PathBuf> {
-    let list =
-        |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
-    list("/proc".into()).flat_map(move |process| list(process.join("fd")))
-}
-
-/// Returns the path below `root` that a descriptor has open for writing.
-pub(super) fn written_path(descriptor: &Path, root: &Path) -> Option<String> {
-    let target = fs::read_link(descriptor).ok()?;
-    let relative = target.strip_prefix(root).ok()?.to_str()?;
-    // The permissions of the link show the descriptor's access mode.
-    (descriptor.symlink_metadata().ok()?.mode() & 0o200 != 0).then(|| relative.to_owned())
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
-//! Receives the signals that `shoal lock` forwards. Once the handlers are installed, these signals
-//! no longer end this process.
+//! Receives signals. Once its handler is installed, a signal no longer ends this process.
+
+use std::io;
 
 use protocol_base::{Fault, Kind};
 use rustix::process::Signal as SystemSignal;
 use tokio::signal::unix::{self, SignalKind};
 
-/// A signal that is forwarded to the command.
+/// A signal that `shoal lock` forwards to its command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Signal {
+pub(crate) enum Signal {
     Hangup,
     Interrupt,
     Quit,
@@ -28,7 +29,7 @@ impl Signal {
         }
     }
 
-    pub(super) fn number(self) -> i32 {
+    pub(crate) fn number(self) -> i32 {
         self.to_system().as_raw()
     }
 
@@ -40,7 +41,7 @@ impl Signal {
 
 /// The installed signal handlers.
 #[derive(Debug)]
-pub(super) struct Signals {
+pub(crate) struct Signals {
     hangup: unix::Signal,
     interrupt: unix::Signal,
     quit: unix::Signal,
@@ -54,7 +55,7 @@ impl Signals {
     ///
     /// # Errors
     /// [`Kind::Internal`] if one cannot be installed.
-    pub(super) fn listen() -> Result<Self, Fault> {
+    pub(crate) fn listen() -> Result<Self, Fault> {
         let listen = |kind| {
             unix::signal(kind).map_err(|error| {
                 Fault::new(Kind::Internal, format!("cannot install signal handlers: {error}"))
@@ -71,7 +72,7 @@ impl Signals {
     }
 
     /// Waits for the next signal. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Signal {
+    pub(crate) async fn next(&mut self) -> Signal {
         tokio::select! {
             biased; // terminating signals first
             _ = self.terminate.recv() => Signal::Terminate,
@@ -82,4 +83,12 @@ impl Signals {
             _ = self.user2.recv() => Signal::User2,
         }
     }
+}
+
+/// Installs the SIGTERM handler at once, and returns a future that waits for the signal.
+pub(crate) fn termination() -> io::Result<impl Future<Output = ()> + use<>> {
+    let mut signal = unix::signal(SignalKind::terminate())?;
+    Ok(async move {
+        signal.recv().await;
+    })
 }
