@@ -1,0 +1,63 @@
+"""A TCP proxy on loopback that counts a client's traffic, and can stall it in the middle of a transfer."""
+
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+
+
+class Relay:
+    def __init__(self, port: int, stack: ExitStack) -> None:
+        self.peer = ("127.0.0.1", port)
+        self.server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        stack.callback(self.server.shutdown, socket.SHUT_RDWR)
+        self.url = f"http://127.0.0.1:{self.server.getsockname()[1]}"
+        self.bytes = 0
+        self.limit: int | None = None
+        self.changed = threading.Condition()
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                client, _ = self.server.accept()
+                threading.Thread(target=self.serve, args=[client], daemon=True).start()
+
+    def serve(self, client: socket.socket) -> None:
+        with suppress(OSError), client, socket.create_connection(self.peer) as peer:
+            responses = threading.Thread(target=self.forward, args=[peer, client], daemon=True)
+            responses.start()
+            self.forward(client, peer)
+            responses.join()
+
+    def forward(self, source: socket.socket, target: socket.socket) -> None:
+        with suppress(OSError):
+            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := source.recv(1 << 16):
+                with self.changed:
+                    self.bytes += len(data)
+                    self.changed.wait_for(lambda: not self.is_stalled())
+                target.sendall(data)
+        with suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+    def is_stalled(self) -> bool:
+        return self.limit is not None and self.bytes >= self.limit
+
+    @contextmanager
+    def stalling_after(self, count: int) -> Iterator[None]:
+        """Forwards `count` more bytes, and holds back the rest until the block ends."""
+        self.limit = self.bytes + count
+        try:
+            yield
+        finally:
+            with self.changed:
+                self.limit = None
+                self.changed.notify_all()
+
+    @contextmanager
+    def traffic_below(self, limit: int) -> Iterator[None]:
+        before = self.bytes
+        yield
+        count = self.bytes - before
+        assert 0 < count < limit, f"{count} bytes crossed the network; the limit is {limit}"
