@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::trash::{STATE_DIRECTORY, is_state_path};
 use crate::args::Pattern;
 
 #[derive(Clone, Debug, Default)]
@@ -11,6 +12,15 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
+    /// Returns a filter that also excludes the state directory of `root`, if it has one.
+    pub(super) fn excluding_state(&self, root: &Path) -> Self {
+        let mut filter = self.clone();
+        if is_state_path(root, STATE_DIRECTORY) {
+            filter.patterns.push(format!("/{STATE_DIRECTORY}").parse().expect("the glob is valid"));
+        }
+        filter
+    }
+
     /// Whether this relative path is excluded. Does not look at its parents.
     pub(super) fn excludes(&self, path: &Path, is_directory: bool) -> bool {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();

@@ -4,12 +4,16 @@ mod cache;
 pub(crate) mod dag;
 pub(crate) mod download;
 pub(crate) mod filter;
+mod ledger;
 pub(crate) mod preserve;
 pub(crate) mod remote;
+mod renames;
 pub(crate) mod report;
 pub(crate) mod scan;
 pub(crate) mod sync;
+pub(crate) mod trash;
 pub(crate) mod upload;
+mod walk;
 
 use protocol_base::{Fault, Kind};
 

@@ -49,9 +49,14 @@ impl Fixture {
 
     /// Lists objects below `b/p/`, each with its own name as content.
     pub(crate) fn remote(&self, names: &[&str]) {
-        let rows = names.iter().map(|name| {
-            let cid = self.peer.add_file(name.as_bytes()).cid.to_string();
-            let stored = json!({ "cid": cid, "size": name.len() });
+        self.objects(&names.iter().map(|name| (*name, name.as_bytes())).collect::<Vec<_>>());
+    }
+
+    /// Lists objects below `b/p/` with these names and contents.
+    pub(crate) fn objects(&self, objects: &[(&str, &[u8])]) {
+        let rows = objects.iter().map(|(name, content)| {
+            let cid = self.peer.add_file(content).cid.to_string();
+            let stored = json!({ "cid": cid, "size": content.len() });
             let row = object("b", &format!("p/{name}"), &stored, "text/x-kept");
             self.peer.script(&format!("GET /api/v1/objects/b/p/{name}?meta"), &[(200, &row)]);
             self.peer.script("POST /api/v1/objects/", &[(200, &row)]);
@@ -205,7 +210,7 @@ fn sync_down_swaps_files_and_folders_and_keeps_excluded_paths() {
     remote.iter().for_each(|name| assert_eq!(f.read(&format!("in/{name}")), *name));
     let mut names = names_in(&f.path("in"));
     names.sort();
-    assert_eq!(names, ["edit", "link", "old", "same", "was-file", "was-folder"]);
+    assert_eq!(names, [".shoal", "edit", "link", "old", "same", "was-file", "was-folder"]);
     assert_eq!(f.counts(sync, 0), [0, 4, 0, 0, 0]);
 }
 

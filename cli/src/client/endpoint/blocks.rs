@@ -44,6 +44,15 @@ impl Endpoints {
         ancestors: &[Cid],
         cid: Cid,
     ) -> Result<Bytes, Fault> {
+        self.pace_download(Box::pin(self.fetch_block(origin, ancestors, cid))).await
+    }
+
+    async fn fetch_block(
+        &self,
+        origin: Origin<'_>,
+        ancestors: &[Cid],
+        cid: Cid,
+    ) -> Result<Bytes, Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
         // Other clusters reject a longer path, and this cluster can find its own blocks without

@@ -1,6 +1,7 @@
 //! The configured endpoints and their shared HTTP client. The local daemon's token is sent only to
 //! loopback addresses.
 
+mod bandwidth;
 mod blocks;
 mod failover;
 
@@ -15,6 +16,7 @@ use reqwest::header::HeaderValue;
 use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::Semaphore;
 
+use self::bandwidth::Bandwidth;
 use crate::client::error::EndpointError;
 use crate::client::response::{root_cause, send_request};
 use crate::client::token::Token;
@@ -72,6 +74,7 @@ pub(crate) struct Endpoints {
     /// The index of the endpoint that last succeeded.
     last: AtomicUsize,
     block_requests: Semaphore,
+    bandwidth: Bandwidth,
 }
 
 impl Endpoints {
@@ -119,7 +122,7 @@ impl Endpoints {
             })?;
         let block_requests = Semaphore::new(BLOCK_REQUESTS_MAX);
         let (next_start, last) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Ok(Self { http, peers, next_start, last, block_requests })
+        Ok(Self { http, peers, next_start, last, block_requests, bandwidth: Bandwidth::default() })
     }
 
     pub(crate) fn all(&self) -> &[Endpoint] {

@@ -11,7 +11,6 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -23,6 +22,7 @@ use protocol_base::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 
 use super::partial::PartialFile;
+use super::seed::{Seed, leaf_at};
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::origin::Origin;
 use crate::failure::io_fault;
@@ -77,6 +77,17 @@ impl Fetch<'_> {
         replace: bool,
         attributes: FileAttributes,
     ) -> Result<DownloadSize, Fault> {
+        let (part, written) = self.stage(target, attributes, None).await?;
+        blocking(move || part.commit(replace)).await.map(|()| written)
+    }
+
+    /// Downloads to the partial file of `target`, and leaves the commit to the caller.
+    pub(crate) async fn stage(
+        self,
+        target: &Path,
+        attributes: FileAttributes,
+        seed: Option<&Path>,
+    ) -> Result<(PartialFile, DownloadSize), Fault> {
         let is_whole = self.range == ByteRange::default();
         let prefix = if is_whole { "" } else { "range." };
         let part = PartialFile::open(target, &format!("{prefix}{}", self.cid), attributes)?;
@@ -84,8 +95,8 @@ impl Fetch<'_> {
             // Part of a leaf cannot be verified later, so a range does not resume.
             part.clear()?;
         }
-        match self.run(part.handle()?, part.bytes()?).await {
-            Ok(written) => blocking(move || part.commit(replace)).await.map(|()| written),
+        match self.run_reusing(part.handle()?, part.bytes()?, seed).await {
+            Ok(written) => Ok((part, written)),
             Err(FetchError::Write(error)) => {
                 part.discard();
                 Err(io_fault("cannot write", target, &error))
@@ -109,6 +120,17 @@ impl Fetch<'_> {
     /// # Errors
     /// Fails if a block is unavailable, the DAG is inconsistent, or a write fails.
     pub(crate) async fn run(self, output: File, leftover: u64) -> Result<DownloadSize, FetchError> {
+        self.run_reusing(output, leftover, None).await
+    }
+
+    /// Like [`Self::run`], but takes a leaf from the file `seed` if the bytes at the leaf's offset
+    /// match its CID. A missing or changing seed only causes more requests.
+    pub(crate) async fn run_reusing(
+        self,
+        output: File,
+        leftover: u64,
+        seed: Option<&Path>,
+    ) -> Result<DownloadSize, FetchError> {
         let mut reader = Reader::new(self.cid, self.range);
         reader.next_wanted().expect("a reader wants its root");
         reader.supply(self.cid, self.root.clone()).map_err(|error| self.malformed(&error))?;
@@ -124,7 +146,8 @@ impl Fetch<'_> {
         }
         let (pieces, to_write) = mpsc::channel(PIECES_TO_WRITE);
         let writer = tokio::task::spawn_blocking(move || write_all(output, to_write));
-        let fetched = self.fetch(&mut reader, &mut paths, first, pieces).await;
+        let seed = seed.and_then(|path| Seed::open(path, written.bytes_resumed));
+        let fetched = self.fetch(&mut reader, &mut paths, first, seed, pieces).await;
         let write_result = writer.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         // Report a write error first, because it also ends the fetch early.
         let bytes_new = write_result.map_err(FetchError::Write)?;
@@ -179,6 +202,7 @@ impl Fetch<'_> {
         reader: &mut Reader,
         paths: &mut BlockPaths,
         first: Option<BlockRequest>,
+        mut seed: Option<Seed>,
         pieces: mpsc::Sender<Bytes>,
     ) -> Result<(), FetchError> {
         let mut first = first;
@@ -200,6 +224,7 @@ impl Fetch<'_> {
                     || bytes_in_flight + reader.bytes_ready() < self.window_bytes)
             {
                 let Some(needed) = first.take().or_else(|| reader.next_wanted()) else { break };
+                let local = seed.as_mut().and_then(|seed| seed.advance(needed));
                 // A block that occurs at several offsets in the file is fetched only once.
                 if !requested.insert(needed.cid) {
                     continue;
@@ -209,13 +234,14 @@ impl Fetch<'_> {
                 bytes_in_flight += cost;
                 let ancestors = self.ancestors(paths, needed.cid)?;
                 requests.push(async move {
-                    (
-                        needed.cid,
-                        cost,
-                        self.endpoints
-                            .block_with_ancestors(self.origin, &ancestors, needed.cid)
-                            .await,
-                    )
+                    if let Some(local) = local
+                        && let Some(leaf) = local.read(needed).await
+                    {
+                        return (needed.cid, cost, Ok(leaf));
+                    }
+                    let block =
+                        self.endpoints.block_with_ancestors(self.origin, &ancestors, needed.cid);
+                    (needed.cid, cost, block.await)
                 });
             }
             let Some((cid, cost, block)) = requests.next().await else {
@@ -240,13 +266,6 @@ impl Fetch<'_> {
     fn malformed(&self, error: &DagError) -> FetchError {
         FetchError::Fetch(dag_fault(self.cid, error))
     }
-}
-
-/// Reads the bytes at `start`, and returns them if they match the wanted leaf.
-fn leaf_at(output: &File, start: u64, needed: BlockRequest) -> Option<Bytes> {
-    let mut bytes = vec![0; usize::try_from(needed.bytes_hint).ok()?];
-    output.read_exact_at(&mut bytes, start).ok()?;
-    needed.cid.matches(&bytes).then(|| bytes.into())
 }
 
 /// Truncates `output` to `bytes` and seeks to its end.

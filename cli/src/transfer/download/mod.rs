@@ -3,5 +3,6 @@
 pub(crate) mod car_export;
 pub(crate) mod fetch;
 pub(crate) mod partial;
+mod seed;
 pub(crate) mod target;
 pub(crate) mod tree;

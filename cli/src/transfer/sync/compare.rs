@@ -2,7 +2,6 @@
 //!
 //! The file is hashed at the object's leaf boundaries, so the result holds for any chunker.
 
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,15 +15,17 @@ use super::plan::Difference;
 use crate::args::target::Name;
 use crate::client::endpoint::Endpoints;
 use crate::output::Progress;
+use crate::platform::{open_regular, read_exact_at};
 use crate::transfer::blocking;
+use crate::transfer::ledger::{Ledger, SyncedFile, needs_stamp};
 use crate::transfer::remote::{RemoteFile, RemoteFiles};
-use crate::transfer::upload::source::open_regular;
 
 /// Compares files of a sync with their objects, and uses and updates the index if there is one.
-/// `has_other_labels` is called for each file with equal content.
+/// Each file with equal content is recorded in `ledger` and passed to `has_other_labels`.
 pub(super) async fn files(
     sync: SyncContext<'_>,
     remote: &RemoteFiles,
+    ledger: &Ledger,
     paths: &[&str],
     progress: &Progress,
     has_other_labels: impl Fn(&str) -> Result<bool, Fault>,
@@ -36,6 +37,8 @@ pub(super) async fn files(
         let path = sync.directory.join(relative);
         let indexed = sync.options.index().and_then(|it| Some((it, Observation::of(&path)?)));
         let is_known = indexed.is_some_and(|(it, seen)| it.confirms(relative, &seen, object.cid));
+        let metadata = needs_stamp(object.cid, object.size).then(|| path.metadata().ok()).flatten();
+        let synced = SyncedFile::new(object.cid, metadata.as_ref());
         let is_single_block =
             object.cid.codec() == Codec::Raw && object.size <= u64::from(BLOCK_BYTES_MAX);
         single_blocks.push((is_single_block && !is_known).then_some((
@@ -43,7 +46,7 @@ pub(super) async fn files(
             object.size,
             object.cid,
         )));
-        files.push((*relative, object, indexed, is_known));
+        files.push((*relative, object, indexed, is_known, synced));
     }
     let hashed = blocking(move || {
         let files = single_blocks.into_iter();
@@ -54,7 +57,7 @@ pub(super) async fn files(
         Err(fault) => return vec![Err(fault); paths.len()],
     };
     let mut results = Vec::new();
-    for ((relative, object, indexed, is_known), hashed) in files.into_iter().zip(hashed) {
+    for ((relative, object, indexed, is_known, synced), hashed) in files.into_iter().zip(hashed) {
         let path = || sync.directory.join(relative);
         let is_same = match hashed {
             Some(is_same) => Ok(is_same),
@@ -72,6 +75,7 @@ pub(super) async fn files(
             if let Some((index, seen)) = indexed.filter(|_| !is_known) {
                 index.record(relative, &path(), &seen, object.cid);
             }
+            ledger.matched(relative, synced);
             progress.add(object.size);
             Ok(if has_other_labels(relative)? { Difference::Labels } else { Difference::None })
         }));
@@ -85,7 +89,7 @@ fn is_block(path: &Path, size: u64, cid: Cid) -> bool {
         return false;
     };
     let mut bytes = vec![0; length];
-    metadata.len() == size && file.read_exact_at(&mut bytes, 0).is_ok() && cid.matches(&bytes)
+    metadata.len() == size && read_exact_at(&file, &mut bytes, 0).is_ok() && cid.matches(&bytes)
 }
 
 /// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
@@ -132,7 +136,7 @@ pub(super) async fn starts_with(
                 let file = Arc::clone(&file);
                 blocking(move || {
                     let mut bytes = vec![0; bytes_len as usize];
-                    Ok(file.read_exact_at(&mut bytes, start).is_ok() && cid.matches(&bytes))
+                    Ok(read_exact_at(&file, &mut bytes, start).is_ok() && cid.matches(&bytes))
                 })
                 .await?
             }

@@ -7,7 +7,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,6 +14,7 @@ use protocol_base::Cid;
 use sha2::{Digest, Sha256};
 
 use crate::output;
+use crate::platform::FileFacts;
 use crate::transfer::cache;
 
 /// The longest timestamp tick of a file system that stores fractions of a second, with a margin.
@@ -45,12 +45,8 @@ pub(super) struct Observation {
 impl Stamp {
     fn of(path: &Path) -> Option<Self> {
         let file = path.metadata().ok().filter(fs::Metadata::is_file)?;
-        Some(Self {
-            inode: file.ino(),
-            size: file.len(),
-            mtime: (file.mtime(), file.mtime_nsec()),
-            ctime: (file.ctime(), file.ctime_nsec()),
-        })
+        let FileFacts { inode, modified, changed, .. } = FileFacts::of(&file);
+        Some(Self { inode, size: file.len(), mtime: modified, ctime: changed })
     }
 }
 

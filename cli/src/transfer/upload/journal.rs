@@ -5,16 +5,15 @@
 //! so the journal needs no fsync and a damaged one costs only time.
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, BufRead, BufReader, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use etcetera::BaseStrategy;
 use protocol_base::{Cid, Codec};
 
-use crate::output;
+use crate::transfer::cache;
+use crate::{output, platform};
 
 /// How long after its last request an interrupted upload can be resumed.
 pub(crate) const RESUME_WINDOW: Duration = Duration::from_secs(24 * 3600);
@@ -39,9 +38,8 @@ impl Journal {
     }
 
     fn try_open(cluster: &str, source: &Path) -> io::Result<Self> {
-        let base = etcetera::choose_base_strategy().map_err(io::Error::other)?;
-        let directory = base.cache_dir().join("shoal/uploads");
-        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        let directory = cache::directory()?.join("uploads");
+        platform::create_private(&directory)?;
         for entry in fs::read_dir(&directory)?.flatten() {
             let age = entry.metadata().ok().and_then(|of| of.modified().ok()?.elapsed().ok());
             if age.is_some_and(|age| age > 2 * RESUME_WINDOW) {
@@ -51,7 +49,9 @@ impl Journal {
         let source = fs::canonicalize(source)?;
         let key = [cluster.as_bytes(), source.as_os_str().as_encoded_bytes()].concat();
         let path = directory.join(format!("{}.v1", Cid::of(Codec::Raw, &key)));
-        let file = File::options().read(true).append(true).create(true).open(&path)?;
+        // Windows cannot truncate a file that is open only for appending.
+        let file =
+            File::options().read(true).write(true).truncate(false).create(true).open(&path)?;
         match file.try_lock() {
             Ok(()) => Ok(Self { file: Some(file), path: Some(path) }),
             // Another upload of the same file is running and owns the journal.
@@ -72,7 +72,11 @@ impl Journal {
 
     /// Starts over with a new upload.
     pub(crate) fn reset(&self, upload: &str) {
-        if self.file.as_ref().is_some_and(|file| file.set_len(0).is_ok()) {
+        if self
+            .file
+            .as_ref()
+            .is_some_and(|mut file| file.set_len(0).is_ok() && file.rewind().is_ok())
+        {
             self.append(upload);
         }
     }

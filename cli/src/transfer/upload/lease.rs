@@ -7,6 +7,7 @@ use protocol_base::dag::{Block, Root};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
+use super::journal::RESUME_WINDOW;
 use super::send::StreamUpload;
 use super::source::Source;
 use super::store::Uploader;
@@ -29,12 +30,13 @@ pub(crate) struct Lease {
 
 impl Lease {
     /// Begins an upload that expires `ttl` after its last request. If `ttl` is `None`, the peer
-    /// uses its default.
+    /// uses its default, unless uploads are limited: a block may then wait hours for its turn.
     pub(crate) async fn begin(
         endpoints: &Endpoints,
         operation: &str,
         ttl: Option<Duration>,
     ) -> Result<Self, Fault> {
+        let ttl = ttl.or(endpoints.has_upload_limit().then_some(RESUME_WINDOW));
         let request = ApiRequest::write(Method::POST, "uploads", operation);
         let with_ttl = request.clone().parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
         let response: UploadBegun = match with_ttl.send(endpoints).await {
@@ -72,6 +74,7 @@ impl Lease {
             .parameter_if("replicas", uploader.storage.replicas)
             .timeout(BLOCK_TIMEOUT)
             .bytes(block.bytes.clone());
+        uploader.endpoints.pace_upload(block.bytes.len()).await;
         uploader.endpoints.put_block(&request).await
     }
 

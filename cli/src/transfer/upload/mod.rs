@@ -1,6 +1,7 @@
 //! Sends files, directory trees and CAR archives to the cluster.
 
 pub(crate) mod car_import;
+mod delta;
 pub(super) mod journal;
 pub(super) mod lease;
 pub(super) mod resumable;

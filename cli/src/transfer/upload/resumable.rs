@@ -7,12 +7,13 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::Cluster;
 use protocol_base::dag::Root;
 use protocol_base::{Cid, Codec, Fault, Kind};
+use serde::de::DeserializeOwned;
 
 use super::journal::{Journal, RESUME_WINDOW};
 use super::lease::Lease;
 use super::source::{Source, SourceReader};
 use super::store::Uploader;
-use crate::client::endpoint::BLOCK_REQUESTS_MAX;
+use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::request::ApiRequest;
 use crate::transfer::{is_transient, thread_fault};
 
@@ -54,22 +55,39 @@ pub(crate) async fn stage(
     source: &Source,
     operation: &str,
 ) -> Result<StagedFile, Fault> {
+    stage_except(uploader, source, &BTreeSet::new(), operation).await
+}
+
+/// Like [`stage`], but leaves out the `reused` blocks, which the commit takes from another object.
+pub(super) async fn stage_except(
+    uploader: Uploader<'_>,
+    source: &Source,
+    reused: &BTreeSet<Cid>,
+    operation: &str,
+) -> Result<StagedFile, Fault> {
     let endpoints = uploader.endpoints;
-    // Upload IDs are unique only within a cluster.
-    let cluster: Cluster = ApiRequest::get("cluster", operation).send(endpoints).await?;
-    let journal = Journal::open(&cluster.id, source.path());
+    let is_large = applies(uploader, source);
+    let journal = if is_large {
+        // Upload IDs are unique only within a cluster.
+        let cluster: Cluster = ApiRequest::get("cluster", operation).send(endpoints).await?;
+        Journal::open(&cluster.id, source.path())
+    } else {
+        Journal::default()
+    };
     let mut interrupted = journal.load();
     loop {
         let is_resumed = interrupted.is_some();
         let (lease, stored) = match interrupted.take() {
             Some((id, stored)) => (Lease { id }, stored),
             None => {
-                let lease = Lease::begin(endpoints, operation, Some(RESUME_WINDOW)).await?;
+                let lease =
+                    Lease::begin(endpoints, operation, is_large.then_some(RESUME_WINDOW)).await?;
                 journal.reset(&lease.id);
                 (lease, BTreeSet::new())
             }
         };
-        let mut fault = match send(uploader, source, &lease, &stored, &journal, operation).await {
+        let sent = send(uploader, source, &lease, &stored, reused, &journal, operation).await;
+        let mut fault = match sent {
             Ok(root) => return Ok(StagedFile { root, lease, is_resumed, journal }),
             Err(fault) => fault,
         };
@@ -92,6 +110,7 @@ async fn send(
     source: &Source,
     lease: &Lease,
     stored: &BTreeSet<Cid>,
+    reused: &BTreeSet<Cid>,
     journal: &Journal,
     operation: &str,
 ) -> Result<Root, Fault> {
@@ -99,9 +118,11 @@ async fn send(
     let counted = &Cell::new(0);
     let mut previous = None;
     let puts = stream::poll_fn(|context| blocks.poll_recv(context)).map_ok(|block| {
-        // The first block is always sent: that renews the lease, or shows that it has expired.
-        let before = previous.replace(block.cid);
-        let is_stored = before.is_some_and(|cid| cid == block.cid || stored.contains(&block.cid));
+        // The first new block is always sent: that renews the lease, or shows that it has expired.
+        let is_stored = reused.contains(&block.cid)
+            || previous
+                .replace(block.cid)
+                .is_some_and(|cid| cid == block.cid || stored.contains(&block.cid));
         async move {
             if !is_stored {
                 lease.put(uploader, &block, operation).await?;
@@ -121,6 +142,23 @@ async fn send(
 }
 
 impl StagedFile {
+    /// Sends the commit that `request` builds for a lease.
+    pub(super) async fn commit<T: DeserializeOwned>(
+        &self,
+        endpoints: &Endpoints,
+        operation: &str,
+        request: impl Fn(&Lease, Root) -> Result<ApiRequest, Fault>,
+    ) -> Result<T, Fault> {
+        if !self.is_resumed {
+            return request(&self.lease, self.root)?.send(endpoints).await;
+        }
+        // A new lease references only the blocks in use, so that the others are freed.
+        let lease = Lease::begin(endpoints, operation, None).await?;
+        let committed = async { request(&lease, self.root)?.send::<T>(endpoints).await }.await;
+        lease.end(endpoints).await;
+        committed
+    }
+
     /// Releases the lease and the journal, unless the commit failed and a later run may succeed.
     pub(crate) async fn finish(self, uploader: Uploader<'_>, failure: Option<&Fault>) {
         if !failure.is_some_and(is_transient) {

@@ -107,14 +107,15 @@ impl StreamUpload<'_> {
         let first = blocks.recv().await.transpose().map_err(EndpointError::Final)?;
         let bytes_sent = Arc::new(AtomicU64::new(0));
         let (counter, progress) = (Arc::clone(&bytes_sent), self.progress.clone());
-        let body = stream::iter(first.map(Ok))
+        let leaves = stream::iter(first.map(Ok))
             .chain(stream::poll_fn(move |context| blocks.poll_recv(context)))
             .try_filter(|block| std::future::ready(block.cid.codec() == Codec::Raw))
-            .map_ok(move |leaf| {
-                counter.fetch_add(leaf.bytes.len() as u64, Ordering::Relaxed);
-                progress.add(leaf.bytes.len() as u64);
-                leaf.bytes
-            });
+            .map_ok(|leaf| leaf.bytes);
+        let body = self.endpoints.pace_body(leaves.boxed()).map_ok(move |piece| {
+            counter.fetch_add(piece.len() as u64, Ordering::Relaxed);
+            progress.add(piece.len() as u64);
+            piece
+        });
         let response = self.post(peer, Body::wrap_stream(body), &bytes_sent).await;
         if let Some(fault) = failed.get() {
             self.progress.subtract(bytes_sent.load(Ordering::Relaxed));

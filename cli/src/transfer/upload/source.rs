@@ -6,8 +6,6 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -15,13 +13,13 @@ use bytes::Bytes;
 use protocol_api::FileAttributes;
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::{Cid, Codec, Fault, Kind};
-use rustix::fs::{Mode, OFlags};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::failure::io_fault;
-use crate::transfer::blocking;
+use crate::platform::{self, FileFacts, open_regular};
+use crate::transfer::{blocking, preserve};
 
 /// Bytes per read. This equals the fixed chunk size, so the fixed chunker does not have to copy.
 const PIECE_BYTES: usize = 1 << 20;
@@ -34,6 +32,8 @@ pub(crate) struct Source {
     path: PathBuf,
     /// The state of a regular file when it was opened.
     opened: Option<Arc<Metadata>>,
+    /// Replaces the mode and time in `opened`.
+    attributes: Option<FileAttributes>,
     input: Input,
 }
 
@@ -57,17 +57,6 @@ pub(crate) struct SourceReader {
     pub(crate) root: JoinHandle<Option<Root>>,
 }
 
-/// Opens a regular file for reading. Does not block if the path has become a FIFO.
-pub(crate) fn open_regular(path: &Path) -> io::Result<(File, Metadata)> {
-    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    let metadata = file.metadata()?;
-    if !metadata.is_file() {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file"));
-    }
-    Ok((file, metadata))
-}
-
 impl Source {
     /// Opens a regular file, a pipe, or `-` for standard input.
     pub(crate) async fn open(path: &Path) -> Result<Self, Fault> {
@@ -75,13 +64,13 @@ impl Source {
         blocking(move || {
             let failed = |error| io_fault("cannot read", &path, &error);
             let file = if path == Path::new("-") {
-                File::from(io::stdin().as_fd().try_clone_to_owned().map_err(failed)?)
+                platform::stdin_file().map_err(failed)?
             } else {
                 let metadata = std::fs::metadata(&path).map_err(failed)?;
                 if metadata.is_file() {
                     return Self::file(&path);
                 }
-                if !metadata.file_type().is_fifo() {
+                if !platform::is_pipe(&metadata) {
                     let detail = format!("cannot read {}: not a file or pipe", path.display());
                     return Err(Fault::new(Kind::Invalid, detail));
                 }
@@ -92,7 +81,8 @@ impl Source {
             let head = read_piece(&mut &file, PIECE_BYTES).map_err(failed)?;
             let file = Arc::new(file);
             let rest = (head.len() == PIECE_BYTES).then(|| Arc::clone(&file));
-            let source = Self { path, opened, input: Input::Stream { head, rest } };
+            let source =
+                Self { path, opened, attributes: None, input: Input::Stream { head, rest } };
             source.check_unchanged(&file)?;
             Ok(source)
         })
@@ -109,7 +99,22 @@ impl Source {
     /// Wraps a regular file. `path` only names it.
     pub(crate) fn of_open_file(path: &Path, file: File, metadata: Metadata) -> Self {
         let input = Input::File { file: Arc::new(file), bytes: metadata.len() };
-        Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), input }
+        Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), attributes: None, input }
+    }
+
+    /// Uploads the file with this mode and time instead of its own.
+    pub(crate) fn with_attributes(self, attributes: FileAttributes) -> Self {
+        Self { attributes: Some(attributes), ..self }
+    }
+
+    /// Returns the state of a regular file when it was opened.
+    pub(crate) fn metadata(&self) -> Option<&Metadata> {
+        self.opened.as_deref()
+    }
+
+    /// Hashes the input with the fixed chunker, on the calling thread.
+    pub(crate) fn root(&self) -> Result<Root, Fault> {
+        Ok(self.build(Chunker::Fixed, |_| true)?.expect("every block was accepted"))
     }
 
     /// Returns the size of a regular file.
@@ -122,7 +127,7 @@ impl Source {
 
     /// Returns the mode and modification time of a regular file.
     pub(crate) fn attributes(&self) -> Result<FileAttributes, Fault> {
-        self.opened.as_deref().map(crate::transfer::preserve::of_file).ok_or_else(|| {
+        self.attributes.or_else(|| self.metadata().map(preserve::of_file)).ok_or_else(|| {
             let detail =
                 format!("cannot upload {} with --preserve: it is not a regular file", self.name());
             Fault::new(Kind::Invalid, detail)
@@ -248,12 +253,12 @@ impl Source {
     fn check_unchanged(&self, file: &File) -> Result<(), Fault> {
         let Some(before) = &self.opened else { return Ok(()) };
         let now = file.metadata().map_err(|error| io_fault("cannot read", &self.path, &error))?;
-        let content = |of: &Metadata| (of.len(), of.mtime(), of.mtime_nsec());
-        let ctime = |of: &Metadata| (of.ctime(), of.ctime_nsec());
+        let old = FileFacts::of(before);
+        let new = FileFacts::of(&now);
         // A changed ctime reveals a writer that restored the mtime. Unlinking the file also changes
         // ctime but is harmless, so ignore ctime if the link count changed.
-        let is_touched = ctime(before) != ctime(&now) && before.nlink() == now.nlink();
-        if content(before) != content(&now) || is_touched {
+        let is_touched = old.changed != new.changed && old.links == new.links;
+        if before.len() != now.len() || old.modified != new.modified || is_touched {
             return Err(self.changed());
         }
         Ok(())
@@ -274,7 +279,7 @@ struct ReadAt<'a> {
 
 impl Read for ReadAt<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = std::os::unix::fs::FileExt::read_at(self.file, out, self.offset)?;
+        let count = platform::read_at(self.file, out, self.offset)?;
         self.offset += count as u64;
         Ok(count)
     }

@@ -15,6 +15,7 @@ use protocol_metadata::metadata::{ContentType, Tags};
 use reqwest::Method;
 use serde_json::Value;
 
+pub(crate) use super::delta::Basis;
 use super::lease::{Lease, commit_timeout};
 use super::resumable;
 use super::send::StreamUpload;
@@ -177,15 +178,8 @@ impl Uploader<'_> {
         let mut may_restart = true;
         loop {
             let staged = resumable::stage(self, source, operation).await?;
-            let committed = if staged.is_resumed {
-                // A new lease references only the blocks in use, so that the others are freed.
-                let lease = Lease::begin(self.endpoints, operation, None).await?;
-                let committed = commit(&lease, staged.root).await;
-                lease.end(self.endpoints).await;
-                committed
-            } else {
-                commit(&staged.lease, staged.root).await
-            };
+            let response = staged.commit::<Value>(self.endpoints, operation, &request).await;
+            let committed = response.map(|response| (staged.root, response));
             let is_outdated =
                 staged.is_resumed && committed.as_ref().is_err_and(resumable::is_missing_block);
             staged.finish(self, committed.as_ref().err()).await;

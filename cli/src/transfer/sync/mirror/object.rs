@@ -11,7 +11,7 @@ use reqwest::Method;
 use tokio::sync::Semaphore;
 
 use super::Mirror;
-use super::blocks::{BlockCopy, Dag, held};
+use super::blocks::{BlockCopy, held};
 use super::side::{Entries, Entry, ObjectLabels, StoredObject};
 use crate::args::target::Name;
 use crate::args::{Match, Preconditions, Storage};
@@ -26,6 +26,7 @@ use crate::transfer::upload::journal::RESUME_WINDOW;
 use crate::transfer::upload::lease::{BLOCK_TIMEOUT, Lease, commit_timeout};
 use crate::transfer::upload::resumable::{RESUMABLE_BYTES_MIN, is_missing_block};
 use crate::transfer::upload::store::Uploader;
+use crate::transfer::walk::Dag;
 use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient};
 
 /// A smaller object is always sent. Reusing its block would take two more metadata commits.
@@ -235,6 +236,7 @@ impl<'a> Copier<'a> {
         let StoredObject { cid, labels, .. } = new.source;
         let _slot = self.slots.acquire().await.expect("the semaphore is never closed");
         let bytes = self.mirror.source.endpoints.block(origin(new.source), *cid).await?;
+        self.mirror.destination.endpoints.pace_upload(bytes.len()).await;
         let digest = BASE64_STANDARD.encode(cid.digest());
         let mut request = ApiRequest::write(Method::PUT, new.name.path("objects"), &new.operation)
             .header("content-type", &labels.content_type)
@@ -260,8 +262,9 @@ impl<'a> Copier<'a> {
         let (source, operation) = (new.source, new.operation.as_str());
         let endpoints = self.mirror.destination.endpoints;
         let uploader = Uploader { endpoints, storage: Storage::default(), progress: self.progress };
-        let is_large = source.size >= RESUMABLE_BYTES_MIN;
-        let lease = Lease::begin(endpoints, operation, is_large.then_some(RESUME_WINDOW)).await?;
+        let is_slow =
+            source.size >= RESUMABLE_BYTES_MIN || self.mirror.source.endpoints.has_download_limit();
+        let lease = Lease::begin(endpoints, operation, is_slow.then_some(RESUME_WINDOW)).await?;
         let counted = Cell::new(0);
         let dag = Dag {
             endpoints: self.mirror.source.endpoints,

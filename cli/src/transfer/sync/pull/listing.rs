@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
 
+use crate::platform::{check_download_path, open_regular};
 use crate::transfer::parents;
 use crate::transfer::remote::{RemoteFiles, has_children};
 use crate::transfer::scan::{EntryKind, Scan};
 use crate::transfer::sync::plan::{Condition, Listed, PathState, Uncopyable};
-use crate::transfer::upload::source::open_regular;
 
 /// Whether a key is a plain relative path. An empty object whose key ends in a slash marks a folder.
 pub(crate) fn is_safe_key(key: &str, size: u64) -> bool {
     let path = key.strip_suffix('/').filter(|_| size == 0).unwrap_or(key);
-    path.split('/').all(|part| !matches!(part, "" | "." | ".."))
+    check_download_path(path).is_ok()
 }
 
 /// Removes and returns the keys that cannot become files.

@@ -3,44 +3,66 @@
 //! Keys are untrusted: only plain relative paths are written. Symlinks and special files below the
 //! directory are never followed, replaced or deleted.
 
+mod edits;
 mod listing;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use protocol_api::FileAttributes;
 use protocol_base::dag::ByteRange;
+use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Fault, Kind};
 
+use self::edits::EditCheck;
 pub(super) use self::listing::is_safe_key;
 use super::baseline::{Baseline, Layout};
 use super::execute::{Direction, Execution, describe};
 use super::lineage::{Lineage, Place};
 use super::plan::{Difference, PathOutcome, PathState, SyncState, Uncopyable};
-use super::{SyncContext, compare};
+use super::{SyncContext, SyncOptions, compare};
 use crate::client::metadata::customer_key_fault;
 use crate::failure::io_fault;
 use crate::output::Progress;
+use crate::platform;
 use crate::transfer::download::fetch::Fetch;
 use crate::transfer::download::partial;
+use crate::transfer::ledger::{Ledger, SyncedFile};
 use crate::transfer::remote::{RemoteFiles, has_children};
+use crate::transfer::renames::Renames;
 use crate::transfer::scan::{EntryKind, Scan};
-use crate::transfer::upload::source::open_regular;
-use crate::transfer::{parents, preserve};
+use crate::transfer::trash::{STATE_DIRECTORY, Trash, is_state_path};
+use crate::transfer::{blocking, parents, preserve};
 
 /// Bytes in flight per file.
 const WINDOW_BYTES: u64 = 4 << 20;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PullMode {
+    /// `sync`, which keeps a copy of local edits.
+    Sync,
+    /// `download -r`, which replaces files only on request, and then keeps no copy.
+    Download { replace: bool },
+}
+
 /// Runs the sync. If the copy is complete, saves it as the baseline for later syncs in either
 /// direction.
 pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
+    let filter = &sync.options.filter.excluding_state(sync.directory);
+    let sync = SyncContext { options: SyncOptions { filter, ..sync.options }, ..sync };
     let mut lineage = lineage(sync);
     lineage.known_bucket = Baseline::load(sync).bucket_created;
-    let remote = Box::pin(pull(sync, &lineage, true)).await?;
+    let remote = Box::pin(pull(sync, &lineage, PullMode::Sync)).await?;
+    if sync.options.scope().is_none() && !sync.options.dry_run {
+        let trash = Trash::new(sync.directory);
+        let prune = move || {
+            trash.prune().map_err(|error| io_fault("cannot prune", &trash.directory(), &error))
+        };
+        blocking(prune).await.unwrap_or_else(|fault| sync.options.report.warn(&fault.detail));
+    }
     let is_complete = lineage.is_accepted() && sync.options.report.status().is_ok();
     if sync.options.scope().is_none() && has_files(&remote) && is_complete {
         let directories: BTreeSet<&str> = remote.keys().flat_map(|key| parents(key)).collect();
@@ -55,7 +77,7 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
 pub(crate) async fn download(sync: SyncContext<'_>, replace: bool) -> Result<(), Fault> {
     let mut lineage = lineage(sync);
     lineage.checks_source = false;
-    Box::pin(pull(sync, &lineage, replace)).await.map(drop)
+    Box::pin(pull(sync, &lineage, PullMode::Download { replace })).await.map(drop)
 }
 
 fn lineage(sync: SyncContext<'_>) -> Lineage<'_> {
@@ -68,7 +90,7 @@ fn lineage(sync: SyncContext<'_>) -> Lineage<'_> {
 async fn pull(
     sync: SyncContext<'_>,
     lineage: &Lineage<'_>,
-    replace: bool,
+    mode: PullMode,
 ) -> Result<RemoteFiles, Fault> {
     let SyncContext { directory, folder, options, .. } = sync;
     let report = options.report;
@@ -112,12 +134,27 @@ async fn pull(
     }
     let bytes = remote.values().map(|file| file.size).sum();
     let progress = &report.start_progress(&folder.to_string(), Some(bytes));
-    let puller =
-        Puller { sync, remote: &remote, local: &local, progress, removed: RefCell::default() };
     let mut state = SyncState::new(listing::paths(directory, &remote, &unwritable, &local).await);
-    state.overwrite = replace;
+    state.overwrite = !matches!(mode, PullMode::Download { replace: false });
+    // Without --delete, the directory is listed only to find the old names of renamed files.
+    let needs_scan = mode == PullMode::Sync
+        && !options.delete
+        && !options.dry_run
+        && state.paths.iter().any(is_new_and_large);
+    let scanned = if needs_scan { sync.scan(false).await.ok() } else { None };
+    let files = scanned.as_ref().unwrap_or(&local).files();
+    let puller = Puller {
+        sync,
+        mode,
+        remote: &remote,
+        local: &local,
+        progress,
+        removed: RefCell::default(),
+        ledger: &Ledger::open(directory, options.dry_run),
+        renames: Renames::new(files.filter(|(path, _)| !remote.contains_key(*path))),
+    };
     Execution { direction: &puller, options, lineage }.run(&mut state).await?;
-    for marker in remote.keys().filter(|key| key.ends_with('/')) {
+    for marker in remote.keys().filter(|key| key.ends_with('/') && !puller.is_state(key)) {
         if let Err(fault) = puller.create_parents(marker, &directory.join(marker)) {
             report.fail(fault);
         }
@@ -131,6 +168,11 @@ async fn pull(
     Ok(remote)
 }
 
+fn is_new_and_large(path: &PathState<'_>) -> bool {
+    path.destination.file().is_none()
+        && path.source.file().is_some_and(|file| file.size > u64::from(CHUNK_BYTES))
+}
+
 /// Whether a listing contains any object that is not a folder marker.
 fn has_files(remote: &RemoteFiles) -> bool {
     remote.keys().any(|key| !key.ends_with('/'))
@@ -138,13 +180,11 @@ fn has_files(remote: &RemoteFiles) -> bool {
 
 /// Reports different objects that became one file because the file system ignores case.
 fn report_case_collisions(sync: SyncContext<'_>, remote: &RemoteFiles) {
-    let inode = |key: &str| {
-        sync.directory.join(key).symlink_metadata().ok().map(|found| (found.dev(), found.ino()))
-    };
+    let path = |key: &str| sync.directory.join(key);
     let mut by_folded_key = BTreeMap::new();
     for (key, file) in remote.iter().filter(|(key, _)| !key.ends_with('/')) {
         let (first, cid) = *by_folded_key.entry(key.to_lowercase()).or_insert((key, file.cid));
-        if cid != file.cid && inode(key).is_some_and(|own| inode(first) == Some(own)) {
+        if cid != file.cid && platform::is_same_file(&path(key), &path(first)) {
             let reason =
                 format!("it and {first} are the same file on this file system; rename one");
             sync.options.report.omit(format!("{}{key}", sync.folder), &reason);
@@ -154,12 +194,15 @@ fn report_case_collisions(sync: SyncContext<'_>, remote: &RemoteFiles) {
 
 struct Puller<'a> {
     sync: SyncContext<'a>,
+    mode: PullMode,
     remote: &'a RemoteFiles,
     /// Empty unless the sync deletes.
     local: &'a Scan,
     progress: &'a Progress,
     /// Paths that a dry run would have deleted by now.
     removed: RefCell<BTreeSet<String>>,
+    ledger: &'a Ledger,
+    renames: Renames<'a>,
 }
 
 impl Direction for Puller<'_> {
@@ -171,22 +214,28 @@ impl Direction for Puller<'_> {
             let wanted = self.attributes(path)?;
             Ok(self.existing(path)?.is_some_and(|file| !wanted.matches(preserve::of_file(&file))))
         };
-        compare::files(self.sync, self.remote, paths, self.progress, has_other_labels).await
+        compare::files(self.sync, self.remote, self.ledger, paths, self.progress, has_other_labels)
+            .await
     }
 
     async fn copy(&self, path: &PathState<'_>) -> Result<PathOutcome, Fault> {
         let SyncContext { folder, options, .. } = self.sync;
         let relative = path.path;
+        if self.is_state(relative) {
+            return Ok(PathOutcome::Done);
+        }
         let attributes = self.attributes(relative)?;
         // The obstacle may be outside the scope of a partial pass.
         self.make_way(relative).inspect_err(|_| options.request_rescan())?;
+        // A file that has appeared since the listing was not checked by the planner.
+        let replace = path.destination.file().is_some();
         if !options.dry_run {
-            // A file that has appeared since the listing was not checked by the planner.
-            let replace = path.destination.file().is_some();
             let download = async |_| self.download(relative, replace, attributes).await;
             self.sync.retrying(download).await.map_err(|fault| {
                 Fault::new(fault.kind, format!("{folder}{relative}: {}", fault.detail))
             })?;
+        } else if replace {
+            self.keep_edits(relative).await?;
         }
         options.report.transferred("download", relative, self.remote[relative].size);
         Ok(PathOutcome::Done)
@@ -196,8 +245,8 @@ impl Direction for Puller<'_> {
         let attributes = self.attributes(path.path)?;
         let target = self.sync.directory.join(path.path);
         if !self.sync.options.dry_run {
-            open_regular(&target)
-                .and_then(|(file, _)| preserve::apply(attributes, &file))
+            platform::open_for_attributes(&target)
+                .and_then(|file| preserve::apply(attributes, &file))
                 .map_err(|error| io_fault("cannot set the mode and time of", &target, &error))?;
         }
         self.sync.options.report.transferred("update", path.path, 0);
@@ -207,7 +256,15 @@ impl Direction for Puller<'_> {
     async fn delete(&self, relative: &str) -> Result<(), Fault> {
         // Lets Ctrl-C interrupt a long run of deletions.
         tokio::task::yield_now().await;
+        if self.is_state(relative) {
+            return Ok(());
+        }
+        // A file that no sync has seen is what --delete asks to remove.
+        if self.ledger.get(relative).is_some() {
+            self.keep_edits(relative).await?;
+        }
         if self.remove(relative, |path| fs::remove_file(path))? {
+            self.ledger.deleted(relative);
             self.sync.options.report.deleted(relative);
         }
         Ok(())
@@ -225,6 +282,30 @@ impl Direction for Puller<'_> {
 }
 
 impl Puller<'_> {
+    /// Whether a path is in a state directory, which may have been created since the listing.
+    fn is_state(&self, relative: &str) -> bool {
+        self.mode == PullMode::Sync && is_state_path(self.sync.directory, relative)
+    }
+
+    fn edit_check(&self, relative: &str) -> EditCheck {
+        EditCheck {
+            root: self.sync.directory.to_owned(),
+            relative: relative.to_owned(),
+            record: self.ledger.get(relative),
+            is_trash_name_taken: has_children(self.remote, STATE_DIRECTORY)
+                || self.remote.contains_key(STATE_DIRECTORY),
+            dry_run: self.sync.options.dry_run,
+        }
+    }
+
+    async fn keep_edits(&self, relative: &str) -> Result<(), Fault> {
+        let check = self.edit_check(relative);
+        if let Some(warning) = blocking(move || check.run()).await? {
+            self.sync.options.report.warn(&warning);
+        }
+        Ok(())
+    }
+
     fn attributes(&self, relative: &str) -> Result<FileAttributes, Fault> {
         let attributes = self.remote[relative].attributes.as_ref().copied();
         attributes
@@ -252,7 +333,7 @@ impl Puller<'_> {
     /// Removes the abandoned partial downloads and the extraneous empty directories among sorted entries.
     fn tidy<'e>(&self, entries: impl DoubleEndedIterator<Item = (&'e String, &'e EntryKind)>) {
         let report = self.sync.options.report;
-        for (path, kind) in entries.rev() {
+        for (path, kind) in entries.rev().filter(|(path, _)| !self.is_state(path)) {
             let removed = if *kind == EntryKind::Directory
                 && !has_children(self.remote, path)
                 && self.is_empty(path)
@@ -319,7 +400,24 @@ impl Puller<'_> {
             window_bytes: WINDOW_BYTES,
             progress: self.progress,
         };
-        fetch.save(&directory.join(relative), replace, attributes).await.map(drop)
+        let similar =
+            if replace { Some(relative) } else { self.renames.old_name(relative, remote.size) };
+        let seed = similar.map(|path| directory.join(path));
+        let (part, _) = fetch.stage(&directory.join(relative), attributes, seed.as_deref()).await?;
+        let check = (replace && self.mode == PullMode::Sync).then(|| self.edit_check(relative));
+        let finish = move || match check.map_or(Ok(None), |check| check.run_before(&part)) {
+            Ok(warning) => Ok((warning, edits::commit(part, replace, attributes))),
+            Err(fault) => {
+                part.discard();
+                Err(fault)
+            }
+        };
+        let (warning, committed) = blocking(finish).await?;
+        if let Some(warning) = warning {
+            self.sync.options.report.warn(&warning);
+        }
+        self.ledger.transferred(relative, SyncedFile::new(remote.cid, committed?.as_ref()));
+        Ok(())
     }
 
     /// Creates the parent directories of a file. Returns false if one is missing and this is a dry

@@ -7,6 +7,7 @@ use protocol_base::{Fault, Kind};
 use crate::args::Labels;
 use crate::args::target::Name;
 use crate::client::metadata::read_object;
+use crate::transfer::ledger::{Ledger, SyncedFile};
 use crate::transfer::remote::RemoteFile;
 use crate::transfer::scan::VANISHED;
 use crate::transfer::sync::destination::replacing;
@@ -17,7 +18,7 @@ use crate::transfer::sync::watch::OpenFile;
 use crate::transfer::sync::{SyncContext, compare, snapshot};
 use crate::transfer::upload::lease::Lease;
 use crate::transfer::upload::source::Source;
-use crate::transfer::upload::store::{Uploader, with_live_file};
+use crate::transfer::upload::store::{Basis, Uploader, with_live_file};
 
 pub(super) struct FileUpload<'a> {
     pub(super) sync: SyncContext<'a>,
@@ -26,6 +27,9 @@ pub(super) struct FileUpload<'a> {
     pub(super) path: PathBuf,
     pub(super) name: Name,
     pub(super) listed: Option<&'a RemoteFile>,
+    /// The object whose blocks the upload reuses.
+    pub(super) similar: Option<(Name, &'a RemoteFile)>,
+    pub(super) ledger: &'a Ledger,
     /// Set if a watch knew of a writer when the pass began.
     pub(super) open: Option<OpenFile>,
 }
@@ -50,6 +54,7 @@ impl FileUpload<'_> {
             && self.listed.is_none_or(|listed| listed.version != current.version)
             && compare::is_identical(endpoints, &self.path, &self.name, current).await?
         {
+            self.ledger.transferred(self.relative, SyncedFile::new(current.cid, None));
             options.report.transferred("upload", self.relative, current.size);
             return Ok(PathOutcome::Done);
         }
@@ -59,6 +64,8 @@ impl FileUpload<'_> {
             if !options.dry_run {
                 let stored = Box::pin(self.store(source, &labels, current.as_ref())).await?;
                 let Some(stored) = stored else { return Ok(PathOutcome::Postponed) };
+                self.ledger
+                    .transferred(self.relative, SyncedFile::new(stored.cid, source.metadata()));
                 if let Some((index, seen)) = options.index().zip(seen) {
                     index.record(self.relative, &self.path, &seen, stored.cid);
                 }
@@ -127,8 +134,13 @@ impl FileUpload<'_> {
         current: Option<&RemoteFile>,
     ) -> Result<RemoteFile, Fault> {
         let conditions = replacing(current.map(|current| current.version.as_str()));
+        let basis = self.similar.as_ref().map(|(name, object)| Basis {
+            name,
+            version: &object.version,
+            cid: object.cid,
+        });
         let (_, object) =
-            Box::pin(self.uploader.put(source, &self.name, labels, &conditions)).await?;
+            self.uploader.put_changed(source, &self.name, labels, &conditions, basis).await?;
         RemoteFile::of(&self.name, &object)
     }
 

@@ -18,17 +18,23 @@ use super::missing::SourceCheck;
 use super::plan::{Condition, Difference, Listed, PathOutcome, PathState, SyncState, Uncopyable};
 use super::pull::is_safe_key;
 use super::watch::OpenFile;
-use super::{SyncContext, compare};
+use super::{SyncContext, SyncOptions, compare};
 use crate::args::Storage;
+use crate::args::target::Name;
 use crate::client::metadata::customer_key_fault;
+use crate::transfer::ledger::Ledger;
 use crate::transfer::remote::{RemoteFile, RemoteFiles};
+use crate::transfer::renames::Renames;
 use crate::transfer::scan::{EntryKind, Scan, VANISHED};
+use crate::transfer::trash::is_state_path;
 use crate::transfer::upload::store::Uploader;
 use crate::transfer::{parents, preserve};
 
 /// Runs the sync. Fails only if the local directory or the remote folder cannot be listed at all.
 /// Other failures go to the report.
 pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
+    let filter = &sync.options.filter.excluding_state(sync.directory);
+    let sync = SyncContext { options: SyncOptions { filter, ..sync.options }, ..sync };
     let SyncContext { endpoints, directory, folder, options, .. } = sync;
     let scan = async { Ok((SourceCheck::start(sync).await?, sync.scan(follow_symlinks).await?)) };
     let Listings { source: (check, local), destination: remote, lost } =
@@ -38,9 +44,26 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     let progress = &options.report.start_progress(&folder.to_string(), Some(bytes));
     let open_files = options.pass.map(|pass| pass.queue.open_files(&local)).unwrap_or_default();
     let uploader = Uploader { endpoints, storage: Storage::default(), progress };
-    let pusher = Pusher { sync, uploader, check, local: &local, remote: &remote, open_files };
+    let old_names = remote.iter().filter(|(key, object)| {
+        !local.entries.contains_key(*key)
+            && uncopyable(key, object).is_none()
+            && !lost.contains_key(&object.cid)
+    });
+    let pusher = Pusher {
+        sync,
+        uploader,
+        check,
+        local: &local,
+        remote: &remote,
+        lost: &lost,
+        open_files,
+        ledger: Ledger::open(directory, options.dry_run),
+        renames: Renames::new(old_names.map(|(key, object)| (key.as_str(), object.size))),
+    };
 
-    let mut state = SyncState::new(pusher.paths(&lost));
+    let mut state = SyncState::new(pusher.paths());
+    // Another sync may have created the state directory during the scan.
+    state.paths.retain(|path| !is_state_path(directory, path.path));
     state.has_unlisted_files = !local.unreadable.is_empty() || !local.invalid_names.is_empty();
     if state.has_unlisted_files {
         // Only a full pass adds the inotify watch that an unreadable directory lacks, and finds out
@@ -67,11 +90,14 @@ struct Pusher<'a> {
     check: SourceCheck,
     local: &'a Scan,
     remote: &'a RemoteFiles,
+    lost: &'a BTreeMap<Cid, u64>,
     open_files: BTreeMap<String, OpenFile>,
+    ledger: Ledger,
+    renames: Renames<'a>,
 }
 
 impl<'a> Pusher<'a> {
-    fn paths(&self, lost: &BTreeMap<Cid, u64>) -> Vec<PathState<'a>> {
+    fn paths(&self) -> Vec<PathState<'a>> {
         let mut paths = Vec::with_capacity(self.remote.len());
         let mut objects = self.remote.iter().peekable();
         let without_file = |(key, object): (&'a String, &'a RemoteFile)| {
@@ -86,7 +112,7 @@ impl<'a> Pusher<'a> {
             }
             let destination = objects.next_if(|(key, _)| *key == path).map(|(_, object)| {
                 let condition =
-                    Condition::of_object(object.customer_key, lost.contains_key(&object.cid));
+                    Condition::of_object(object.customer_key, self.lost.contains_key(&object.cid));
                 Listed::object(object.size, &object.cid, condition)
             });
             let condition = match self.open_files.get(path) {
@@ -100,6 +126,16 @@ impl<'a> Pusher<'a> {
         paths
     }
 
+    /// Returns the object that most likely shares blocks with a file.
+    fn similar(&self, path: &PathState<'_>) -> Option<(Name, &'a RemoteFile)> {
+        let key = match path.destination.condition() {
+            Some(Condition::Readable) => path.path,
+            Some(_) => return None,
+            None => self.renames.old_name(path.path, path.source.file()?.size)?,
+        };
+        Some((self.sync.folder.listed_name(key), self.remote.get(key)?))
+    }
+
     /// Returns the mode and time of a file, if they are to be preserved and its object has others.
     fn changed_attributes(&self, path: &str) -> Option<FileAttributes> {
         let metadata = self.sync.preserve.then(|| self.sync.directory.join(path).metadata())?;
@@ -111,8 +147,15 @@ impl<'a> Pusher<'a> {
 impl Direction for Pusher<'_> {
     async fn compare(&self, paths: &[&str]) -> Vec<Result<Difference, Fault>> {
         let has_other_labels = |path: &str| Ok(self.changed_attributes(path).is_some());
-        compare::files(self.sync, self.remote, paths, self.uploader.progress, has_other_labels)
-            .await
+        compare::files(
+            self.sync,
+            self.remote,
+            &self.ledger,
+            paths,
+            self.uploader.progress,
+            has_other_labels,
+        )
+        .await
     }
 
     async fn copy(&self, path: &PathState<'_>) -> Result<PathOutcome, Fault> {
@@ -123,6 +166,8 @@ impl Direction for Pusher<'_> {
             path: self.sync.directory.join(path.path),
             name: self.sync.folder.name(path.path)?,
             listed: self.remote.get(path.path),
+            similar: self.similar(path),
+            ledger: &self.ledger,
             open: self.open_files.get(path.path).copied(),
         };
         self.sync.retrying(async |is_retry| upload.run(is_retry).await).await
@@ -157,6 +202,7 @@ impl Direction for Pusher<'_> {
         if !self.sync.options.dry_run {
             self.sync.retrying(async |_| request.execute(self.sync.endpoints).await).await?;
         }
+        self.ledger.deleted(path);
         self.sync.options.report.deleted(path);
         Ok(())
     }
