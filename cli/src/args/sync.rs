@@ -9,7 +9,11 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use super::target::{BucketPrefix, SCHEME};
 use super::{JOBS_DEFAULT, Pattern};
 
+/// The lowest bandwidth limit. Below it, one block would take minutes.
+const RATE_MIN: u64 = 16 << 10;
+
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("deleting").args(["delete", "two_way"]))]
 pub(crate) struct SyncArgs {
     /// Local directory or shoal://BUCKET/PREFIX to read
     #[arg(value_name = "SRC", value_parser = OsStringValueParser::new().try_map(Location::parse))]
@@ -17,6 +21,9 @@ pub(crate) struct SyncArgs {
     /// Local directory or shoal://BUCKET/PREFIX to update
     #[arg(value_name = "DST", value_parser = OsStringValueParser::new().try_map(Location::parse))]
     pub(crate) destination: Location,
+    /// Copy changes, renames and deletions in both directions. A conflict keeps both files
+    #[arg(long, conflicts_with_all = ["trust_source", "follow_symlinks", "preserve"])]
+    pub(crate) two_way: bool,
     /// Profile for a remote SRC. That side then ignores `SHOAL_ENDPOINT`, `SHOAL_TOKEN` and the global options
     #[arg(long, value_name = "NAME")]
     pub(crate) from_profile: Option<String>,
@@ -27,7 +34,7 @@ pub(crate) struct SyncArgs {
     #[arg(long)]
     pub(crate) delete: bool,
     /// Delete nothing, and fail, if more than N files would be deleted
-    #[arg(long, value_name = "N", requires = "delete")]
+    #[arg(long, value_name = "N", requires = "deleting")]
     pub(crate) max_delete: Option<usize>,
     /// Overwrite and delete even if SRC looks unmounted, incomplete, replaced or older than DST
     #[arg(long)]
@@ -50,6 +57,12 @@ pub(crate) struct SyncArgs {
     /// Number of files to transfer concurrently, 1 to 64
     #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub(crate) jobs: u8,
+    /// Send at most this many bytes per second, such as 2MiB
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    pub(crate) limit_upload: Option<u64>,
+    /// Receive at most this many bytes per second
+    #[arg(long, value_name = "RATE", value_parser = rate)]
+    pub(crate) limit_download: Option<u64>,
     #[command(flatten)]
     pub(crate) continuous: super::sync_watch::ContinuousArgs,
 }
@@ -60,6 +73,15 @@ impl SyncArgs {
         (matches!(self.source, Location::Local(_)) || self.from_profile.is_some())
             && (matches!(self.destination, Location::Local(_)) || self.to_profile.is_some())
     }
+}
+
+/// Parses a bandwidth limit, in bytes per second.
+pub(crate) fn rate(text: &str) -> Result<u64, String> {
+    let rate = super::value::bytes(text.strip_suffix("/s").unwrap_or(text))?;
+    if rate < RATE_MIN {
+        return Err(format!("expected at least {}KiB per second", RATE_MIN >> 10));
+    }
+    Ok(rate)
 }
 
 /// One side of a sync.

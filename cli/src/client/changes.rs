@@ -32,6 +32,7 @@ pub(crate) struct Feed<'a> {
     /// The request without a cursor.
     request: ApiRequest,
     cursor: String,
+    has_more: bool,
 }
 
 impl<'a> Feed<'a> {
@@ -56,7 +57,12 @@ impl<'a> Feed<'a> {
     ) -> Self {
         let path = format!("changes/{}", segment(&location.bucket));
         let request = ApiRequest::get(path, format!("watch {location}"));
-        Self { endpoints, request: request.parameter("prefix", &location.prefix), cursor }
+        Self {
+            endpoints,
+            request: request.parameter("prefix", &location.prefix),
+            cursor,
+            has_more: false,
+        }
     }
 
     /// Returns the position after the last event. It is valid on every peer.
@@ -64,14 +70,29 @@ impl<'a> Feed<'a> {
         &self.cursor
     }
 
+    /// Shortens each response, for a caller that only wants to know whether anything has changed.
+    pub(crate) fn first_change_only(self) -> Self {
+        Self { request: self.request.parameter("limit", 1), ..self }
+    }
+
+    /// Whether the last event left out changes that had already happened.
+    pub(crate) const fn has_more(&self) -> bool {
+        self.has_more
+    }
+
     /// Waits for the next changes. Cancel-safe.
     ///
     /// # Errors
     /// The most specific error from the endpoints. The cursor is then unchanged.
     pub(crate) async fn next(&mut self) -> Result<FeedEvent, Fault> {
+        self.next_within(WAIT).await
+    }
+
+    /// Like [`Self::next`], with another limit on the wait.
+    pub(crate) async fn next_within(&mut self, wait: Duration) -> Result<FeedEvent, Fault> {
         let endpoints = self.endpoints;
         let mut response = endpoints
-            .with_failover(Routing::InOrder, async |peer| self.poll(peer, WAIT).await)
+            .with_failover(Routing::InOrder, async |peer| self.poll(peer, wait).await)
             .await?;
         if response.as_ref().is_err_and(FeedReset::is_peer_specific) {
             // Another peer's feed may reach further back, which saves a listing.
@@ -86,6 +107,7 @@ impl<'a> Feed<'a> {
         match response {
             Ok(page) => {
                 self.cursor = page.cursor;
+                self.has_more = page.more;
                 Ok(FeedEvent::Changes(page.changes))
             }
             Err(reset) => {

@@ -115,8 +115,13 @@ impl Profiles {
     }
 }
 
+/// Returns the client's configuration directory, which may not exist.
+pub(crate) fn directory() -> Option<PathBuf> {
+    Some(etcetera::choose_base_strategy().ok()?.config_dir().join("shoal"))
+}
+
 fn path() -> Option<PathBuf> {
-    Some(etcetera::choose_base_strategy().ok()?.config_dir().join("shoal/profiles.toml"))
+    Some(directory()?.join("profiles.toml"))
 }
 
 /// Describes a TOML error without quoting string values, which may be tokens.

@@ -15,12 +15,23 @@ use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
 use crate::transfer::sync::mirror::{Mirror, Side};
 use crate::transfer::sync::route::Route;
+use crate::transfer::sync::two_way::TwoWay;
 use crate::transfer::sync::{SyncContext, SyncOptions, watch};
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
     let sides = Sides::open(options, args)?;
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
     let filter = &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden };
+    let remotes = match &sides {
+        Sides::Push { to: remote, .. } | Sides::Pull { from: remote, .. } => vec![remote],
+        Sides::Mirror { from, to } => vec![from, to],
+    };
+    for remote in remotes {
+        remote.endpoints.limit_bandwidth(args.limit_upload, args.limit_download);
+    }
+    if args.two_way {
+        return Box::pin(two_way(&sides, args, filter, report, options.json)).await;
+    }
     let shared = SyncOptions {
         filter,
         report,
@@ -71,6 +82,45 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
         watch::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
     }
     report.summarize(options.json)
+}
+
+async fn two_way(
+    sides: &Sides<'_>,
+    args: &SyncArgs,
+    filter: &Filter,
+    report: &Report,
+    json: bool,
+) -> Result<(), Failure> {
+    let (Sides::Push { directory, to: remote } | Sides::Pull { from: remote, directory }) = sides
+    else {
+        return Err(
+            Fault::new(Kind::Invalid, "cannot sync: --two-way needs one local directory").into()
+        );
+    };
+    let sync = TwoWay {
+        endpoints: &remote.endpoints,
+        directory,
+        folder: &Folder::new(remote.location.clone()),
+        filter,
+        jobs: args.jobs.into(),
+        max_delete: args.max_delete,
+        checksum: args.continuous.checksum,
+    };
+    if args.continuous.watch {
+        let terminate = watch::termination()?;
+        return tokio::select! {
+            biased; // the next start completes whatever this interrupts
+            () = terminate => Ok(()),
+            fault = Box::pin(sync.watch(args.continuous.settle, json)) => Err(fault.into()),
+        };
+    }
+    let result = if args.dry_run {
+        Box::pin(sync.preview(report)).await
+    } else {
+        Box::pin(sync.run(report)).await
+    };
+    result.inspect_err(|_| report.finish_progress())?;
+    report.summarize(json)
 }
 
 /// Checks the arguments of a sync between a directory and a remote folder.

@@ -354,6 +354,10 @@ impl Progress {
         self.0.inc(bytes);
     }
 
+    pub(crate) fn position(&self) -> u64 {
+        self.0.position()
+    }
+
     /// Sets the position of a bar whose total can change.
     pub(crate) fn set(&self, bytes: u64, bytes_total: u64) {
         self.0.set_length(bytes_total);

@@ -18,6 +18,11 @@ struct Summary {
     skipped: u64,
     failed: u64,
     deleted: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moved: Option<u64>,
+    /// The conflict copies that a two-way sync made. In a dry run, the files that would get one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    conflicts: Vec<String>,
     /// Total size of the transferred files.
     bytes: u64,
     dry_run: bool,
@@ -32,6 +37,9 @@ struct Summary {
 struct PlannedAction {
     action: &'static str,
     path: String,
+    /// The old name of a moved file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from: Option<String>,
 }
 
 /// Shared by the concurrent transfers of one command.
@@ -150,10 +158,40 @@ impl Report {
         summary.plan(action, path);
     }
 
+    pub(super) fn set_unchanged(&self, count: u64) {
+        self.summary.borrow_mut().unchanged = count;
+    }
+
+    /// Lists an action of a dry run that no count includes.
+    pub(super) fn plan(&self, action: &'static str, path: &str) {
+        self.summary.borrow_mut().plan(action, path);
+    }
+
+    pub(super) fn moved(&self, action: &'static str, from: &str, to: &str) {
+        let mut summary = self.summary.borrow_mut();
+        *summary.moved.get_or_insert(0) += 1;
+        if summary.dry_run {
+            summary.planned.push(PlannedAction {
+                action,
+                path: to.to_owned(),
+                from: Some(from.to_owned()),
+            });
+        }
+    }
+
+    pub(super) fn conflict(&self, path: &str) {
+        self.summary.borrow_mut().conflicts.push(path.to_owned());
+        self.plan("keep both versions of", path);
+    }
+
     pub(super) fn deleted(&self, path: &str) {
+        self.deleted_as("delete", path);
+    }
+
+    pub(super) fn deleted_as(&self, action: &'static str, path: &str) {
         let mut summary = self.summary.borrow_mut();
         summary.deleted += 1;
-        summary.plan("delete", path);
+        summary.plan(action, path);
     }
 
     /// Runs `work` on `jobs` items at a time and records failures. After a stop, the items in
@@ -197,7 +235,8 @@ impl Report {
             summary: &'a Summary,
         }
         let summary = &*self.summary.borrow();
-        if full || summary.transferred + summary.deleted + summary.failed > 0 {
+        let has_renamed = summary.moved.is_some() || !summary.conflicts.is_empty();
+        if full || has_renamed || summary.transferred + summary.deleted + summary.failed > 0 {
             // A closed pipe must not end the backup.
             drop(if json { output::json_line(&Line { full, summary }) } else { summary.print() });
         }
@@ -215,17 +254,23 @@ impl Report {
 impl Summary {
     fn plan(&mut self, action: &'static str, path: &str) {
         if self.dry_run {
-            self.planned.push(PlannedAction { action, path: path.to_owned() });
+            self.planned.push(PlannedAction { action, path: path.to_owned(), from: None });
         }
     }
 
     fn print(&self) -> Result<(), Failure> {
-        for PlannedAction { action, path } in &self.planned {
-            output::line(&output::plain(&format!("would {action} {path}")))?;
+        for PlannedAction { action, path, from } in &self.planned {
+            let from = from.as_ref().map(|from| format!("{from} to ")).unwrap_or_default();
+            output::line(&output::plain(&format!("would {action} {from}{path}")))?;
         }
         let Self { transferred, unchanged, skipped, failed, deleted, .. } = self;
+        let moved = self.moved.map(|count| format!(", {count} moved")).unwrap_or_default();
+        let conflicts = match self.conflicts.len() {
+            0 => String::new(),
+            count => format!(", {count} in conflict"),
+        };
         output::line(&format!(
-            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted",
+            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted{moved}{conflicts}",
             if self.dry_run { "dry run: " } else { "" },
             output::bytes_text(self.bytes)
         ))

@@ -69,6 +69,16 @@ pub enum Bug {
     DeleteUncopied,
     /// The permission check ignores the Deny statements of a bucket policy.
     IgnoreDeny,
+    /// A two-way sync discards a local file without comparing it after moving it aside.
+    DiscardUnchecked,
+    /// A two-way sync lets a deletion win over an edit.
+    DeletionBeatsEdit,
+    /// A two-way sync records local files before they are durable.
+    RecordBeforeFlush,
+    /// A two-way sync keeps its base although the cluster was recovered.
+    KeepBaseAfterRecovery,
+    /// A two-way sync forgets the uploads that a kill interrupted.
+    ForgetInterruptedUploads,
 }
 
 /// A set of bugs, empty by default.

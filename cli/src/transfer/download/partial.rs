@@ -114,19 +114,28 @@ impl PartialFile {
     /// Syncs the file to disk and renames it to the target. Without `replace`, fails if the target
     /// exists at the time of the rename.
     pub(crate) fn commit(self, replace: bool) -> Result<(), Fault> {
+        self.commit_after(replace, || Ok(()))
+    }
+
+    /// Like [`Self::commit`], and calls `check` just before the rename, which its error prevents.
+    pub(crate) fn commit_after(
+        self,
+        replace: bool,
+        check: impl FnOnce() -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         if replace {
             platform::inherit(&self.file, &self.target);
         }
         let applied = crate::transfer::preserve::apply(self.attributes, &self.file);
-        let renamed = applied.and_then(|()| self.file.sync_all()).and_then(|()| {
-            if replace {
-                fs::rename(&self.path, &self.target)
-            } else {
-                rename_new(&self.path, &self.target)
+        let failed = |error: io::Error| io_fault("cannot write", &self.target, &error);
+        let renamed = applied.and_then(|()| self.file.sync_all()).map_err(failed).and_then(|()| {
+            check()?;
+            match replace {
+                true => fs::rename(&self.path, &self.target).map_err(failed),
+                false => rename_new(&self.path, &self.target).map_err(failed),
             }
         });
-        if let Err(error) = renamed {
-            let fault = io_fault("cannot write", &self.target, &error);
+        if let Err(fault) = renamed {
             self.discard();
             return Err(fault);
         }

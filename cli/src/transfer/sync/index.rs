@@ -66,14 +66,19 @@ impl Observation {
     /// Whether any later write changes the stamp. A second write within the timestamp tick of the
     /// first one does not.
     fn is_conclusive(&self) -> bool {
-        let (seconds, nanos) = self.stamp.ctime;
-        let (Ok(seconds), Ok(nanos)) = (u64::try_from(seconds), u64::try_from(nanos)) else {
-            return false;
-        };
-        let tick = if nanos == 0 { COARSE_TICK } else { FINE_TICK };
-        let tick_end = Duration::from_secs(seconds) + Duration::from_nanos(nanos) + tick;
-        self.taken.duration_since(UNIX_EPOCH).is_ok_and(|taken| taken >= tick_end)
+        is_past_tick(self.stamp.ctime, self.taken)
     }
+}
+
+/// Whether a write at the time `taken` would get a later timestamp than `ctime`.
+pub(super) fn is_past_tick(ctime: (i64, i64), taken: SystemTime) -> bool {
+    let (seconds, nanos) = ctime;
+    let (Ok(seconds), Ok(nanos)) = (u64::try_from(seconds), u64::try_from(nanos)) else {
+        return false;
+    };
+    let tick = if nanos == 0 { COARSE_TICK } else { FINE_TICK };
+    let tick_end = Duration::from_secs(seconds) + Duration::from_nanos(nanos) + tick;
+    taken.duration_since(UNIX_EPOCH).is_ok_and(|taken| taken >= tick_end)
 }
 
 #[derive(Clone, Copy, Debug)]

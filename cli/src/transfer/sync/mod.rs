@@ -1,7 +1,7 @@
 //! Makes a directory or a remote folder match another, once or continuously.
 //!
 //! `push`, `pull` and `mirror` list both sides and move the bytes. `plan` makes every decision to
-//! overwrite or delete, and `execute` connects the two.
+//! overwrite or delete, and `execute` connects the two. `two_way` does the same for both directions at once.
 
 mod backlog;
 mod baseline;
@@ -21,6 +21,7 @@ mod push;
 pub(crate) mod route;
 pub(super) mod scope;
 mod snapshot;
+pub(crate) mod two_way;
 mod unreadable;
 pub(crate) mod watch;
 

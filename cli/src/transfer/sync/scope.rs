@@ -35,7 +35,7 @@ impl Scope {
     }
 
     /// Yields the paths that are not below another one.
-    fn roots(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn roots(&self) -> impl Iterator<Item = &str> {
         let paths = self.paths.iter().map(String::as_str);
         paths.filter(|path| !parents(path).any(|parent| self.paths.contains(parent)))
     }

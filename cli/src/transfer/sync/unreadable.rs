@@ -24,16 +24,8 @@ pub(super) async fn in_folder(
     side: Side<'_>,
     options: SyncOptions<'_>,
 ) -> Result<BTreeMap<Cid, u64>, Fault> {
-    let mut pages = Pages::new(side.endpoints, request(side, ""), None, None);
-    let mut lost = BTreeMap::new();
-    loop {
-        match Box::pin(pages.next::<Listing>()).await {
-            Ok(Some(page)) => lost.extend(cids(&page)),
-            Ok(None) => return Ok(lost),
-            // The bucket is missing, or the peer is older than the route.
-            Err(fault) if fault.kind == Kind::NotFound => break,
-            Err(fault) => return Err(fault),
-        }
+    if let Some(lost) = list(side).await? {
+        return Ok(lost);
     }
     if lineage::settings(side.endpoints).await?.is_some_and(|it| it.recoveries > 0)
         && side.folder.probe(side.endpoints).await.is_ok()
@@ -43,7 +35,21 @@ pub(super) async fn in_folder(
             side.folder
         ));
     }
-    Ok(lost)
+    Ok(BTreeMap::new())
+}
+
+/// Like [`in_folder`], but returns `None` if the bucket is missing or the peer is older than the route.
+pub(super) async fn list(side: Side<'_>) -> Result<Option<BTreeMap<Cid, u64>>, Fault> {
+    let mut pages = Pages::new(side.endpoints, request(side, ""), None, None);
+    let mut lost = BTreeMap::new();
+    loop {
+        match Box::pin(pages.next::<Listing>()).await {
+            Ok(Some(page)) => lost.extend(cids(&page)),
+            Ok(None) => return Ok(Some(lost)),
+            Err(fault) if fault.kind == Kind::NotFound => return Ok(None),
+            Err(fault) => return Err(fault),
+        }
+    }
 }
 
 /// Returns the CIDs and sizes of at least those unreadable objects that have one of these relative keys.

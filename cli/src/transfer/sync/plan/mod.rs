@@ -3,12 +3,13 @@
 //! The caller performs the step that [`plan`] returns, records the results in the state, and calls
 //! it again. A run compares, inspects the source, deletes obstacles, transfers, and deletes last.
 //!
-//! [`wanted`] is the only part that assumes that the source always wins. The other rules veto an
-//! overwrite or a deletion, whatever the reason for it was.
+//! In this file the source wins, unless a rule vetoes the overwrite or deletion. In [`two_way`], a
+//! stored base says which side is the source of each path.
 
 #[cfg(test)]
 mod model_test;
 mod state;
+pub(super) mod two_way;
 
 use std::collections::BTreeSet;
 

@@ -74,14 +74,6 @@ impl EditCheck {
             place.display()
         )
     }
-
-    /// Like [`Self::run`], but first syncs the download to disk, so that its rename follows promptly.
-    pub(super) fn run_before(&self, part: &PartialFile) -> Result<Option<String>, Fault> {
-        part.handle()?
-            .sync_all()
-            .map_err(|error| io_fault("cannot write", &self.root.join(&self.relative), &error))?;
-        self.run()
-    }
 }
 
 /// Commits a download. Returns the file's metadata, unless a program has already written to it.
@@ -89,10 +81,11 @@ pub(super) fn commit(
     part: PartialFile,
     replace: bool,
     attributes: FileAttributes,
+    check: impl FnOnce() -> Result<(), Fault>,
 ) -> Result<Option<Metadata>, Fault> {
     let file = part.handle()?;
     let written = file.metadata().ok().map(|found| FileFacts::of(&found).modified);
-    part.commit(replace)?;
+    part.commit_after(replace, check)?;
     Ok(file.metadata().ok().filter(|found| match attributes.mtime() {
         Some(_) => attributes.matches(preserve::of_file(found)),
         None => written == Some(FileFacts::of(found).modified),

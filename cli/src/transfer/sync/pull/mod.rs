@@ -405,12 +405,12 @@ impl Puller<'_> {
         let seed = similar.map(|path| directory.join(path));
         let (part, _) = fetch.stage(&directory.join(relative), attributes, seed.as_deref()).await?;
         let check = (replace && self.mode == PullMode::Sync).then(|| self.edit_check(relative));
-        let finish = move || match check.map_or(Ok(None), |check| check.run_before(&part)) {
-            Ok(warning) => Ok((warning, edits::commit(part, replace, attributes))),
-            Err(fault) => {
-                part.discard();
-                Err(fault)
-            }
+        let finish = move || {
+            let mut warning = None;
+            let keep_edit =
+                || check.map_or(Ok(None), |check| check.run()).map(|text| warning = text);
+            let committed = edits::commit(part, replace, attributes, keep_edit);
+            Ok((warning, committed))
         };
         let (warning, committed) = blocking(finish).await?;
         if let Some(warning) = warning {

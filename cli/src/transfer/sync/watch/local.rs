@@ -69,12 +69,12 @@ pub(super) async fn find_writers(
 
 /// The watches on a source directory.
 #[derive(Clone, Default)]
-pub(super) struct Watches(Arc<Mutex<Option<(RecommendedWatcher, PathBuf)>>>);
+pub(in crate::transfer::sync) struct Watches(Arc<Mutex<Option<(RecommendedWatcher, PathBuf)>>>);
 
 impl Watches {
     /// Watches the whole tree afresh. A full pass must follow. It covers the time without watches,
     /// and the directories whose creation was lost in an overflow.
-    pub(super) async fn renew(
+    pub(crate) async fn renew(
         &self,
         directory: &Path,
         filter: &Filter,

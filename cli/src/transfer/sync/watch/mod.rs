@@ -22,11 +22,11 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol_base::{Fault, Kind};
-use tokio::signal::unix::{SignalKind, signal};
 
 use self::anchor::{Anchor, AnchorStore};
-use self::local::Watches;
+pub(super) use self::local::Watches;
 pub(super) use self::queue::Queue;
+pub(super) use self::schedule::{FAILURE_DELAY_MAX, backoff, outage_delay};
 use self::schedule::{Job, Outcome, PASSES_MAX};
 pub(super) use self::writers::OpenFile;
 use super::gate::{Budget, Gate, remedy};
@@ -59,9 +59,7 @@ pub(crate) struct Options {
 
 /// Syncs until SIGTERM. Fails only if the first pass shows that the command is wrong.
 pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(|error| {
-        Fault::new(Kind::Internal, format!("cannot install a signal handler: {error}"))
-    })?;
+    let terminate = termination()?;
     let is_push = matches!(route, Route::Push { .. });
     let has_index = route.locations().directory.is_some() && !options.checksum;
     // The watches ignore the cache directory only if it exists. A failure shows when it is written.
@@ -84,10 +82,17 @@ pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault>
     }
     tokio::select! {
         biased; // dropping a pass cancels its transfers without committing them
-        _ = terminate.recv() => Ok(()),
+        () = terminate => Ok(()),
         () = Box::pin(watch.observe()) => Ok(()),
         fault = Box::pin(watch.run_passes()) => Err(fault),
     }
+}
+
+/// Returns a future that completes when the process is asked to end.
+pub(crate) fn termination() -> Result<impl Future<Output = ()>, Fault> {
+    crate::platform::termination().map_err(|error| {
+        Fault::new(Kind::Internal, format!("cannot install a signal handler: {error}"))
+    })
 }
 
 struct Watch<'a> {

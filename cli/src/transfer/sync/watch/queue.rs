@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
-use super::schedule::{POLL_INTERVAL, Schedule};
+use super::schedule::{Outcome, POLL_INTERVAL, Schedule};
 use super::writers::{OpenFile, Writers};
 use crate::output;
 use crate::transfer::scan::{EntryKind, Scan};
@@ -25,7 +25,7 @@ pub(in crate::transfer::sync) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(settle: Duration) -> Self {
+    pub(crate) fn new(settle: Duration) -> Self {
         Self {
             backlog: Mutex::default(),
             writers: Mutex::new(Writers::new(settle)),
@@ -52,7 +52,7 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    pub(super) fn rescan(&self) {
+    pub(crate) fn rescan(&self) {
         self.backlog().lose_track();
         self.with(|schedule, now| schedule.rescan(now));
         self.changed.notify_one();
@@ -122,8 +122,31 @@ impl Queue {
         self.with(|schedule, now| schedule.set_polling(false, now))
     }
 
+    /// Takes every path that is due, for a caller that schedules its own retries. Returns `None` if a
+    /// full pass is due.
+    pub(crate) fn take_due(&self) -> Option<Vec<String>> {
+        // Only one-way passes settle the backlog.
+        *self.backlog() = Backlog::default();
+        self.with(|schedule, now| {
+            let mut paths = Vec::new();
+            while let Some(job) = schedule.start(now) {
+                schedule.finish(&job, Outcome::Done, now);
+                paths.extend(job.scope?.paths.iter().cloned());
+            }
+            Some(paths)
+        })
+    }
+
+    pub(crate) fn is_pending(&self, path: &str) -> bool {
+        self.with(|schedule, _| schedule.is_pending(path))
+    }
+
+    pub(crate) fn next_deadline(&self) -> Instant {
+        self.with(|schedule, now| schedule.next_deadline(now))
+    }
+
     /// Waits until `deadline` or the next change.
-    pub(super) async fn wait(&self, deadline: Instant) {
+    pub(crate) async fn wait(&self, deadline: Instant) {
         if tokio::time::timeout_at(deadline.into(), self.changed.notified()).await.is_ok() {
             tokio::time::sleep(GATHER_TIME).await;
         }

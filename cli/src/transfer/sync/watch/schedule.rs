@@ -31,14 +31,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest delay before a side that was unavailable is tried again.
 const OUTAGE_DELAY_MAX: Duration = Duration::from_secs(10);
 /// The longest delay before a failed file is tried again.
-const FAILURE_DELAY_MAX: Duration = Duration::from_secs(600);
+pub(crate) const FAILURE_DELAY_MAX: Duration = Duration::from_secs(600);
 
 /// Returns the delay after `failures` consecutive failures.
-fn backoff(failures: u32, max: Duration) -> Duration {
+pub(crate) fn backoff(failures: u32, max: Duration) -> Duration {
     (RETRY_DELAY * 2_u32.pow(failures.saturating_sub(1).min(16))).min(max)
 }
 
-pub(super) fn outage_delay(failures: u32) -> Duration {
+pub(crate) fn outage_delay(failures: u32) -> Duration {
     backoff(failures, OUTAGE_DELAY_MAX)
 }
 
@@ -184,6 +184,11 @@ impl Schedule {
             self.rescan(now + POLL_INTERVAL);
         }
         std::mem::replace(&mut self.is_polling, is_polling) != is_polling
+    }
+
+    /// Whether the path, or a directory above it, has a change that no pass has taken yet.
+    pub(super) fn is_pending(&self, path: &str) -> bool {
+        parents(path).chain([path]).any(|path| self.pending.contains_key(path))
     }
 
     fn rescan_due(&self) -> Option<Instant> {

@@ -1,0 +1,65 @@
+//! Tests that the stored state keeps its format, and that damage only ever removes whole commits.
+
+use protocol_base::{Cid, Codec};
+
+use super::base::{Base, DeletionCount, LocalFile};
+use super::ledger::{
+    Displaced, LocalIntent, Record, RemoteIntent, Revision, Staged, frame, replay,
+};
+
+fn records() -> Vec<Record> {
+    let cid = Cid::of(Codec::Raw, b"a");
+    let local = LocalFile {
+        size: 1,
+        modified: -2,
+        executable: Some(true),
+        id: Some(3),
+        stamp: 4,
+        is_conclusive: true,
+    };
+    let base = Base {
+        local,
+        local_cid: cid,
+        remote_cid: cid,
+        remote_modified: Some(5),
+        executable: true,
+        was_ignored: false,
+    };
+    let old = Some(Displaced { path: "old".into(), expected: cid });
+    let new = Some(Staged { path: "new".into(), base });
+    vec![
+        Record::Restart { location: "bucket/".into() },
+        Record::Cursor("cursor".into()),
+        Record::Deletions(DeletionCount { recent: 6, confirmed: 7 }),
+        Record::File("a/b".into(), Some(base)),
+        Record::Folder("a".into(), true),
+        Record::RemoteIntent(
+            "a/b".into(),
+            RemoteIntent { base: Some(base), moved_from: Some("c".into()) },
+        ),
+        Record::LocalIntent("d".into(), Some(LocalIntent::Replace { old, new })),
+        Record::LocalIntent("e".into(), Some(LocalIntent::Move { from: "f".into(), base })),
+        Record::Revision(Revision { id: "id".into(), birth: Some(8), sequence: 9 }),
+    ]
+}
+
+#[test]
+fn the_format_is_stable_and_a_snapshot_has_every_record() {
+    let bytes = frame(&records()).unwrap();
+    assert_eq!(replay(&bytes[..]).unwrap().ledger.snapshot().collect::<Vec<_>>(), records());
+    assert_eq!(Cid::of(Codec::Raw, &bytes).to_string(), "GOLDEN");
+}
+
+#[test]
+fn a_torn_or_corrupt_commit_is_dropped_whole() {
+    let first = frame(&records()[..2]).unwrap();
+    let log = [first.clone(), frame(&records()[2..]).unwrap()].concat();
+    for at in first.len()..log.len() {
+        let mut flipped = log.clone();
+        flipped[at] ^= 0x80;
+        for damaged in [&flipped[..], &log[..at], &[&first[..], &vec![0; at]].concat()] {
+            let read = replay(damaged).unwrap();
+            assert_eq!((read.records, read.bytes), (2, first.len() as u64), "{at}");
+        }
+    }
+}
