@@ -123,7 +123,7 @@ def test_other_apis(fixture: Fixture) -> None:
 
 def test_quota(fixture: Fixture) -> None:
     """An edit that exceeds the quota is kept, and does not block downloads."""
-    fixture.cluster.shoal("bucket", "create", fixture.bucket, "--quota=100KB")
+    fixture.cluster.shoal("bucket", "create", fixture.bucket, "--quota=100kB")
     laptop, desktop = fixture.pair({"grows": b"small"})
     expected = {"grows": random_bytes("quota", 200_000), "incoming": b"incoming"}
     laptop.write({"grows": expected["grows"]})

@@ -65,6 +65,6 @@ def test_bandwidth_limits(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair({})
     files = {"file": random_bytes("limits", MIB + 1)}
     laptop.write(files)
-    laptop.sync("--limit-upload=900KB")
-    desktop.sync("--limit-download=900KB")
+    laptop.sync("--limit-upload=900kB")
+    desktop.sync("--limit-download=900kB")
     desktop.assert_files(files)

@@ -77,7 +77,8 @@ impl SyncArgs {
 
 /// Parses a bandwidth limit, in bytes per second.
 pub(crate) fn rate(text: &str) -> Result<u64, String> {
-    let rate = super::value::bytes(text.strip_suffix("/s").unwrap_or(text))?;
+    let rate = super::value::bytes(&text.trim_end_matches("/s").replace("KB", "kB"))
+        .map_err(|_| "expected bytes per second, such as 500kB or 2MiB")?;
     if rate < RATE_MIN {
         return Err(format!("expected at least {}KiB per second", RATE_MIN >> 10));
     }

@@ -33,6 +33,10 @@ pub(in crate::chaos) fn read_tree(root: &Path) -> anyhow::Result<Tree> {
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(directory)? {
             let path = entry?.path();
+            // The client keeps its own trash there.
+            if path == root.join(".shoal") {
+                continue;
+            }
             if path.is_dir() {
                 directories.push(path);
             } else {

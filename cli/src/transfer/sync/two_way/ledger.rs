@@ -26,6 +26,15 @@ pub(super) struct RemoteIntent {
     /// The base after the change, or `None` for a deletion.
     pub(super) base: Option<Base>,
     pub(super) moved_from: Option<String>,
+    /// The executable bit that the object gets, if the change sets one.
+    pub(super) executable: Option<bool>,
+}
+
+/// A change that may create or remove a folder on one side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FolderIntent {
+    pub(super) is_local: bool,
+    pub(super) creates: bool,
 }
 
 /// A change to the directory, recorded before it begins, so that the next run can complete it.
@@ -38,6 +47,9 @@ pub(super) enum LocalIntent {
     },
     Move {
         from: String,
+        base: Base,
+    },
+    Relabel {
         base: Base,
     },
 }
@@ -82,6 +94,7 @@ pub(super) enum Record {
     RemoteIntent(String, RemoteIntent),
     LocalIntent(String, Option<LocalIntent>),
     Deletions(DeletionCount),
+    FolderIntent(String, FolderIntent),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -95,6 +108,7 @@ pub(super) struct Ledger {
     pub(super) folders: BTreeSet<String>,
     pub(super) remote_intents: BTreeMap<String, Vec<RemoteIntent>>,
     pub(super) local_intents: BTreeMap<String, LocalIntent>,
+    pub(super) folder_intents: BTreeMap<String, FolderIntent>,
     pub(super) deletions: DeletionCount,
 }
 
@@ -126,8 +140,14 @@ impl Ledger {
                     None => self.files.remove(&path),
                 };
             }
-            Record::Folder(path, true) => drop(self.folders.insert(path)),
-            Record::Folder(path, false) => drop(self.folders.remove(&path)),
+            Record::Folder(path, exists) => {
+                self.folder_intents.remove(&path);
+                match exists {
+                    true => self.folders.insert(path),
+                    false => self.folders.remove(&path),
+                };
+            }
+            Record::FolderIntent(path, intent) => drop(self.folder_intents.insert(path, intent)),
             Record::RemoteIntent(path, intent) => {
                 let intents = self.remote_intents.entry(path).or_default();
                 intents.retain(|other| *other != intent);
@@ -160,8 +180,11 @@ impl Ledger {
             .local_intents
             .iter()
             .map(|(path, it)| Record::LocalIntent(path.clone(), Some(it.clone())));
+        let of_folders =
+            self.folder_intents.iter().map(|(path, it)| Record::FolderIntent(path.clone(), *it));
+        let intents = remote.chain(local).chain(of_folders);
         let revision = [Record::Revision(self.revision.clone())];
-        header.into_iter().chain(files).chain(folders).chain(remote).chain(local).chain(revision)
+        header.into_iter().chain(files).chain(folders).chain(intents).chain(revision)
     }
 }
 

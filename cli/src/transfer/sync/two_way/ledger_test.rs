@@ -4,7 +4,7 @@ use protocol_base::{Cid, Codec};
 
 use super::base::{Base, DeletionCount, LocalFile};
 use super::ledger::{
-    Displaced, LocalIntent, Record, RemoteIntent, Revision, Staged, frame, replay,
+    Displaced, FolderIntent, LocalIntent, Record, RemoteIntent, Revision, Staged, frame, replay,
 };
 
 fn records() -> Vec<Record> {
@@ -35,10 +35,12 @@ fn records() -> Vec<Record> {
         Record::Folder("a".into(), true),
         Record::RemoteIntent(
             "a/b".into(),
-            RemoteIntent { base: Some(base), moved_from: Some("c".into()) },
+            RemoteIntent { base: Some(base), moved_from: Some("c".into()), executable: Some(true) },
         ),
         Record::LocalIntent("d".into(), Some(LocalIntent::Replace { old, new })),
         Record::LocalIntent("e".into(), Some(LocalIntent::Move { from: "f".into(), base })),
+        Record::LocalIntent("g".into(), Some(LocalIntent::Relabel { base })),
+        Record::FolderIntent("a".into(), FolderIntent { is_local: true, creates: false }),
         Record::Revision(Revision { id: "id".into(), birth: Some(8), sequence: 9 }),
     ]
 }
@@ -47,7 +49,10 @@ fn records() -> Vec<Record> {
 fn the_format_is_stable_and_a_snapshot_has_every_record() {
     let bytes = frame(&records()).unwrap();
     assert_eq!(replay(&bytes[..]).unwrap().ledger.snapshot().collect::<Vec<_>>(), records());
-    assert_eq!(Cid::of(Codec::Raw, &bytes).to_string(), "GOLDEN");
+    assert_eq!(
+        Cid::of(Codec::Raw, &bytes).to_string(),
+        "bafkreietck4ghwnqor63c2ssyzhhadsb75fihgv6rdekfgudytkcxxxvtu"
+    );
 }
 
 #[test]

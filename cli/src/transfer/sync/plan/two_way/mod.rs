@@ -134,12 +134,17 @@ impl<'a> Draft<'a> {
         let mut files = BTreeMap::new();
         let mut remaining_files = BTreeSet::new();
         let mut occupied = BTreeSet::new();
+        // The folders with a file that looks edited only because it has not been read.
+        let mut undecided = BTreeSet::new();
         for (path, state) in &view.files {
             let action = state.wanted(view.bugs);
             let exists = state.local.is_some() || state.remote.is_some();
             if exists && !matches!(action, Some(FileAction::Delete(_))) {
                 remaining_files.insert(path.as_str());
                 occupied.extend(parents(path));
+            }
+            if state.base.is_some() && state.local.is_some() && state.local_cid.is_none() {
+                undecided.extend(parents(path));
             }
             files.extend(action.map(|action| (path.as_str(), action)));
         }
@@ -152,7 +157,10 @@ impl<'a> Draft<'a> {
                 occupied.extend(parents(path));
             }
             // The folder keeps the name, because renaming it would move many files.
-            if (remains || state.is_pinned) && remaining_files.contains(path) {
+            if (remains || state.is_pinned)
+                && remaining_files.contains(path)
+                && !undecided.contains(path)
+            {
                 let side =
                     if view.files[path].remote.is_some() { Target::Remote } else { Target::Local };
                 files.insert(path, FileAction::SetAside(side));
@@ -237,7 +245,9 @@ impl<'a> Draft<'a> {
         for (path, action) in folders {
             let is_obstructed =
                 matches!(action, FolderAction::Create(_)) && obstructed.contains(path);
-            if !is_obstructed && !view.folders[path].is_paused {
+            let state = view.folders[path];
+            let is_kept = action == FolderAction::RemoveDirectory && state.is_pinned;
+            if !is_obstructed && !is_kept && !state.is_paused {
                 plan.folders.push((path.to_owned(), action));
             }
         }

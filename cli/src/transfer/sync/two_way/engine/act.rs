@@ -6,11 +6,12 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, Fault};
 
+use super::remote_changes::emptying;
 use super::{Engine, Event, Round};
 use crate::transfer::is_transient;
 use crate::transfer::sync::plan::two_way::{FileAction, FileTask, FolderAction, RoundPlan, Target};
 use crate::transfer::sync::two_way::conflict;
-use crate::transfer::sync::two_way::ledger::Record;
+use crate::transfer::sync::two_way::ledger::{FolderIntent, Record};
 use crate::transfer::sync::two_way::sides::{LocalSide, RemoteSide, changed};
 
 const BATCH_FILES_MAX: usize = 256;
@@ -154,9 +155,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 .await
             }
             Phase::SetAside(target) => Box::pin(self.set_aside(batch, target)).await,
-            Phase::Relabel(Target::Local) => Box::pin(self.relabel_files(batch)).await,
-            Phase::Relabel(Target::Remote) => Box::pin(self.relabel_objects(batch)).await,
-            Phase::Move(target) | Phase::Copy(target) | Phase::Delete(target) => match target {
+            Phase::Move(target)
+            | Phase::Relabel(target)
+            | Phase::Copy(target)
+            | Phase::Delete(target) => match target {
                 Target::Local => Box::pin(self.change_files(batch)).await,
                 Target::Remote => Box::pin(self.change_objects(batch)).await,
             },
@@ -200,6 +202,25 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     /// Returns whether anything was changed or has failed.
     async fn change_folders(&self, tasks: &[(String, FolderAction)]) -> Result<bool, Fault> {
+        let mut intents = Vec::new();
+        for (path, action) in tasks {
+            let intent = |is_local, creates| {
+                Record::FolderIntent(path.clone(), FolderIntent { is_local, creates })
+            };
+            match action {
+                FolderAction::Create(target) => {
+                    intents.push(intent(*target == Target::Local, true))
+                }
+                FolderAction::RemoveDirectory => intents.push(intent(true, false)),
+                FolderAction::RemoveMarker { .. } => {
+                    intents.extend(emptying(std::iter::once(format!("{path}/").as_str())))
+                }
+                FolderAction::Record(_) | FolderAction::Respell { .. } => {}
+            }
+        }
+        let marked =
+            tasks.iter().filter(|(_, action)| *action == FolderAction::Create(Target::Remote));
+        self.flush_and_commit(marked.map(|(path, _)| path.clone()).collect(), intents).await?;
         let change = async |(path, action): &(String, FolderAction)| {
             Ok(match action {
                 FolderAction::Record(exists) => Some(*exists),

@@ -8,7 +8,7 @@ use protocol_base::Fault;
 use crate::transfer::sync::plan::two_way::{FileAction, FileTask};
 use crate::transfer::sync::scope::Scope;
 use crate::transfer::sync::two_way::sides::is_race;
-use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient};
+use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient, parents};
 
 #[derive(Debug)]
 pub(crate) enum Event {
@@ -115,7 +115,11 @@ impl Agenda {
     }
 
     pub(super) fn is_paused(&self, path: &str) -> bool {
-        self.in_flight.contains(path) || self.failures.contains_key(path)
+        // A transfer also decides whether the names above and below its own are files or folders.
+        let mut below = self.in_flight.range(format!("{path}/")..format!("{path}0"));
+        below.next().is_some()
+            || parents(path).chain([path]).any(|path| self.in_flight.contains(path))
+            || self.failures.contains_key(path)
     }
 
     pub(super) fn succeed(&mut self, task: &FileTask) {

@@ -11,7 +11,7 @@ use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault};
 
 use super::Engine;
-use crate::transfer::sync::plan::two_way::{FileAction, FileTask};
+use crate::transfer::sync::plan::two_way::{FileAction, FileState, FileTask};
 use crate::transfer::sync::two_way::base::{Base, RemoteObject};
 use crate::transfer::sync::two_way::ledger::{Displaced, LocalIntent, Record, Staged};
 use crate::transfer::sync::two_way::sides::{
@@ -40,15 +40,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.for_each(batch, |task| &task.path, async |task| self.prepare(task).await).await?;
         let staged = prepared.iter().filter_map(|(_, intent)| match intent {
             LocalIntent::Replace { new, .. } => new.as_ref().map(|new| new.path.clone()),
-            LocalIntent::Move { .. } => None,
+            LocalIntent::Move { .. } | LocalIntent::Relabel { .. } => None,
         });
         let records = prepared
             .iter()
             .map(|(task, it)| Record::LocalIntent(task.path.clone(), Some(it.clone())));
         self.flush_and_commit(staged.collect(), records.collect()).await?;
         let mut intents = Vec::new();
-        for (task, intent) in prepared {
-            match self.begin_change(task, &intent) {
+        for (task, mut intent) in prepared {
+            match self.begin_change(task, &mut intent) {
                 Ok(()) => self.agenda.borrow_mut().succeed(task),
                 Err(fault) => self.agenda.borrow_mut().fail(&task.path, fault),
             }
@@ -60,6 +60,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     async fn prepare(&self, task: &FileTask) -> Result<LocalIntent, Fault> {
         if let FileAction::Move { from, base, .. } = &task.action {
             return Ok(LocalIntent::Move { from: from.clone(), base: **base });
+        }
+        if matches!(task.action, FileAction::Relabel(_)) {
+            return Ok(LocalIntent::Relabel {
+                base: relabelled(&task.state).ok_or_else(|| changed(&task.path))?,
+            });
         }
         self.check_unchanged(task)?;
         let new = match task.state.remote {
@@ -99,10 +104,19 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(Staged { path: staged, base: Base::new(file, cid, &object, executable).unverified() })
     }
 
-    fn begin_change(&self, task: &FileTask, intent: &LocalIntent) -> Result<(), Fault> {
+    fn begin_change(&self, task: &FileTask, intent: &mut LocalIntent) -> Result<(), Fault> {
         self.check_unchanged(task)?;
         let path = &task.path;
         match intent {
+            LocalIntent::Relabel { base } => {
+                let time = task.state.time_to_pull();
+                self.local.relabel(path, time, task.state.executable())?;
+                // The file system may have rounded the time.
+                if let Some(file) = self.local.stat(path)?.filter(|_| time.is_some()) {
+                    base.local.modified = file.modified;
+                }
+                Ok(())
+            }
             LocalIntent::Move { from, base } => {
                 let file = self.local.stat(from)?;
                 if file.is_none_or(|it| {
@@ -144,6 +158,14 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         for (path, intent) in intents {
             let mut record = Record::LocalIntent(path.clone(), None);
             match intent {
+                LocalIntent::Relabel { base } => {
+                    let file = self.local.stat(&path)?;
+                    if file.is_some_and(|it| {
+                        it.modified == base.local.modified && it.executable == base.local.executable
+                    }) {
+                        record = Record::File(path.clone(), Some(base));
+                    }
+                }
                 LocalIntent::Move { from, base } => {
                     let has_arrived = self.local.stat(&path)?.is_some_and(|file| {
                         file.id.map_or(file.modified == base.local.modified, |_| {
@@ -218,23 +240,23 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.report_conflict(path, copy.clone());
         Ok(copy)
     }
+}
 
-    pub(super) async fn relabel_files(&self, batch: &[FileTask]) -> Result<(), Fault> {
-        let relabel = async |task: &FileTask| {
-            self.check_unchanged(task)?;
-            self.local.relabel(&task.path, task.state.time_to_pull(), task.state.executable())?;
-            self.agenda.borrow_mut().succeed(task);
-            self.local.stat(&task.path)
-        };
-        let done = self.for_each(batch, |task| &task.path, relabel).await?;
-        // The file system may have rounded the time, so the next round could not tell that it was set.
-        let recorded = done.into_iter().filter_map(|(FileTask { path, state, .. }, file)| {
-            let object = state.remote.filter(|_| state.time_to_pull().is_some())?;
-            let executable = object.executable().unwrap_or(state.executable());
-            let base = Base::new(file?, state.local_cid?, &object, executable).unverified();
-            Some((path.clone(), Record::File(path.clone(), Some(base))))
-        });
-        let (paths, records) = recorded.unzip();
-        self.flush_and_commit(paths, records).await
-    }
+/// Returns the base after a file has taken the object's labels. A label that only the file has
+/// changed keeps its old value there, so that the next round brings it to the object.
+fn relabelled(state: &FileState) -> Option<Base> {
+    let object = state.remote?;
+    let mut local = state.local?;
+    local.modified =
+        state.time_to_pull().or(state.base.map(|it| it.local.modified)).unwrap_or(local.modified);
+    local.executable = local.executable.map(|_| state.executable());
+    Some(
+        Base::new(
+            local,
+            state.local_cid?,
+            &object,
+            object.executable().unwrap_or(state.executable()),
+        )
+        .unverified(),
+    )
 }

@@ -23,6 +23,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         is_unsettled: IsUnsettled<'_>,
     ) -> Result<RoundPlan, Fault> {
         let rules = self.rules.borrow().clone();
+        let (paths, records) = self.resolve_folder_intents()?.into_iter().unzip();
+        self.flush_and_commit(paths, records).await?;
         let local = self.local.scan(scope.as_ref(), &rules).await?;
         if let Some(scope) = &mut scope {
             widen(scope, &local);
@@ -52,6 +54,25 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
     }
 
+    /// Returns each folder that this computer may have changed, and the record of its base.
+    fn resolve_folder_intents(&self) -> Result<Vec<(String, Record)>, Fault> {
+        let ledger = self.ledger.borrow();
+        let resolved = ledger.folder_intents.iter().map(|(path, intent)| {
+            let exists = match intent.is_local {
+                true => self.local.exists(path)?,
+                false => self.has_remote_folder(path),
+            };
+            let has_base =
+                if exists == intent.creates { exists } else { ledger.folders.contains(path) };
+            Ok((path.clone(), Record::Folder(path.clone(), has_base)))
+        });
+        resolved.collect()
+    }
+
+    fn has_remote_folder(&self, path: &str) -> bool {
+        keys_below(&self.remote.listing(), path).any(|key| !self.rules.borrow().ignores_key(key))
+    }
+
     /// Returns the bases that follow from this computer's requests whose responses were lost.
     fn resolve_remote_intents(&self, scope: Option<&Scope>, local: &LocalListing) -> Vec<Record> {
         let ledger = self.ledger.borrow();
@@ -66,7 +87,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             let fulfilled =
                 intents.iter().rev().find(|intent| match (intent.base, remote.get(path)) {
-                    (Some(base), Some(object)) => base.describes(object),
+                    (Some(base), Some(object)) => {
+                        base.describes(object)
+                            && intent.executable.is_none_or(|it| object.executable() == Some(it))
+                    }
                     (base, object) => base.is_none() && object.is_none(),
                 });
             if let Some(intent) = fulfilled {
@@ -149,7 +173,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let state = FolderState {
                 is_local: matches!(entries.get(path), Some(LocalEntry::Folder { .. })),
                 is_empty: matches!(entries.get(path), Some(LocalEntry::Folder { is_empty: true })),
-                is_remote: keys_below(&remote, path).any(|key| !rules.ignores_key(key)),
+                is_remote: self.has_remote_folder(path),
                 marker: remote.get(&key).filter(|it| it.size == 0).map(|it| it.version),
                 has_base,
                 is_pinned: pinned.contains(path),

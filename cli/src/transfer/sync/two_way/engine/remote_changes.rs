@@ -1,20 +1,28 @@
 //! Uploads, moves, relabels and deletes objects.
 
+use std::collections::BTreeSet;
+
 use protocol_base::Fault;
 
 use super::Engine;
-use crate::transfer::is_transient;
 use crate::transfer::sync::plan::two_way::{FileAction, FileTask};
 use crate::transfer::sync::two_way::base::Base;
-use crate::transfer::sync::two_way::ledger::{Record, RemoteIntent};
+use crate::transfer::sync::two_way::ledger::{FolderIntent, Record, RemoteIntent};
 use crate::transfer::sync::two_way::sides::{LocalSide, RemoteSide, Upload, changed, is_race};
+use crate::transfer::{is_transient, parents};
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) async fn change_objects(&self, batch: &[FileTask]) -> Result<(), Fault> {
         let paths = batch.iter().map(|task| task.path.clone()).collect();
         let intents =
             batch.iter().map(|task| Record::RemoteIntent(task.path.clone(), intent(task)));
-        self.flush_and_commit(paths, intents.collect()).await?;
+        let vacated = batch.iter().filter_map(|task| {
+            if let FileAction::Move { from, .. } = &task.action {
+                return Some(from.as_str());
+            }
+            task.state.local.is_none().then_some(task.path.as_str())
+        });
+        self.flush_and_commit(paths, intents.chain(emptying(vacated)).collect()).await?;
         let done = self
             .for_each(batch, |task| &task.path, async |task| self.change_object(task).await)
             .await?;
@@ -37,6 +45,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 return Err(changed(from));
             }
             self.remote.rename(from, path).await.map_err(|fault| self.refuse_move(path, fault))?;
+        } else if let (FileAction::Relabel(_), Some(object), Some(modified)) =
+            (&task.action, state.remote, result.base.and_then(|it| it.remote_modified))
+        {
+            self.remote.relabel(path, &object, modified, state.executable()).await?;
         } else if let Some(base) = &mut result.base {
             let similar =
                 task.similar.as_deref().and_then(|it| Some((it, **self.remote.listing().get(it)?)));
@@ -64,33 +76,35 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.agenda.borrow_mut().refused_moves.insert(path.to_owned());
         changed(path)
     }
+}
 
-    /// The next round records the base, when it finds both sides equal.
-    pub(super) async fn relabel_objects(&self, batch: &[FileTask]) -> Result<(), Fault> {
-        let relabel = async |task: &FileTask| {
-            let FileTask { path, state, .. } = task;
-            let (local, object) = state.local.zip(state.remote).ok_or_else(|| changed(path))?;
-            let modified = state.time_to_push().or(object.modified).unwrap_or(local.modified);
-            self.remote.relabel(path, &object, modified, state.executable()).await?;
-            self.agenda.borrow_mut().succeed(task);
-            Ok(())
-        };
-        self.for_each(batch, |task| &task.path, relabel).await.map(drop)
-    }
+/// Returns the intents for the remote folders that may vanish with these keys.
+pub(super) fn emptying<'a>(keys: impl Iterator<Item = &'a str>) -> impl Iterator<Item = Record> {
+    let folders: BTreeSet<&str> = keys.flat_map(parents).collect();
+    folders.into_iter().map(|path| {
+        Record::FolderIntent(path.to_owned(), FolderIntent { is_local: false, creates: false })
+    })
 }
 
 fn intent(task: &FileTask) -> RemoteIntent {
     if let FileAction::Move { from, base, .. } = &task.action {
-        return RemoteIntent { base: Some(**base), moved_from: Some(from.clone()) };
+        return RemoteIntent {
+            base: Some(**base),
+            moved_from: Some(from.clone()),
+            executable: None,
+        };
     }
+    let relabelled = task.state.remote.filter(|_| matches!(task.action, FileAction::Relabel(_)));
+    let kept_time =
+        relabelled.and_then(|it| it.modified).filter(|_| task.state.time_to_push().is_none());
     let base = task.state.local.zip(task.state.local_cid).map(|(local, cid)| Base {
         local,
         local_cid: cid,
-        remote_cid: cid,
-        remote_modified: Some(local.modified),
+        remote_cid: relabelled.map_or(cid, |object| object.cid),
+        remote_modified: kept_time.or(Some(local.modified)),
         // If the object gets another bit, the next round brings that to the file.
         executable: local.executable.unwrap_or(task.state.executable()),
         was_ignored: false,
     });
-    RemoteIntent { base, moved_from: None }
+    RemoteIntent { base, moved_from: None, executable: Some(task.state.executable()) }
 }

@@ -39,7 +39,7 @@ fn three_computers_converge_and_lose_no_saved_content() {
 }
 
 #[test]
-fn kills_and_lost_responses_alone_cause_no_conflict() {
+fn kills_and_lost_responses_never_disturb_the_only_writer() {
     check_seeds(true);
 }
 
@@ -71,9 +71,9 @@ fn the_oracle_finds_each_injected_bug() {
         (Bug::DeletionBeatsEdit, Violation::LostContent),
         (Bug::RecordBeforeFlush, Violation::LostContent),
         (Bug::KeepBaseAfterRecovery, Violation::LostContent),
-        (Bug::ForgetInterruptedUploads, Violation::NeedlessConflict),
+        (Bug::ForgetInterruptedUploads, Violation::DisturbedOnlyWriter),
     ] {
-        let has_one_writer = expected == Violation::NeedlessConflict;
+        let has_one_writer = expected == Violation::DisturbedOnlyWriter;
         let injected = inject([bug]);
         let seed = (0..SEARCH_SEEDS).find(|seed| {
             simulate(*seed, has_one_writer).is_err_and(|(found, _)| found == expected)

@@ -10,7 +10,6 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protocol_base::Cid;
 
-use super::super::conflict;
 use super::super::engine::{Engine, EngineSettings, Hold, Round};
 use super::super::ignore::IgnoreRules;
 use super::super::ledger::Ledger;
@@ -25,8 +24,8 @@ pub(super) enum Violation {
     LostContent,
     NeverQuiet,
     Diverged,
-    /// There is a conflict copy, although only one computer was edited.
-    NeedlessConflict,
+    /// Only one computer was edited, yet the sync made a conflict copy there or undid a change.
+    DisturbedOnlyWriter,
 }
 
 struct Process {
@@ -265,8 +264,8 @@ fn check_equal(world: &mut World) -> Result<(), Violation> {
             return Err(Violation::Diverged);
         }
     }
-    if world.has_one_writer && world.objects.keys().any(|key| conflict::is_copy(key)) {
-        return Err(Violation::NeedlessConflict);
+    if world.has_one_writer && world.computers[0].was_changed {
+        return Err(Violation::DisturbedOnlyWriter);
     }
     // The trash does not count: nobody would look there for a file that they did not delete.
     check_kept(world, &world.objects.values().map(|object| object.cid).collect())

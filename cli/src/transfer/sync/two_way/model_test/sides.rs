@@ -46,7 +46,8 @@ impl ModelSide {
         Ok(RefMut::map(world, |world| &mut world.computers[self.index]))
     }
 
-    fn trace(&self, action: &str) {
+    fn note_change(&self, action: &str) {
+        self.world.borrow_mut().computers[self.index].was_changed = true;
         self.world.borrow_mut().trace.push(format!("sync {} {action}", self.index));
     }
 
@@ -122,7 +123,7 @@ impl LocalSide for ModelSide {
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
         self.computer(Some(from.max(to)))?.rename(from, to)?;
-        self.trace(&format!("renames {from} to {to}"));
+        self.note_change(&format!("renames {from} to {to}"));
         Ok(())
     }
 
@@ -132,7 +133,7 @@ impl LocalSide for ModelSide {
 
     fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault> {
         let mut file = self.computer(Some(path))?.file(path)?;
-        self.trace(&format!("relabels {path}"));
+        self.note_change(&format!("relabels {path}"));
         let mut world = self.world.borrow_mut();
         file.metadata.stamp = world.next_number();
         file.metadata.modified = modified.unwrap_or(file.metadata.modified);
@@ -142,21 +143,21 @@ impl LocalSide for ModelSide {
 
     fn discard(&self, displaced: &str, name: &str) -> Result<String, Fault> {
         self.computer(None)?.take(displaced);
-        self.trace(&format!("discards {name}"));
+        self.note_change(&format!("discards {name}"));
         Ok(displaced.to_owned())
     }
 
     fn create_folder(&self, path: &str) -> Result<(), Fault> {
-        self.trace(&format!("creates the folder {path}"));
+        self.note_change(&format!("creates the folder {path}"));
         self.computer(Some(path))?.put(path, None)
     }
 
     fn remove_folder(&self, path: &str) -> Result<bool, Fault> {
-        self.trace(&format!("removes the folder {path}"));
         let mut computer = self.computer(Some(path))?;
         let is_empty = computer.disk.keys().filter(|other| is_within(other, path)).count() <= 1;
-        if is_empty && computer.file(path).is_err() {
-            computer.take(path);
+        if is_empty && computer.file(path).is_err() && !computer.take(path).is_empty() {
+            drop(computer);
+            self.note_change(&format!("removes the folder {path}"));
         }
         Ok(is_empty)
     }

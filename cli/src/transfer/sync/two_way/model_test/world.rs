@@ -39,6 +39,8 @@ pub(super) struct Computer {
     pub(super) rules: Arc<IgnoreRules>,
     /// The changed paths that the watch has not taken yet.
     pub(super) events: BTreeSet<String>,
+    /// Whether the sync has changed a file or folder on this computer.
+    pub(super) was_changed: bool,
     pub(super) is_killed: bool,
     pub(super) is_offline: bool,
 }
