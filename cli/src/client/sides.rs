@@ -22,6 +22,7 @@ pub(crate) struct Remote {
 
 /// The source and destination of a sync.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process has only one")]
 pub(crate) enum Sides<'a> {
     Push { directory: &'a Path, to: Remote },
     Pull { from: Remote, directory: &'a Path },
