@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 
 use super::candidates::Source;
 use super::rendezvous::{Rendezvous, ScoredMember};
+use super::score::log2;
 use super::share::SHARE_BITS;
 use super::table::{Placement, held, put};
 use super::tuning::{hard_cap, shed};
@@ -44,8 +45,8 @@ impl Placement {
         weights.insert(at, crate::topology::Weight(0));
         let topology = Topology::new(epoch, tuned.replicas(), peers);
         let before = self.rendezvous.members.len();
-        if has_capacity && before <= tuned.replicas().get() {
-            // Every member holds every partition, so there are no weights worth keeping.
+        if self.has_wrapping_weight() || (has_capacity && before <= tuned.replicas().get()) {
+            // If every member holds every partition, there are no weights worth keeping.
             return Self::new(&topology);
         }
         let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
@@ -73,7 +74,7 @@ impl Placement {
         let weights = kept().map(|(_, weight)| *weight).collect();
         let topology = Topology::new(epoch, tuned.replicas(), peers);
         let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
-        if rendezvous.copies < self.rendezvous.copies {
+        if self.has_wrapping_weight() || rendezvous.copies < self.rendezvous.copies {
             return Self::new(&topology);
         }
         let mut table = self.table.clone();
@@ -90,6 +91,11 @@ impl Placement {
             enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
         Self { topology, rendezvous, table }.tuned()
+    }
+
+    /// Whether an earlier version committed a weight that overflows scores. No change can build on it.
+    fn has_wrapping_weight(&self) -> bool {
+        self.rendezvous.members.iter().any(|m| m.weight.unsigned_abs() > 1 << 30)
     }
 
     fn tuned(self) -> Self {
@@ -119,7 +125,17 @@ fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
     }
     let mut order: Vec<i32> = needs.iter().map(|(need, _)| *need).collect();
     let nth = wanted.clamp(1, order.len()) - 1;
-    let weight = *order.select_nth_unstable(nth).1;
+    let weight = match *order.select_nth_unstable(nth).1 {
+        // The zone alone wins the member its share. The weight matters once more peers or zones join.
+        i32::MIN => proportional_weight(rendezvous, index).min(
+            order
+                .into_iter()
+                .filter(|need| *need > i32::MIN)
+                .min()
+                .map_or(i32::MAX, |need| need - 1),
+        ),
+        needed => needed,
+    };
     if let Some(member) = rendezvous.members.get_mut(index) {
         member.weight = weight;
     }
@@ -136,6 +152,16 @@ fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
         put(table, partition, rendezvous.copies, &choice);
     }
     won
+}
+
+/// Returns the weight that the other members would have at this member's capacity, as their median.
+fn proportional_weight(rendezvous: &Rendezvous, index: usize) -> i32 {
+    let mut others = rendezvous.members.clone();
+    let own = log2(others.swap_remove(index).capacity_bytes);
+    let mut weights: Vec<i32> =
+        others.iter().map(|m| m.weight + own - log2(m.capacity_bytes)).collect();
+    weights.sort_unstable();
+    weights.get(weights.len() / 2).copied().unwrap_or(0)
 }
 
 /// Selects again in every row that a member has left. Returns the number of such rows.

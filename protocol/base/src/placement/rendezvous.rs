@@ -19,6 +19,8 @@ pub(super) struct Member {
     pub(super) capacity_bytes: u64,
     pub(super) seed: u64,
     pub(super) zone: u16,
+    /// Earlier versions committed `i32::MIN` for the first peer of a new zone. Its scores must wrap as
+    /// they do there, so that all peers compute one table.
     pub(super) weight: i32,
 }
 
@@ -138,9 +140,9 @@ impl Rendezvous {
 
     /// Returns a member's score for a partition. Cost: 5 ns.
     pub(super) fn score(&self, member: u16, partition: u32) -> i32 {
-        self.members
-            .get(usize::from(member))
-            .map_or(i32::MAX, |m| log_wait_time(draw(m.seed, partition_key(partition))) - m.weight)
+        self.members.get(usize::from(member)).map_or(i32::MAX, |m| {
+            log_wait_time(draw(m.seed, partition_key(partition))).wrapping_sub(m.weight)
+        })
     }
 
     /// Fills `scored` with every member's score for a partition. Cost: O(members).
@@ -148,7 +150,7 @@ impl Rendezvous {
         let key = partition_key(partition);
         scored.clear();
         scored.extend((0..).zip(&self.members).map(|(member, m)| ScoredMember {
-            score: log_wait_time(draw(m.seed, key)) - m.weight,
+            score: log_wait_time(draw(m.seed, key)).wrapping_sub(m.weight),
             member,
             zone: m.zone,
         }));

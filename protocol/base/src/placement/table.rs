@@ -172,7 +172,7 @@ pub(super) fn table_of(rendezvous: &Rendezvous) -> Vec<u16> {
         filter.collect_candidates(partition, &mut scored);
         for entrant in &mut scored {
             let member = rendezvous.members.get(usize::from(entrant.member));
-            entrant.score -= member.map_or(0, |m| m.weight);
+            entrant.score = entrant.score.wrapping_sub(member.map_or(0, |m| m.weight));
         }
         let mut choice = rendezvous.choose(&scored, None);
         if !rendezvous.is_final(&choice, filter.bound()) {

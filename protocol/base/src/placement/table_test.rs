@@ -237,3 +237,34 @@ fn the_placement_of_a_known_topology_never_changes() {
     let weights = (0..20).map(|k| Weight(k << 15)).collect();
     assert_eq!(digest(&topology(3, list).with_weights(weights)), 2_602_068_422_751_856_860);
 }
+
+#[test]
+fn peers_that_open_new_zones_get_usable_weights() {
+    let mut list = peers(5, 8, 1, 1);
+    let mut placement = Placement::new(&topology(3, list.drain(..4).collect()));
+    for (peer, zone) in list.into_iter().zip(["b", "c", "b", "d"]) {
+        placement =
+            placement.with_peer(Epoch(2), TopologyPeer { zone: Zone::new(zone).unwrap(), ..peer });
+        assert_eq!(moved(&placement, &Placement::new(placement.topology())).copies_moved(), 0);
+        for peer in placement.topology().peers() {
+            assert!(
+                placement.partitions_of(peer.id).count() > PARTITIONS as usize / 8,
+                "{zone}: {peer:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_committed_weight_that_overflows_is_replaced_at_the_next_change() {
+    let mut list = peers(6, 6, 1, 1);
+    let newcomer = list.pop().unwrap();
+    list.sort_by_key(|peer| peer.id);
+    list[0].zone = Zone::new("b").unwrap();
+    let weights = [i32::MIN, 0, 0, 0, 0].map(Weight).to_vec();
+    let old = Placement::new(&topology(3, list.clone()).with_weights(weights));
+    assert_eq!(old.partitions_of(list[0].id).count(), PARTITIONS as usize);
+    for new in [old.with_peer(Epoch(2), newcomer), old.without_peer(Epoch(2), list[1].id)] {
+        assert!(new.tuned_topology().weights().iter().all(|it| it.0.unsigned_abs() < 1 << 30));
+    }
+}
