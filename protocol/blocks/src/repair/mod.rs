@@ -51,7 +51,7 @@ pub use plan::{Plan, PlanUpdate, RepairId};
 pub use planted::RepairPlanted as Planted;
 pub use remainder::SurveyRemainder;
 pub use restore::Restore;
-pub use rounds::{RoundEnd, RoundTimeout, Rounds};
+pub use rounds::{RoundEnd, RoundTimeout, Rounds, SCAN_TIME_MAX};
 pub use row::{Row, RowKey};
 pub use rows::{Missing, RowComparison, RowStep, Side};
 pub use scrub::{Scrub, ScrubSettings, ScrubStatus};

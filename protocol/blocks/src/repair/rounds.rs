@@ -14,6 +14,10 @@ const TRIGGER_DELAY: Duration = Duration::from_secs(1);
 /// the previous holders.
 const SETTLE_DELAY: Duration = Duration::from_secs(60);
 
+/// The longest scan time that delays and timeouts are derived from. A scan that seems longer was
+/// interrupted by a suspended machine or a hung disk, and must not stop repair for a multiple of that.
+pub const SCAN_TIME_MAX: Duration = Duration::from_secs(300);
+
 /// Minimum pause between rounds.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause between rounds is at least this multiple of the last scan's duration, so that scanning a large store never
@@ -40,7 +44,7 @@ impl RoundTimeout {
     /// Returns the timeout for a round whose local scan took `scan`.
     #[must_use]
     pub fn beside(self, scan: Duration) -> Duration {
-        self.0.max(scan * PEER_TIMEOUT_SCANS)
+        self.0.max(scan.min(SCAN_TIME_MAX) * PEER_TIMEOUT_SCANS)
     }
 }
 
@@ -110,7 +114,7 @@ impl Rounds {
 
     /// Records the result of the current round.
     pub fn ended(&mut self, now: Instant, end: RoundEnd) {
-        self.paused_until = now.after(PAUSE_MIN.max(end.scan * PAUSE_SCANS));
+        self.paused_until = now.after(PAUSE_MIN.max(end.scan.min(SCAN_TIME_MAX) * PAUSE_SCANS));
         if end.has_advanced {
             self.retry = RETRY_MIN;
         }

@@ -89,3 +89,13 @@ fn peer_timeout_grows_while_rounds_make_no_progress() {
     // Other peers' stores are as large as this one and may need a scan first.
     assert_eq!(beside(&rounds, 20), Duration::from_secs(80));
 }
+
+#[test]
+fn a_scan_that_spans_a_suspension_does_not_stop_repair_for_days() {
+    let now = Instant::ZERO;
+    let scan = Duration::from_hours(24);
+    let mut rounds = Rounds::new(now, Duration::from_secs(20));
+    rounds.ended(now, RoundEnd { scan, has_advanced: false, is_unfinished: false });
+    assert!(rounds.patience().beside(scan) <= Duration::from_mins(20));
+    assert!(rounds.begin(now.after(Duration::from_mins(20))));
+}

@@ -13,7 +13,9 @@ use protocol_base::erasure::StorageClass;
 use protocol_base::limits::INVENTORY_ROWS_MAX;
 use protocol_base::placement::{Partition, Placement};
 use protocol_base::{Fault, Instant, Kind, PeerId};
-use protocol_blocks::repair::{Page, ReplicaAssignment, RowKey, Scope, Summary, View};
+use protocol_blocks::repair::{
+    Page, ReplicaAssignment, RowKey, SCAN_TIME_MAX, Scope, Summary, View,
+};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
@@ -214,7 +216,7 @@ impl<E: Env> InventoryTask<E> {
                 "inventory scanned"
             );
         }
-        self.age_max = AGE_MAX.max(took * AGE_SCANS);
+        self.age_max = AGE_MAX.max(took.min(SCAN_TIME_MAX) * AGE_SCANS);
         self.latest = Some((started, evictions, Arc::clone(&summary)));
         Ok(summary)
     }
