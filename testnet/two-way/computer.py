@@ -27,6 +27,7 @@ class Computer:
         self.home = home
         self.remote = f"shoal://{remote}"
         self.stack = stack
+        self.client = ["shoal"]
         self.folder = home / "folder"
         self.log = home.with_suffix(".log")
         self.variables = {"HOME": str(home), "XDG_RUNTIME_DIR": str(home / "runtime")}
@@ -42,10 +43,10 @@ class Computer:
         return result
 
     def shoal(self, *arguments: str | Path, status: int | None = 0, stdin: str = "") -> Result:
-        return self.run("shoal", *arguments, status=status, stdin=stdin)
+        return self.run(*self.client, *arguments, status=status, stdin=stdin)
 
     def start(self, *arguments: str | Path) -> Background:
-        return Background(["shoal", *arguments], self.log, self.stack, self.variables)
+        return Background([*self.client, *arguments], self.log, self.stack, self.variables)
 
     def sync(self, *flags: str, status: int | None = 0) -> Result:
         return self.shoal("sync", "--two-way", *flags, self.folder, self.remote, status=status)
@@ -58,6 +59,10 @@ class Computer:
 
     def watch(self) -> Background:
         return self.start_sync("--watch", "--settle=100ms")
+
+    def folder_argument(self) -> str:
+        """Returns the folder as the client spells it in a suggested command."""
+        return f'"Z:{self.folder}"'.replace("/", "\\") if "wine" in self.client else str(self.folder)
 
     def status(self) -> Any:
         with suppress(FileNotFoundError):

@@ -25,19 +25,21 @@ class Disk:
         if not fixture.can_mount or not shutil.which(f"mkfs.{file_system}"):
             raise SkipTest(f"This test needs root, loop devices and mkfs.{file_system}.")
         self.image = image
+        # Not every kernel has an exFAT driver.
+        self.driver = "exfat-fuse" if file_system == "exfat" else file_system
         self.path = fixture.directory / image.stem
         self.path.mkdir()
         with image.open("xb") as file:
             file.truncate(size)
             # The client runs as root, so it could otherwise use the reserved blocks.
             options = ["-m", "0", "-b", "4096"] if file_system == "ext4" else []
-            run(f"mkfs.{file_system}", "-q", *options, image)
+            run(f"mkfs.{file_system}", *options, image)
             os.fsync(file.fileno())
         self.mount()
         fixture.stack.callback(self.unmount)
 
     def mount(self) -> None:
-        run("mount", "-o", "loop", self.image, self.path)
+        run("mount", "-t", self.driver, "-o", "loop", self.image, self.path)
 
     def device(self) -> str:
         """Returns the name of the device at the mount point, or an empty string."""

@@ -18,6 +18,8 @@ class Fixture:
     stack: ExitStack
     full: bool
     can_mount: bool
+    # The command with which the laptop runs the Windows client.
+    windows_client: list[str] | None
     token: str | None = None
 
     @property
@@ -47,6 +49,8 @@ class Fixture:
 
     def computer(self, name: str, relayed: bool = False) -> Computer:
         computer = Computer(self.directory / name, self.remote, self.stack)
+        if self.windows_client and name == "laptop":
+            computer.client = self.windows_client
         urls = [self.relay.url] if relayed else self.cluster.urls()
         computer.shoal("login", *urls, stdin=self.token or self.cluster.token)
         return computer

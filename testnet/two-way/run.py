@@ -21,6 +21,8 @@ from fixture import Fixture
 from processes import isolate, print_logs
 
 GROUPS = ["changes", "conflicts", "selection", "safety", "traffic", "background", "editors", "disks"]
+# These need `--wine`, and run only when they are named.
+WINE_GROUPS = ["windows"]
 Test = Callable[[Fixture], None]
 
 
@@ -47,18 +49,24 @@ def run_test(test: Test, fixture: Fixture) -> str:
 
 
 def main() -> None:
-    known = {name: test for group in GROUPS for name, test in tests_in(group, True).items()}
-    listing = "\n".join(f"{group}: {' '.join(tests_in(group, True))}" for group in GROUPS)
+    groups = GROUPS + WINE_GROUPS
+    known = {name: test for group in groups for name, test in tests_in(group, True).items()}
+    listing = "\n".join(f"{group}: {' '.join(tests_in(group, True))}" for group in groups)
     parser = argparse.ArgumentParser(description=__doc__, epilog=listing, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("binaries", type=Path, help="directory with shoal and shoald")
     parser.add_argument("names", nargs="*", default=[], metavar="NAME", help="a test or a group (default: all)")
     parser.add_argument("--full", action="store_true", help="add LibreOffice, XFS, Btrfs and more rounds")
+    parser.add_argument("--wine", type=Path, metavar="EXE", help="give the laptop this Windows client, under Wine")
     arguments = parser.parse_intermixed_args()
+    windows_client = None
+    if arguments.wine:
+        prefix = os.environ.get("WINEPREFIX") or parser.error("--wine needs a WINEPREFIX that the tests may change")
+        windows_client = ["env", f"WINEPREFIX={prefix}", "WINEDEBUG=-all", "wine", str(arguments.wine.resolve())]
     selected = {}
     for name in arguments.names or GROUPS:
-        if name not in [*GROUPS, *known]:
+        if name not in [*groups, *known]:
             parser.error(f"unknown test {name}; see --help")
-        selected |= tests_in(name, arguments.full) if name in GROUPS else {name: known[name]}
+        selected |= tests_in(name, arguments.full) if name in groups else {name: known[name]}
 
     can_mount = enter_mount_namespace()
     results = {}
@@ -68,7 +76,8 @@ def main() -> None:
         cluster = Cluster(scratch, stack)
         for name, test in selected.items():
             start = time.monotonic()
-            results[name] = run_test(test, Fixture(scratch / name, cluster, ExitStack(), arguments.full, can_mount))
+            fixture = Fixture(scratch / name, cluster, ExitStack(), arguments.full, can_mount, windows_client)
+            results[name] = run_test(test, fixture)
             print(f"{name}: {results[name]} ({time.monotonic() - start:.1f} s)", flush=True)
         failed = [name for name, result in results.items() if result == "FAILED"]
         if failed:

@@ -1,5 +1,6 @@
 """Watches and registered folders sync by themselves, report their state and obey the `folder` commands."""
 
+import os
 import time
 
 from computer import Computer, numbered
@@ -115,3 +116,18 @@ def test_revoked_device(fixture: Fixture) -> None:
     laptop.shoal("login", *fixture.cluster.urls(), "--user", token["user"], stdin="correct horse\n")
     laptop.wait_for_file("later down", b"down")
     service.stop()
+
+
+def test_service_installation(fixture: Fixture) -> None:
+    """A recording `systemctl` stands in for the user's service manager."""
+    laptop, _ = fixture.pair({"file": b"first"})
+    systemctl = laptop.home / "systemctl"
+    systemctl.write_text('#!/bin/sh\necho "$2" >>"$HOME/calls"\n')
+    systemctl.chmod(0o755)
+    laptop.variables["PATH"] = f"{laptop.home}:{os.environ['PATH']}"
+    unit = laptop.home / "config/systemd/user/shoal-folders.service"
+    laptop.shoal("folder", "add", laptop.folder, laptop.remote)
+    assert "folder run" in unit.read_text()
+    laptop.shoal("folder", "rm", laptop.folder)
+    assert not unit.exists()
+    assert (laptop.home / "calls").read_text().split() == ["enable", "restart", "stop", "disable"]

@@ -3,12 +3,13 @@
 import os
 import shutil
 
-from computer import converge, numbered, random_bytes
+from computer import Computer, converge, numbered, random_bytes
 from fixture import Fixture
 
 
 def exchange_changes(fixture: Fixture) -> None:
-    kept = {"empty": b"", "odd/größe 100% #1? 🐟": b"odd", ".hidden": b"hidden"}
+    question = "" if fixture.windows_client else "?"
+    kept = {"empty": b"", f"odd/größe 100% #1{question} 🐟": b"odd", ".hidden": b"hidden"}
     laptop, desktop = fixture.pair(kept | numbered(6))
     laptop.write({"file0": b"laptop's edit", "new/laptop": b"laptop's file"})
     laptop.delete("file1")
@@ -26,6 +27,22 @@ def exchange_changes(fixture: Fixture) -> None:
     converge(laptop, desktop)
     (copy,) = laptop.conflicts()
     laptop.assert_files(expected | {"file1": b"created again", "file0": b"first", copy: b"second"})
+
+
+def exchange_case_renames(laptop: Computer, desktop: Computer) -> None:
+    """On a file system that ignores case, the old name of each of these files still appears to exist."""
+    laptop.write({"up": b"1", "down": b"2", "sent/file": b"3", "received/file": b"4", "edited": b"5"})
+    laptop.sync()
+    desktop.sync()
+    for computer, names in [(laptop, ["up", "sent", "edited"]), (desktop, ["down", "received"])]:
+        for name in names:
+            computer.rename(name, name.upper())
+    laptop.write({"EDITED": b"longer"})
+    for computer in (laptop, desktop, laptop, desktop):
+        computer.sync()
+    for computer in (laptop, desktop):
+        computer.assert_files({"UP": b"1", "DOWN": b"2", "SENT/file": b"3", "RECEIVED/file": b"4", "EDITED": b"longer"})
+        assert len(computer.paths()) == 7, list(computer.paths())
 
 
 def test_native_bucket(fixture: Fixture) -> None:

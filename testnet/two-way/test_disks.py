@@ -6,6 +6,7 @@ from computer import MIB, Computer, Files, converge, numbered, random_bytes
 from disks import Disk, VolatileDisk
 from fixture import Fixture
 from processes import wait_until
+from test_changes import exchange_case_renames
 
 
 class Exchange:
@@ -120,3 +121,12 @@ full_test_power_cut_xfs = partial(power_cut, file_system="xfs")
 full_test_full_disk_xfs = partial(full_disk, file_system="xfs")
 full_test_power_cut_btrfs = partial(power_cut, file_system="btrfs")
 full_test_full_disk_btrfs = partial(full_disk, file_system="btrfs")
+
+
+def full_test_exfat(fixture: Fixture) -> None:
+    """The file system of memory cards ignores case, and has no modes, hard links or precise times."""
+    laptop = fixture.computer("laptop")
+    desktop = fixture.computer("desktop")
+    laptop.folder = Disk(fixture, fixture.directory / "card.img", "exfat").path / "folder"
+    exchange_case_renames(laptop, desktop)
+    assert not desktop.executables()

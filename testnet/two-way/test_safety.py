@@ -13,7 +13,7 @@ def assert_stops(fixture: Fixture, computer: Computer, *flags: str) -> str:
     objects = fixture.objects()
     for _ in range(2):
         message = computer.sync(*flags, status=4).stderr
-        assert f"shoal folder confirm {computer.folder}" in message, message
+        assert f"shoal folder confirm {computer.folder_argument()}" in message, message
         computer.assert_files(files)
         assert fixture.objects() == objects
     return message
@@ -116,7 +116,7 @@ def test_mass_deletion_confirmed(fixture: Fixture) -> None:
     laptop.delete(*numbered(10))
     laptop.write({"a": b"edit"})
     for computer in (laptop, desktop):
-        assert f"shoal folder merge {computer.folder}" in assert_stops(fixture, computer)
+        assert f"shoal folder merge {computer.folder_argument()}" in assert_stops(fixture, computer)
         computer.shoal("folder", "confirm", computer.folder)
         computer.sync()
         computer.assert_files(kept | {"a": b"edit"})

@@ -65,6 +65,20 @@ fn is_absence(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 
+/// Returns whether each directory on a path lists the next name with the same spelling.
+fn is_listed(root: &Path, path: &str) -> io::Result<bool> {
+    let mut directory = root.to_owned();
+    for name in path.split('/') {
+        let mut entries = fs::read_dir(&directory)?;
+        let found = entries.find(|entry| !entry.as_ref().is_ok_and(|it| it.file_name() != name));
+        if found.transpose()?.is_none() {
+            return Ok(false);
+        }
+        directory.push(name);
+    }
+    Ok(true)
+}
+
 /// Finds out what the file system can do, by trying it on the lock file.
 fn probe(root: &Path) -> Abilities {
     let keeps = |file: &File, mode| {
@@ -200,6 +214,15 @@ impl LocalSide for Directory<'_> {
 
     fn exists(&self, path: &str) -> Result<bool, Fault> {
         Ok(self.metadata(path)?.is_some())
+    }
+
+    fn has_file(&self, path: &str) -> Result<bool, Fault> {
+        let is_found = self.stat(path)?.is_some();
+        if !is_found || self.abilities.folding == Folding::default() {
+            return Ok(is_found);
+        }
+        is_listed(&self.root, path)
+            .map_err(|error| io_fault("cannot read", &self.root.join(path), &error))
     }
 
     async fn flush(&self, paths: Vec<String>) -> Result<(), Fault> {

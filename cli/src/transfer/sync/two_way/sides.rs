@@ -56,6 +56,12 @@ pub(super) trait LocalSide {
 
     fn exists(&self, path: &str) -> Result<bool, Fault>;
 
+    /// Returns whether a regular file has exactly this path. On a file system that folds names,
+    /// [`Self::stat`] also finds a file whose name has changed only in case.
+    fn has_file(&self, path: &str) -> Result<bool, Fault> {
+        Ok(self.stat(path)?.is_some())
+    }
+
     /// Makes these files, or their absence, durable.
     async fn flush(&self, paths: Vec<String>) -> Result<(), Fault>;
 

@@ -255,9 +255,9 @@ mod tests {
     use std::time::Duration;
 
     use notify::event::Flag;
-    use notify::{Error, ErrorKind, Event, EventKind};
+    use notify::{Event, EventKind};
 
-    use super::{Filter, Handler, Queue, explain};
+    use super::{Filter, Handler, Queue};
 
     fn handler() -> Handler {
         Handler {
@@ -294,8 +294,9 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn the_watch_limit_names_its_setting_and_starts_polling() {
-        let (handler, error) = (handler(), Error::new(ErrorKind::MaxFilesWatch));
-        assert!(explain(&handler.root, &error).contains("fs.inotify.max_user_watches"));
+        let handler = handler();
+        let error = notify::Error::new(notify::ErrorKind::MaxFilesWatch);
+        assert!(super::explain(&handler.root, &error).contains("fs.inotify.max_user_watches"));
         handler.receive(Err(error));
         assert!(handler.queue.stop_polling());
     }

@@ -312,12 +312,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     /// Fails if the local path is not what the round saw.
     pub(super) fn check_unchanged(&self, task: &FileTask) -> Result<(), Fault> {
-        let stamp = self.local.stat(&task.path)?.map(|file| file.stamp);
-        if stamp == task.state.local.map(|file| file.stamp) {
-            Ok(())
-        } else {
-            Err(changed(&task.path))
-        }
+        let is_unchanged = match task.state.local {
+            Some(seen) => self.local.stat(&task.path)?.is_some_and(|file| file.stamp == seen.stamp),
+            None => !self.local.has_file(&task.path)?,
+        };
+        if is_unchanged { Ok(()) } else { Err(changed(&task.path)) }
     }
 
     /// Returns the record that counts these deletions towards a mass deletion.

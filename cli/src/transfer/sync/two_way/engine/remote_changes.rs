@@ -41,7 +41,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.check_unchanged(task)?;
         let mut result = intent(task);
         if let Some(from) = &result.moved_from {
-            if self.local.stat(from)?.is_some() {
+            if self.local.has_file(from)? {
                 return Err(changed(from));
             }
             self.remote.rename(from, path).await.map_err(|fault| self.refuse_move(path, fault))?;
