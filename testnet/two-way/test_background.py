@@ -87,6 +87,7 @@ def test_folder_commands(fixture: Fixture) -> None:
     laptop.wait_for_file("note", b"remote")
     for text in (laptop.remote, "up to date", "note (conflict "):
         wait_for_listing(laptop, text)
+    assert f"{laptop.folder}: conflict: note" in laptop.log.read_text()
 
     laptop.shoal("folder", "pause", laptop.folder)
     wait_for_listing(laptop, "paused")
@@ -126,6 +127,7 @@ def test_service_installation(fixture: Fixture) -> None:
     systemctl.chmod(0o755)
     laptop.variables["PATH"] = f"{laptop.home}:{os.environ['PATH']}"
     unit = laptop.home / "config/systemd/user/shoal-folders.service"
+    laptop.shoal("folder", "add", "--no-service", laptop.folder, laptop.remote)
     laptop.shoal("folder", "add", laptop.folder, laptop.remote)
     assert "folder run" in unit.read_text()
     laptop.shoal("folder", "rm", laptop.folder)

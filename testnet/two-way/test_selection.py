@@ -105,3 +105,47 @@ def test_symlinks(fixture: Fixture) -> None:
     assert laptop.sync(status=None).returncode in (0, 4)
     assert {path.name: path.read_bytes() for path in outside.iterdir()} == {"private": b"private"}
     assert fixture.objects() == before
+
+
+def test_conflicting_ignore_files(fixture: Fixture) -> None:
+    laptop = fixture.computer("laptop")
+    desktop = fixture.computer("desktop")
+    laptop.write({".shoalignore": b"*.iso", "disk.iso": b"large"})
+    desktop.write({".shoalignore": b"secret", "secret": b"private"})
+    laptop.sync()
+    assert ".shoalignore" in desktop.sync("--dry-run").stderr
+    for computer in (desktop, laptop, desktop):
+        computer.sync()
+    (copy,) = laptop.conflicts()
+    assert set(fixture.objects()) == {".shoalignore", copy}
+    laptop.write({".shoalignore": b"*.iso\nsecret"})
+    laptop.delete(copy)
+    laptop.sync()
+    desktop.sync()
+    assert set(fixture.objects()) == {".shoalignore"}
+
+
+def test_invalid_ignore_file_stays_local(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({".shoalignore": b"*.iso"})
+    laptop.write({".shoalignore": b"*.iso\n[a", "disk.iso": b"large"})
+    assert "line 2" in laptop.sync(status=2).stderr
+    desktop.sync()
+    desktop.assert_files({".shoalignore": b"*.iso"})
+
+
+def test_uploads_leave_out_the_state(fixture: Fixture) -> None:
+    laptop = fixture.computer("laptop")
+    laptop.folder = laptop.home / "parent/folder"
+    laptop.write({"file": b"content"})
+    laptop.sync()
+    laptop.shoal("upload", laptop.folder, "--to", f"{fixture.remote}/uploaded/")
+    laptop.shoal("sync", laptop.folder.parent, f"{laptop.remote}/synced")
+    assert set(fixture.objects()) == {"file", "uploaded/folder/file", "synced/folder/file"}, fixture.objects()
+
+
+def test_private_folder(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"file": b"content"})
+    laptop.write({"private/deep/file": b"secret"})
+    (laptop.folder / "private").chmod(0o700)
+    converge(laptop, desktop)
+    assert (desktop.folder / "private/deep/file").stat().st_mode & 0o077 == 0

@@ -13,6 +13,9 @@ use crate::output::{self, Progress};
 
 #[derive(Debug, Default, Serialize)]
 struct Summary {
+    /// The directory of a two-way watch. One process may run several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    directory: Option<String>,
     transferred: u64,
     unchanged: u64,
     skipped: u64,
@@ -72,6 +75,13 @@ impl Report {
         Self { keep_going: true, is_watch: true, ..Self::default() }
     }
 
+    /// Returns a report for one round of a two-way watch, which names the directory in warnings and totals.
+    pub(super) fn for_watch_of(directory: String) -> Self {
+        let report = Self::for_watch();
+        report.summary.borrow_mut().directory = Some(directory);
+        report
+    }
+
     /// Starts a progress bar in place of the previous one. Messages are printed above it.
     pub(crate) fn start_progress(&self, label: &str, bytes: Option<u64>) -> Progress {
         if self.is_watch {
@@ -103,7 +113,7 @@ impl Report {
     }
 
     pub(crate) fn warn(&self, text: &str) {
-        self.print(|| output::warning(text));
+        self.print(|| output::warning(&self.summary.borrow().labelled(text)));
     }
 
     pub(crate) fn skip(&self, what: &dyn Display, reason: &str) {
@@ -252,6 +262,13 @@ impl Report {
 }
 
 impl Summary {
+    fn labelled(&self, text: &str) -> String {
+        match &self.directory {
+            Some(directory) => format!("{}: {text}", output::plain(directory)),
+            None => text.to_owned(),
+        }
+    }
+
     fn plan(&mut self, action: &'static str, path: &str) {
         if self.dry_run {
             self.planned.push(PlannedAction { action, path: path.to_owned(), from: None });
@@ -269,10 +286,10 @@ impl Summary {
             0 => String::new(),
             count => format!(", {count} in conflict"),
         };
-        output::line(&format!(
+        output::line(&self.labelled(&format!(
             "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted{moved}{conflicts}",
             if self.dry_run { "dry run: " } else { "" },
             output::bytes_text(self.bytes)
-        ))
+        )))
     }
 }

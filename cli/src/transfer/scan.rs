@@ -12,6 +12,7 @@ use super::download::partial;
 use super::filter::Filter;
 use super::report::Report;
 use super::sync::scope::Scope;
+use super::trash::is_state_directory;
 use crate::failure::io_fault;
 use crate::platform;
 
@@ -89,7 +90,9 @@ impl Scan {
                     continue;
                 }
             }
-            let is_excluded = path != root && filter.excludes(relative, is_directory);
+            // A sync's state contains its trash, which an upload must not publish.
+            let is_state = is_directory && is_state_directory(&path);
+            let is_excluded = path != root && (is_state || filter.excludes(relative, is_directory));
             let name = relative.to_str().map(|_| platform::relative_key(relative));
             if is_directory && (is_excluded || name.is_none()) {
                 walk.skip_current_dir();

@@ -64,8 +64,13 @@ pub(crate) fn create_state_directory(root: &Path) -> io::Result<PathBuf> {
 /// Whether `relative` is the state directory of `root` or lies inside it.
 pub(crate) fn is_state_path(root: &Path, relative: &str) -> bool {
     let top = relative.split('/').next().unwrap_or(relative);
+    !top.is_empty() && is_state_directory(&root.join(top))
+}
+
+pub(super) fn is_state_directory(path: &Path) -> bool {
     // The file system decides whether another spelling is the same directory.
-    top.eq_ignore_ascii_case(STATE_DIRECTORY) && is_marked(&root.join(top))
+    path.file_name().is_some_and(|name| name.eq_ignore_ascii_case(STATE_DIRECTORY))
+        && is_marked(path)
 }
 
 fn is_marked(directory: &Path) -> bool {

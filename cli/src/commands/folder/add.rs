@@ -26,11 +26,14 @@ pub(super) async fn run(options: &Common, args: &AddFolder) -> Result<(), Failur
     };
     // Every local check comes before `prepare`, which creates the directory and the bucket.
     let mut trial = Registry::load()?;
-    trial.add(folder.clone())?;
-    trial.encode()?;
-    check_directory(&folder)?;
-    folder.with_sync(async |sync| Box::pin(sync.prepare()).await).await??;
-    Registry::update(|registry| registry.add(folder.clone()))?;
+    // Repeating the command installs the service again.
+    if !trial.folders.contains(&folder) {
+        trial.add(folder.clone())?;
+        trial.encode()?;
+        check_directory(&folder)?;
+        folder.with_sync(async |sync| Box::pin(sync.prepare()).await).await??;
+        Registry::update(|registry| registry.add(folder.clone()))?;
+    }
 
     let is_installed = !args.no_service && service::install().inspect_err(output::fault).is_ok();
     let next_step = if is_installed || RunnerStatus::read().is_some() {

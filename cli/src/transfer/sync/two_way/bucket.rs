@@ -31,7 +31,7 @@ use crate::transfer::sync::destination::{deletion, replacing};
 use crate::transfer::sync::mirror::Side;
 use crate::transfer::upload::source::Source;
 use crate::transfer::upload::store::{Basis, Uploader};
-use crate::transfer::{blocking, is_transient, preserve};
+use crate::transfer::{blocking, is_transient, parents, preserve};
 
 /// Bytes in flight per download.
 const WINDOW_BYTES: u64 = 8 << 20;
@@ -52,6 +52,13 @@ fn attributes(mode: Option<u32>, executable: bool, modified: i64) -> FileAttribu
         modified.div_euclid(NANOS_PER_SECOND),
         modified.rem_euclid(NANOS_PER_SECOND),
     )
+}
+
+/// Returns whether a folder below the root keeps other users from a file. Folders have no modes in a
+/// bucket, so the file's own mode must protect it on other computers.
+fn is_in_private_folder(root: &Path, path: &str) -> bool {
+    let mode = |folder| FileFacts::of(&root.join(folder).metadata().ok()?).mode;
+    parents(path).filter_map(mode).any(|mode| mode & 0o011 == 0)
 }
 
 /// Returns the content of a file that consists of the object's only block.
@@ -146,7 +153,8 @@ impl RemoteSide for Bucket<'_> {
         let opened = source.metadata().filter(|it| local_file(it, false).stamp == local.stamp);
         let mode = FileFacts::of(opened.ok_or_else(|| changed(path))?)
             .mode
-            .filter(|_| local.executable.is_some());
+            .filter(|_| local.executable.is_some())
+            .map(|mode| if is_in_private_folder(&self.root, path) { mode & !0o077 } else { mode });
         let source = source.with_attributes(attributes(
             mode.or(replaces.and_then(|it| it.mode)),
             executable,

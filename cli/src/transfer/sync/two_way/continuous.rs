@@ -202,7 +202,7 @@ impl<'a> Watch<'a> {
         known_problems: &mut BTreeSet<String>,
     ) {
         let mut agenda = self.session.engine.agenda.borrow_mut();
-        let report = Report::for_watch();
+        let report = Report::for_watch_of(self.session.sync.directory.display().to_string());
         self.log.set_problem(result.as_ref().err());
         report.set_unchanged(agenda.unchanged);
         report_events(&mut agenda, &report);
@@ -284,7 +284,7 @@ impl<'a> Watch<'a> {
         // An event does not say whether its path is a file or a folder.
         let rules = engine.rules.borrow();
         paths.retain(|path| {
-            path == super::ignore::IGNORE_FILE
+            path.starts_with(super::ignore::IGNORE_FILE)
                 || !rules.ignores_key(path)
                 || !rules.ignores_key(&format!("{path}/"))
         });

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use protocol_base::{Cid, Fault, Kind};
 
 use super::base::LocalFile;
 use super::conflict;
-use super::ignore::{FILE_BYTES_MAX, IGNORE_FILE, IgnoreRules};
+use super::ignore::IgnoreRules;
+use super::ignore_files::IgnoreFiles;
 use super::journal::{Journal, LOCK_FILE};
 use super::ledger::{Ledger, Record};
 use super::scan::{Abilities, NANOS_PER_SECOND, Scanner, local_file};
@@ -40,8 +41,8 @@ pub(super) struct Directory<'a> {
     journal: Option<Journal>,
     filter: &'a Filter,
     abilities: Abilities,
-    /// The ignore file's last content, and its rules.
-    rules: RefCell<Option<(Vec<u8>, Arc<IgnoreRules>)>>,
+    /// The ignore files as they were last read, and their rules.
+    rules: RefCell<Option<(IgnoreFiles, Arc<IgnoreRules>)>>,
 }
 
 /// Returns `mode` with the executable bits set wherever it allows reading, or cleared.
@@ -139,22 +140,12 @@ impl<'a> Directory<'a> {
 
 impl LocalSide for Directory<'_> {
     fn ignore_rules(&self) -> Result<Arc<IgnoreRules>, Fault> {
-        let path = self.root.join(IGNORE_FILE);
-        let mut bytes = Vec::new();
-        let read = platform::open_regular(&path)
-            .and_then(|(file, _)| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
-        if let Err(error) = read
-            && !is_absence(&error)
-        {
-            return Err(io_fault("cannot read", &path, &error));
-        }
+        let files = IgnoreFiles::read(&self.root)?;
         let mut cached = self.rules.borrow_mut();
-        if let Some((_, rules)) = cached.as_ref().filter(|(old, _)| *old == bytes) {
+        if let Some((_, rules)) = cached.as_ref().filter(|(old, _)| *old == files) {
             return Ok(Arc::clone(rules));
         }
-        let mut rules = IgnoreRules::parse(&bytes).map_err(|reason| {
-            Fault::new(Kind::Invalid, format!("cannot use {}: {reason}", path.display()))
-        })?;
+        let mut rules = files.parse()?;
         rules.exclude(self.filter.patterns.iter().cloned());
         rules.exclude(self.filter.no_hidden.then(|| ".*".parse().ok()).flatten());
         // The cache changes in every round, and the profiles hold this computer's tokens.
@@ -163,7 +154,7 @@ impl LocalSide for Directory<'_> {
             Some(platform::relative_key(fs::canonicalize(it).ok()?.strip_prefix(&self.root).ok()?))
         };
         rules.private = own.filter_map(relative).collect();
-        Ok(Arc::clone(&cached.insert((bytes, Arc::new(rules))).1))
+        Ok(Arc::clone(&cached.insert((files, Arc::new(rules))).1))
     }
 
     async fn scan(

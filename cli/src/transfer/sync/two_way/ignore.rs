@@ -56,6 +56,9 @@ struct Rule {
 pub(crate) struct IgnoreRules {
     /// The last rule that matches a path decides.
     rules: Vec<Rule>,
+    /// The rules of the ignore file's conflict copies. What one of them ignores stays ignored, so
+    /// that a conflict does not upload a computer's private files.
+    pub(super) conflicting: Vec<Self>,
     /// The client's own directories in the folder, which no rule can include.
     pub(super) private: Vec<String>,
 }
@@ -87,7 +90,7 @@ impl IgnoreRules {
                 .map_err(|reason| format!("line {number}: {reason}"))?;
             rules.push(Rule { pattern, ignores: negated.is_none() });
         }
-        Ok(Self { rules, private: Vec::new() })
+        Ok(Self { rules, ..Self::default() })
     }
 
     /// Adds patterns that override the file's.
@@ -101,9 +104,12 @@ impl IgnoreRules {
         if is_state_directory(name) || self.private.iter().any(|private| private == path) {
             return true;
         }
-        let rule =
-            self.rules.iter().rev().find(|rule| rule.pattern.matches(Path::new(path), is_folder));
-        rule.map_or_else(|| is_ignored_by_default(path, name), |rule| rule.ignores)
+        let verdict = |file: &Self| {
+            let matches = |rule: &&Rule| rule.pattern.matches(Path::new(path), is_folder);
+            file.rules.iter().rfind(matches).map(|rule| rule.ignores)
+        };
+        verdict(self).unwrap_or_else(|| is_ignored_by_default(path, name))
+            || self.conflicting.iter().any(|copy| verdict(copy) == Some(true))
     }
 
     /// Whether this key, or a folder above it, is ignored. A folder's key ends in a slash.

@@ -181,7 +181,13 @@ impl<'a> LiveListing<'a> {
                 "created bucket {name}, which keeps deleted files for 30 days"
             )),
             // Another computer may have created it at the same moment.
-            Err(fault) => drop(read_bucket(endpoints, name).await.map_err(|_| fault)?),
+            Err(_) if read_bucket(endpoints, name).await.is_ok() => {}
+            Err(fault) if matches!(fault.kind, Kind::Conflict | Kind::Denied) => {
+                let detail =
+                    format!("{fault}; if it is someone else's bucket, ask them for access");
+                return Err(Fault { detail, ..fault });
+            }
+            Err(fault) => return Err(fault),
         }
         Ok(true)
     }

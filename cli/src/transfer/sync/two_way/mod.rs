@@ -10,6 +10,7 @@ mod directory;
 mod engine;
 mod home;
 mod ignore;
+mod ignore_files;
 mod journal;
 mod ledger;
 #[cfg(test)]
@@ -31,7 +32,7 @@ use protocol_base::{Fault, Kind};
 use self::engine::Hold;
 use self::monitor::{report_action, report_events, report_problems};
 use self::session::Session;
-use super::plan::two_way::{FolderAction, Target, base};
+use super::plan::two_way::{FileAction, FolderAction, Target, base};
 use crate::args::target::SCHEME;
 use crate::client::endpoint::Endpoints;
 use crate::transfer::filter::Filter;
@@ -85,6 +86,16 @@ impl TwoWay<'_> {
         let plan = Box::pin(engine.preview()).await?.ok_or_else(|| self.held(Hold::OtherBucket))?;
         for task in plan.files.iter().chain(&plan.deferred) {
             report_action(report, &task.path, &task.action, task.transfer_bytes().unwrap_or(0));
+            if task.path == ignore::IGNORE_FILE
+                && matches!(
+                    task.action,
+                    FileAction::Copy(Target::Local)
+                        | FileAction::Delete(Target::Local)
+                        | FileAction::SetAside(_)
+                )
+            {
+                report.warn("this plan uses the local .shoalignore, but a sync also takes the remote changes to it, and may then select other files");
+            }
         }
         for (path, action) in &plan.folders {
             let verb = match action {

@@ -70,7 +70,7 @@ impl Monitor {
             Ok(_) if status.error_count > 0 => Activity::Incomplete,
             Ok(_) => Activity::UpToDate,
         };
-        if status.activity == Activity::UpToDate {
+        if matches!(status.activity, Activity::UpToDate | Activity::Incomplete) {
             status.last_synced = Some(Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true));
         }
         if !agenda.has_backlog() {
@@ -100,8 +100,9 @@ impl Monitor {
         if self.listed_sequence.replace(sequence) != sequence {
             let synced =
                 ledger.files.iter().filter(|(_, base)| !base.was_ignored).map(|(path, _)| path);
-            let copies: Vec<&String> =
-                synced.clone().filter(|path| conflict::is_copy(path)).collect();
+            // A user who may only read cannot upload a conflict copy.
+            let known = synced.clone().chain(ledger.remote_intents.keys());
+            let copies: BTreeSet<&String> = known.filter(|path| conflict::is_copy(path)).collect();
             status.files = synced.count() as u64;
             status.conflict_count = copies.len() as u64;
             status.conflicts = copies.into_iter().take(LISTED_MAX).cloned().collect();
@@ -151,8 +152,12 @@ pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
     for event in std::mem::take(&mut agenda.events) {
         match event {
             Event::Done { path, action, bytes } => report_action(report, &path, &action, bytes),
-            Event::Conflict { path, copy } => {
-                report.warn(&format!("conflict: {path} was changed on both sides; both are kept, one of them as {copy}"));
+            Event::Conflict { path, copy, side } => {
+                let whose = if side == Target::Local { "this computer's" } else { "the remote" };
+                report.warn(&format!("conflict: {path} was changed on both sides; both are kept, {whose} file as {copy}"));
+                if path == super::ignore::IGNORE_FILE {
+                    report.warn("both ignore files apply; combine their rules before you delete the copy");
+                }
                 report.conflict(&copy);
             }
             Event::RolledBack => report.warn("the cluster was recovered from a disaster or a backup, so both sides are merged and nothing is deleted"),

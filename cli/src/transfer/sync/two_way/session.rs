@@ -94,8 +94,9 @@ impl<'a> Session<'a> {
             .map_err(failed)?;
         let lock = lock(directory).await.map_err(failed)?.ok_or_else(|| {
             let detail = format!(
-                "another sync of {} is running; `shoal folder ls DIR` shows its state",
-                directory.display()
+                "another sync of {} is running; {} shows its state",
+                directory.display(),
+                status::command("ls", directory)
             );
             Fault::new(Kind::Conflict, detail)
         })?;

@@ -57,7 +57,7 @@ pub(crate) struct FolderStatus {
     pub(crate) pending_files: u64,
     pub(crate) done_bytes: u64,
     pub(crate) total_bytes: u64,
-    /// When both sides last became equal, in RFC 3339.
+    /// When everything but the files with errors was last synced, in RFC 3339.
     pub(crate) last_synced: Option<String>,
     pub(crate) conflicts: Vec<String>,
     pub(crate) conflict_count: u64,
@@ -168,7 +168,7 @@ pub(super) fn held(hold: Hold, directory: &Path, location: &str) -> Fault {
         .filter(|(count, _)| *count > 0)
         .map(|(count, side)| format!("{} from {side}", files(*count)));
     stopped(&format!(
-        "it would delete {}; to delete them, run {confirm}; to get them back instead, run {}",
+        "it would delete {}, which the other side has deleted (--dry-run lists them); to delete them, run {confirm}; to keep them on both sides, run {}",
         sides.collect::<Vec<_>>().join(" and "),
         command("merge", directory)
     ))
@@ -183,7 +183,7 @@ fn files(count: usize) -> String {
 }
 
 /// Returns a command that can be pasted into a shell.
-fn command(verb: &str, directory: &Path) -> String {
+pub(super) fn command(verb: &str, directory: &Path) -> String {
     let path = std::path::absolute(directory)
         .unwrap_or_else(|_| directory.to_owned())
         .display()

@@ -274,7 +274,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     .borrow_mut()
                     .extend(task.state.remote.map(|it| (it.cid, copy.clone())));
             }
-            self.report_conflict(&task.path, copy);
+            self.report_conflict(&task.path, copy, target);
             Ok(())
         };
         self.for_each(batch, |task| &task.path, rename).await.map(drop)
@@ -303,11 +303,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         saved.map(|(key, _)| key.clone()).chain(unused).find(is_free).ok_or_else(|| changed(path))
     }
 
-    pub(super) fn report_conflict(&self, path: &str, copy: String) {
+    pub(super) fn report_conflict(&self, path: &str, copy: String, side: Target) {
         let mut agenda = self.agenda.borrow_mut();
         agenda.revisit(&copy);
         agenda.postponed.insert(copy.clone());
-        agenda.events.push(Event::Conflict { path: path.to_owned(), copy });
+        agenda.events.push(Event::Conflict { path: path.to_owned(), copy, side });
     }
 
     /// Fails if the local path is not what the round saw.

@@ -5,15 +5,24 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use protocol_base::Fault;
 
-use crate::transfer::sync::plan::two_way::{FileAction, FileTask};
+use crate::transfer::sync::plan::two_way::{FileAction, FileTask, Target};
 use crate::transfer::sync::scope::Scope;
 use crate::transfer::sync::two_way::sides::is_race;
 use crate::transfer::{FILE_ATTEMPTS_MAX, is_transient, parents};
 
 #[derive(Debug)]
 pub(crate) enum Event {
-    Done { path: String, action: FileAction, bytes: u64 },
-    Conflict { path: String, copy: String },
+    Done {
+        path: String,
+        action: FileAction,
+        bytes: u64,
+    },
+    /// The file that `side` had at `path` has become `copy`.
+    Conflict {
+        path: String,
+        copy: String,
+        side: Target,
+    },
     RolledBack,
 }
 

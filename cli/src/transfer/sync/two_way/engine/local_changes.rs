@@ -11,7 +11,7 @@ use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault};
 
 use super::Engine;
-use crate::transfer::sync::plan::two_way::{FileAction, FileState, FileTask};
+use crate::transfer::sync::plan::two_way::{FileAction, FileState, FileTask, Target};
 use crate::transfer::sync::two_way::base::{Base, RemoteObject};
 use crate::transfer::sync::two_way::ledger::{Displaced, LocalIntent, Record, Staged};
 use crate::transfer::sync::two_way::sides::{
@@ -237,7 +237,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         // A file may have taken the name of a parent directory.
         let copy =
             keep_beside(path).or_else(|_| keep_beside(path.rsplit('/').next().unwrap_or(path)))?;
-        self.report_conflict(path, copy.clone());
+        self.report_conflict(path, copy.clone(), Target::Local);
         Ok(copy)
     }
 }

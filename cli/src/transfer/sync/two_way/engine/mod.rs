@@ -28,7 +28,7 @@ use super::ignore::{IGNORE_FILE, IgnoreRules};
 use super::ledger::{Ledger, Record, Revision};
 use super::sides::{Continuity, LocalSide, RemoteSide};
 use crate::transfer::parents;
-use crate::transfer::sync::plan::two_way::{FileAction, RoundPlan};
+use crate::transfer::sync::plan::two_way::{FileAction, RoundPlan, Target};
 use crate::transfer::sync::scope::Scope;
 
 #[derive(Clone, Copy, Debug)]
@@ -115,7 +115,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let loaded = self.load_rules();
         if loaded.is_err() || self.has_new_remote_rules() {
             let scope = Scope { paths: [IGNORE_FILE.to_owned()].into() };
-            let plan = self.examine(Some(scope), is_unsettled).await?;
+            let mut plan = self.examine(Some(scope), is_unsettled).await?;
+            // An ignore file with an error would stop the other computers too.
+            plan.files.retain(|it| loaded.is_ok() || it.action != FileAction::Copy(Target::Remote));
             if !plan.is_mass_deletion && self.act(plan, None).await? == Round::Acted {
                 return Ok(Round::Acted);
             }
