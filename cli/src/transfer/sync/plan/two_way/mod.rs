@@ -28,7 +28,8 @@ const EMPTIED_FILES_MIN: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct View {
     /// A file that needs nothing may be left out, unless a folder has its name.
-    pub(crate) files: BTreeMap<String, FileState>,
+    /// The states are boxed, because sorted insertions leave the tree's nodes half empty.
+    pub(crate) files: BTreeMap<String, Box<FileState>>,
     pub(crate) folders: BTreeMap<String, FolderState>,
     pub(crate) folding: Folding,
     /// Every path in the local directories of the view, if the file system folds names.
@@ -235,7 +236,8 @@ impl<'a> Draft<'a> {
         for (path, action) in files {
             let is_obstructed = matches!(action, FileAction::Copy(_)) && obstructed.contains(path);
             let similar = old_names.get(path).map(|name| (*name).to_owned());
-            let task = FileTask { path: path.to_owned(), action, state: view.files[path], similar };
+            let task =
+                FileTask { path: path.to_owned(), action, state: *view.files[path], similar };
             if is_obstructed {
                 plan.deferred.push(task);
             } else if !task.state.is_paused {

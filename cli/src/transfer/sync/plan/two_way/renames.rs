@@ -50,7 +50,7 @@ fn of_copy<'a>(path: &'a str, state: &FileState, target: Target) -> Likenesses<'
 impl<'a> Draft<'a> {
     fn paths_with(&self, action: &FileAction) -> Vec<(&'a str, &'a FileState)> {
         let paths = self.files.iter().filter(|(_, other)| *other == action);
-        paths.map(|(path, _)| (*path, &self.view.files[*path])).collect()
+        paths.map(|(path, _)| (*path, &*self.view.files[*path])).collect()
     }
 
     /// Replaces the deletion and the copy of each proven rename with a move.

@@ -45,7 +45,7 @@ fn file(contents: [&str; 3]) -> FileState {
 
 fn view(files: &[(&str, [&str; 3])]) -> View {
     View {
-        files: files.iter().map(|(path, it)| ((*path).to_owned(), file(*it))).collect(),
+        files: files.iter().map(|(path, it)| ((*path).to_owned(), Box::new(file(*it)))).collect(),
         ..View::default()
     }
 }

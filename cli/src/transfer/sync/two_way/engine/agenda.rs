@@ -96,6 +96,7 @@ impl Agenda {
             self.revisit(&path);
         }
         if !self.has_backlog() {
+            self.backlog.shrink_to_fit();
             self.pending_files = 0;
             self.planned_bytes = 0;
         }

@@ -16,6 +16,9 @@ use crate::transfer::sync::two_way::base::Base;
 use crate::transfer::sync::two_way::ledger::Record;
 use crate::transfer::sync::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
 
+/// The most hash results to hold at once.
+const HASHED_FILES_MAX: usize = 4096;
+
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) async fn examine(
         &self,
@@ -35,7 +38,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.pause(&mut view, is_unsettled);
         loop {
             match plan(&view) {
-                TwoWayStep::Hash(paths) => self.hash(&mut view, paths).await?,
+                TwoWayStep::Hash(paths) => {
+                    for batch in paths.chunks(HASHED_FILES_MAX) {
+                        self.hash(&mut view, batch).await?;
+                    }
+                }
                 TwoWayStep::Compare(paths) => self.compare(&mut view, paths).await?,
                 TwoWayStep::Act(plan) => {
                     let mut agenda = self.agenda.borrow_mut();
@@ -43,7 +50,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                         file.local.is_some()
                             && matches!(file.wanted(self.bugs), None | Some(FileAction::Record))
                     };
-                    agenda.unchanged += view.files.values().filter(is_equal).count() as u64;
+                    agenda.unchanged +=
+                        view.files.values().map(Box::as_ref).filter(is_equal).count() as u64;
                     for (path, other) in &plan.collisions {
                         let reason = format!("this file system cannot tell it from {other}");
                         agenda.omissions.insert(path.clone(), Omission::Unwritable(reason));
@@ -211,7 +219,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 ..FileState::default()
             };
             if state.wanted(self.bugs).is_some() || view.folders.contains_key(path) {
-                view.files.insert(path.to_owned(), state);
+                view.files.insert(path.to_owned(), Box::new(state));
             } else {
                 hashes.remove(path);
                 agenda.unchanged += 1;
@@ -245,9 +253,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
     }
 
-    async fn hash(&self, view: &mut View, paths: Vec<String>) -> Result<(), Fault> {
-        let results = self.local.hash(&paths).await?;
-        for (path, result) in paths.into_iter().zip(results) {
+    async fn hash(&self, view: &mut View, paths: &[String]) -> Result<(), Fault> {
+        let results = self.local.hash(paths).await?;
+        for (path, result) in paths.iter().cloned().zip(results) {
             let Some(state) = view.files.get_mut(&path) else { continue };
             match result {
                 Ok((file, cid)) => {
