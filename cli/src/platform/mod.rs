@@ -35,6 +35,14 @@ use windows as system;
 /// Whether a directory watch reports that a writer has closed a file.
 pub(crate) const HAS_CLOSE_EVENTS: bool = cfg!(target_os = "linux");
 
+/// Makes glibc keep up to 32 MiB of freed transfer buffers, instead of faulting their pages in again.
+/// Its limit is twice the largest block freed so far; see `M_MMAP_THRESHOLD` in mallopt(3).
+pub(crate) fn reuse_freed_buffers() {
+    if cfg!(all(target_os = "linux", target_env = "gnu")) {
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(16 << 20)));
+    }
+}
+
 /// The fields of a file's metadata that differ between systems. Times are Unix seconds and
 /// non-negative nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
