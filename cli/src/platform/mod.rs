@@ -32,16 +32,14 @@ use unix as system;
 #[cfg(windows)]
 use windows as system;
 
+// glibc would keep the memory of a large first sync for as long as a watch runs. It would also
+// return each transfer buffer to the kernel at once. The options are in allocator.c.
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// Whether a directory watch reports that a writer has closed a file.
 pub(crate) const HAS_CLOSE_EVENTS: bool = cfg!(target_os = "linux");
-
-/// Makes glibc keep up to 32 MiB of freed transfer buffers, instead of faulting their pages in again.
-/// Its limit is twice the largest block freed so far; see `M_MMAP_THRESHOLD` in mallopt(3).
-pub(crate) fn reuse_freed_buffers() {
-    if cfg!(all(target_os = "linux", target_env = "gnu")) {
-        drop(std::hint::black_box(Vec::<u8>::with_capacity(16 << 20)));
-    }
-}
 
 /// The fields of a file's metadata that differ between systems. Times are Unix seconds and
 /// non-negative nanoseconds.

@@ -88,7 +88,6 @@ impl<'a> Session<'a> {
     pub(super) async fn open(sync: TwoWay<'a>, progress: Option<Progress>) -> Result<Self, Fault> {
         let directory = sync.directory;
         sync.check_directory()?;
-        crate::platform::reuse_freed_buffers();
         let failed = |error: io::Error| io_fault("cannot sync", directory, &error);
         fs::create_dir_all(directory)
             .and_then(|()| create_state_directory(directory))
