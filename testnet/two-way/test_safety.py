@@ -109,6 +109,19 @@ def test_missing_directory(fixture: Fixture) -> None:
     converge(laptop, desktop, numbered(2))
 
 
+def test_missing_directory_behind_link(fixture: Fixture) -> None:
+    """The confirmation works with the path that the message names, although that is not the canonical one."""
+    laptop, desktop = fixture.pair(numbered(2))
+    link = laptop.home.parent / "link"
+    link.symlink_to(laptop.home)
+    laptop.folder = link / laptop.folder.name
+    laptop.sync()
+    laptop.folder.rename(laptop.home / "away")
+    assert_stops(fixture, laptop)
+    laptop.shoal("folder", "confirm", laptop.folder)
+    converge(laptop, desktop, numbered(2))
+
+
 def test_mass_deletion_confirmed(fixture: Fixture) -> None:
     """Each computer needs a confirmation, which does not cover a later deletion."""
     kept = {"a": b"a", "b": b"b", "c": b"c"}

@@ -44,9 +44,9 @@ pub(super) async fn remove(directory: &Path, json: bool) -> Result<(), Failure> 
     print_result(&directory, &message, json)
 }
 
-pub(super) fn decide(directory: &Path, decision: Decision, json: bool) -> Result<(), Failure> {
-    let directory = registered_path(directory).or_else(|_| files::resolve(directory))?;
-    print_result(&directory, &status::decide(&directory, decision)?, json)
+pub(super) fn decide(given: &Path, decision: Decision, json: bool) -> Result<(), Failure> {
+    let directory = registered_path(given).or_else(|_| files::resolve(given))?;
+    print_result(&directory, &status::decide(&directory, given, decision)?, json)
 }
 
 fn registered_path(directory: &Path) -> Result<PathBuf, Fault> {

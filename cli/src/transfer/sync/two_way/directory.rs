@@ -233,8 +233,16 @@ impl LocalSide for Directory<'_> {
     }
 
     fn respell(&self, from: &str, to: &str) -> Result<(), Fault> {
-        fs::rename(resolve(&self.root, from)?, resolve(&self.root, to)?)
-            .map_err(|error| self.write_fault(from, &error))
+        let failed = |error: io::Error| self.write_fault(from, &error);
+        fs::rename(resolve(&self.root, from)?, resolve(&self.root, to)?).map_err(failed)?;
+        if !is_listed(&self.root, from).map_err(failed)? {
+            return Ok(());
+        }
+        // Some file systems ignore a rename between two spellings of one name. The interim name is
+        // an ordinary one, so after a crash it syncs as a rename and deletes nothing.
+        let interim = format!("{to} (renaming)");
+        self.rename(from, &interim)?;
+        self.rename(&interim, to)
     }
 
     fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault> {

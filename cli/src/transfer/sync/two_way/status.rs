@@ -121,11 +121,16 @@ impl Answer {
 }
 
 /// Records the user's decision for the next round, and returns a line that says what will happen.
-pub(crate) fn decide(directory: &Path, decision: Decision) -> Result<String, Fault> {
+/// `given` is the path as the user wrote it, by which `shoal sync` remembers a missing directory.
+pub(crate) fn decide(directory: &Path, given: &Path, decision: Decision) -> Result<String, Fault> {
     let shown = directory.display();
     let failed = |error: io::Error| io_fault("cannot record the decision for", directory, &error);
-    if journal::is_missing(directory) {
-        HomeRecord::forget(directory).map_err(failed)?;
+    let mut is_missing = false;
+    for path in [given, directory].into_iter().filter(|path| journal::is_missing(path)) {
+        HomeRecord::forget(path).map_err(failed)?;
+        is_missing = true;
+    }
+    if is_missing {
         return Ok(format!(
             "the next sync downloads the folder into {shown} again, and deletes nothing"
         ));
