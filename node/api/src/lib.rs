@@ -13,4 +13,5 @@ mod gateway;
 pub mod http;
 mod monitor;
 mod s3;
+pub mod tls;
 pub mod token;

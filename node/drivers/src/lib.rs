@@ -4,4 +4,5 @@
 
 pub mod disk;
 pub mod env;
+pub mod local_name;
 pub mod net;

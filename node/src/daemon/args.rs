@@ -102,6 +102,7 @@ fn command() -> Command {
         .after_help(AFTER_HELP)
         .args([file, moved, rejoin, reset])
         .args(settings)
+        .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
         .subcommand(rotate_key_command())
         .subcommands(documentation_commands())

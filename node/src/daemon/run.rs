@@ -37,7 +37,7 @@ use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use super::encryption::Encryption;
 use super::file_budget::FileBudget;
-use super::{admin_token, file_system, format, ports, rejoin, snapshots};
+use super::{admin_token, file_system, format, https, local_name, ports, rejoin, snapshots};
 
 /// Number of other clusters tracked, at about 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
@@ -67,10 +67,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     for options in &mut server_options {
         options.trusted_proxies.clone_from(&config.trusted_proxies);
     }
+    let mut certificate = None;
     if let Some(files) = &tls {
-        let certificate = ServerCertificate::watch(files.clone()).await;
-        let certificate = Some(certificate.map_err(anyhow::Error::msg)?);
-        server_options.iter_mut().for_each(|options| options.certificate.clone_from(&certificate));
+        certificate =
+            Some(ServerCertificate::watch(files.clone()).await.map_err(anyhow::Error::msg)?);
         // Sharing a TLS key with a group is common practice.
         warn_if_accessible(&files.key, Mode::RWXO);
     }
@@ -212,6 +212,9 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         admin_token::reset(&node, data_dir.path()).await;
     }
 
+    let certificate = https::start(&node, &config.https, certificate, http).await?;
+    server_options.iter_mut().for_each(|options| options.certificate.clone_from(&certificate));
+
     let mut registry = Registry::with_prefix("shoal");
     node.register_metrics(&mut registry);
     net.metrics().register(&mut registry);
@@ -226,12 +229,18 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         tokio::spawn(socket.serve(Arc::clone(&api)));
     }
     let stop = CancellationToken::new();
+    let [native_options, ..] = &mut server_options;
+    native_options.plain_router =
+        config.https.is_automatic.then(|| http::plain_router(Arc::clone(&api)));
+    if config.https.serves_local_name {
+        tokio::spawn(local_name::serve(Arc::clone(&api), config.clone(), http, stop.clone()));
+    }
     let mut router_options = RouterOptions::default();
     router_options.guest_rate = settings.guest_rate;
     router_options.stale_reads = config.stale_reads;
     router_options.s3_address = s3_listener.as_ref().and_then(|it| it.local_addr().ok());
     router_options.website_address = website_listener.as_ref().and_then(|it| it.local_addr().ok());
-    router_options.is_tls = tls.is_some();
+    router_options.is_tls = certificate.is_some();
     let routers = http::routers(
         Arc::clone(&api),
         router_options,
@@ -248,7 +257,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),
         %http,
-        tls = tls.is_some(),
+        tls = certificate.is_some(),
         encrypted = disk.cipher().is_some(),
         capacity = %byte_count::format(capacity_bytes),
         used = %byte_count::format(node.usage().used_bytes),
@@ -269,8 +278,8 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         }
     }
     encryption.warn_about_exposed_secrets(data_dir.path());
-    if tls.is_none() && !settings.http.ip().is_loopback() {
-        warn!(%http, "the API is not encrypted, so tokens can be read on the network; set --tls-cert and --tls-key, or use a TLS proxy");
+    if certificate.is_none() && !settings.http.ip().is_loopback() {
+        warn!(%http, "the API is not encrypted, so tokens can be read on the network; set --tls auto, or --tls-cert and --tls-key, or use a TLS proxy");
     }
 
     let outcome = wait_for_shutdown(&node, &failed).await;

@@ -13,11 +13,13 @@ mod changes;
 mod class;
 mod class_status;
 mod cluster;
+mod cluster_options;
 pub mod dav;
 mod digest;
 mod disk;
 pub mod documents;
 mod encryption;
+mod endpoints;
 mod file_attributes;
 mod fsck;
 pub mod gateway;
@@ -63,9 +65,14 @@ pub use changes::{ChangeList, FeedReset, ObjectChange};
 pub use class::{BucketRequest, ClassList, ClassPreview, Conversion};
 pub use class_status::{ClassFacts, ClassStatus, CodedClass, StatusReport};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
+pub use cluster_options::{ClusterOptions, SetClusterOptions};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use disk::{DiskState, DiskStatus};
 pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};
+pub use endpoints::{
+    CertificateStatus, Endpoints, LocalNames, PeerEndpoint, RootCertificate,
+    certificate_fingerprint,
+};
 pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, clock_error, quorum_error};

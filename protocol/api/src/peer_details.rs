@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{PeerStats, StatusReport};
+use super::{CertificateStatus, PeerStats, StatusReport};
 
 /// What a member reports about itself in addition to its statistics.
 // `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
@@ -15,6 +15,22 @@ use super::{PeerStats, StatusReport};
 pub struct PeerDetails {
     /// The highest feature level that the member's build supports.
     pub supported_level: Option<u32>,
+    /// Whether it only votes, and holds no blocks or search index.
+    pub witness: bool,
+    /// The base URL at which clients reach it.
+    pub endpoint: Option<String>,
+    /// The multicast DNS name that the cluster has on its network.
+    pub local_name: Option<String>,
+    /// Why the cluster's preferred local name does not work there, and what to do.
+    pub local_name_problem: Option<String>,
+    /// The certificates that it uses.
+    pub certificates: Vec<CertificateStatus>,
+    /// Its `tls-name` setting.
+    pub tls_names: Vec<String>,
+    /// Its `acme-domain` setting.
+    pub acme_domain: Option<String>,
+    /// Why it lacks a certificate for a configured name.
+    pub tls_problems: Vec<String>,
 }
 
 /// A member's response to a statistics request. Older members read it as a `PeerStats`.
@@ -43,7 +59,7 @@ mod tests {
     #[test]
     fn old_and_new_members_read_each_others_reports() {
         let stats = PeerStats { uptime_s: 7, requests_per_s: 1.5, ..PeerStats::default() };
-        let details = PeerDetails { supported_level: Some(4) };
+        let details = PeerDetails { supported_level: Some(4), ..PeerDetails::default() };
         let new = serde_json::to_vec(&PeerReport { stats: stats.clone(), details }).unwrap();
         assert_eq!(serde_json::from_slice::<PeerStats>(&new).unwrap(), stats);
 

@@ -89,7 +89,8 @@ fn imports_point_down() {
 #[test]
 fn api_imports_point_down() {
     // A module may import only those after it.
-    let order = ["http", "console", "dav", "gateway", "s3", "common", "monitor", "token", "config"];
+    let order =
+        ["http", "console", "dav", "gateway", "s3", "common", "monitor", "tls", "token", "config"];
     for (file, code) in sources("node/api").into_iter().filter(|(file, _)| file != "lib.rs") {
         let module = file.split(['/', '.']).next().unwrap();
         let rank = order.iter().position(|name| *name == module).expect("a listed module");

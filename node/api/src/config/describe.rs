@@ -51,7 +51,12 @@ impl Config {
                 "health-socket" => {
                     self.health_socket.as_ref().map(|path| quoted(&path.to_string_lossy()))
                 }
-                name => value_of(&self.settings, name),
+                "witness" => Some(self.witness.to_string()),
+                // The defaults of the HTTPS settings depend on each other, so they stay unset.
+                name => match self.https.value_of(name) {
+                    Some(value) => is_set(name).then(|| value.to_string()),
+                    None => value_of(&self.settings, name),
+                },
             };
             entry(setting.name, setting.help, value)
         });

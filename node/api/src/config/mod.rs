@@ -3,6 +3,7 @@
 //! Settings are read once at startup, and all errors are reported together.
 
 mod describe;
+mod https;
 mod layers;
 mod log_filter;
 mod reader;
@@ -13,6 +14,7 @@ mod value;
 mod website;
 
 pub use describe::{describe, reference};
+pub use https::{AcmeSettings, HttpsSettings};
 pub use layers::{Layer, Source, environment, file};
 pub use reader::redact;
 pub use s3::{S3Address, S3Settings};

@@ -19,6 +19,7 @@ use protocol_metadata::metadata::feed::Ring;
 use protocol_metadata::metadata::policy::Network;
 use toml::Value;
 
+use super::https::HttpsSettings;
 use super::layers::{Layer, Source};
 use super::reader::Reader;
 use super::s3::S3Settings;
@@ -31,8 +32,12 @@ use super::{log_filter, value, website};
 pub struct Config {
     /// Storage, cluster, network and log settings.
     pub settings: Settings,
-    /// `tls-cert` and `tls-key`; `None` serves plain HTTP.
+    /// `tls-cert` and `tls-key`
     pub tls: Option<TlsFiles>,
+    /// Automatic certificates, and the addresses that clients learn.
+    pub https: HttpsSettings,
+    /// `witness`, which also sets the capacity to 0 and turns federation off.
+    pub witness: bool,
     /// `s3` and `s3-domain`
     pub s3: S3Settings,
     /// `website`; `None` if it is off.
@@ -168,7 +173,8 @@ impl Config {
             reader.errors.push("tls-cert and tls-key must be set together".into());
         }
         let memory = reader.take("memory", memory).unwrap_or_default();
-        let settings = Settings::parse(&mut reader, host, data_home.unwrap_or_default(), &memory);
+        let mut settings =
+            Settings::parse(&mut reader, host, data_home.unwrap_or_default(), &memory);
         if settings.cache_bytes > memory.total_bytes {
             reader.warn("memory", "the cache setting is larger, so the daemon will use more");
         }
@@ -179,6 +185,20 @@ impl Config {
         let encryption_key_file = reader.take("encryption-key-file", value::key_path);
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
+        let https = HttpsSettings::parse(&mut reader, &settings);
+        let witness = reader.take("witness", value::boolean).unwrap_or(false);
+        if witness {
+            if settings.capacity_bytes > Some(0) || !blocks_dirs.is_empty() {
+                reader
+                    .errors
+                    .push("a witness stores no blocks; remove capacity and blocks-dir".into());
+            }
+            if settings.federate {
+                reader.warn("federate", "has no effect on a witness");
+            }
+            settings.capacity_bytes = Some(0);
+            settings.federate = false;
+        }
         let s3 = S3Settings::parse(&mut reader);
         let (website, website_domains) = website::parse(&mut reader);
         let trusted_proxies = reader.take("trusted-proxy", networks).unwrap_or_default();
@@ -196,6 +216,8 @@ impl Config {
         Ok(Self {
             settings,
             tls,
+            https,
+            witness,
             s3,
             website,
             website_domains,

@@ -203,7 +203,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "s3",
         value_name: "ADDR",
-        help: "IP address and port of the S3 API, or `off`. It uses `tls-cert` if that is set. Default: 127.0.0.1:4781, if that port is free.",
+        help: "IP address and port of the S3 API, or `off`. It uses HTTPS if the HTTP API does. Default: 127.0.0.1:4781, if that port is free.",
     },
     SettingInfo {
         name: "s3-domain",
@@ -248,7 +248,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "website",
         value_name: "ADDR",
-        help: "IP address and port on which to serve buckets as websites, or `off`. It uses `tls-cert` if that is set. Default: off.",
+        help: "IP address and port on which to serve buckets as websites, or `off`. It uses HTTPS if the HTTP API does. Default: off.",
     },
     SettingInfo {
         name: "website-domain",
@@ -259,6 +259,56 @@ pub const SETTINGS: &[SettingInfo] = &[
         name: "trusted-proxy",
         value_name: "NETWORK",
         help: "Proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are trusted. Bucket policies and SSE-C use them for the client's address and for whether it used HTTPS. Default: none.",
+    },
+    SettingInfo {
+        name: "tls",
+        value_name: "MODE",
+        help: "Source of the HTTPS certificate, `auto` or `manual`. With `auto`, the peer gets and renews one from the cluster's own CA, which needs feature level 4. With `manual`, it uses `tls-cert` if that is set. Default: manual, or auto with `acme-domain`.",
+    },
+    SettingInfo {
+        name: "tls-name",
+        value_name: "DOMAIN",
+        help: "Further host names or public IP addresses for this peer's automatic certificate. The CA covers only the names that it was created with; `shoal cluster ca --replace` adds others. Default: none.",
+    },
+    SettingInfo {
+        name: "tls-lifetime",
+        value_name: "TIME",
+        help: "Lifetime of this peer's automatic certificate, from 10s to 365d. The peer renews it when a third remains. Default: 90d.",
+    },
+    SettingInfo {
+        name: "acme-domain",
+        value_name: "NAME",
+        help: "Get one certificate for this public name from an ACME server, for all peers. Setting it accepts that server's terms of service. Port 443 of the name must lead to a peer, unless `acme-dns-command` is set. Default: none.",
+    },
+    SettingInfo {
+        name: "acme-directory",
+        value_name: "URL",
+        help: "Directory URL of the ACME server. Default: Let's Encrypt.",
+    },
+    SettingInfo {
+        name: "acme-ca-cert",
+        value_name: "FILE",
+        help: "PEM root certificates for verifying a private ACME server. Default: the system's.",
+    },
+    SettingInfo {
+        name: "acme-dns-command",
+        value_name: "FILE",
+        help: "Program that proves control of `acme-domain` through DNS. Its arguments are `present` or `cleanup`, and the name and value of a TXT record. Default: none.",
+    },
+    SettingInfo {
+        name: "endpoint",
+        value_name: "URL",
+        help: "URL at which clients reach this peer, which `shoal login` and the console learn. Default: this machine's address with the port of `http`.",
+    },
+    SettingInfo {
+        name: "local-name",
+        value_name: "BOOL",
+        help: "Answer multicast DNS queries for CLUSTER.local with the address of a ready peer. Default: true if `tls` is auto and `mdns` is on.",
+    },
+    SettingInfo {
+        name: "witness",
+        value_name: "BOOL",
+        help: "Vote, but hold no blocks or search index. A witness lets two storage peers fail over. It still holds all metadata and secrets. Default: false.",
     },
 ];
 

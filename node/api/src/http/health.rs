@@ -55,6 +55,11 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     Ok("ready\n")
 }
 
+/// Returns whether `/readyz` would succeed.
+pub async fn is_ready(api: &Arc<Api>) -> bool {
+    readyz(State(Arc::clone(api))).await.is_ok()
+}
+
 /// `GET /metrics`: in the OpenMetrics text format.
 pub(super) async fn metrics(
     State(api): State<Arc<Api>>,

@@ -14,11 +14,13 @@ mod catalog;
 mod changes;
 mod classes;
 mod cluster;
+mod cluster_options;
 mod content;
 mod digest;
 mod disclosure;
 mod documents;
 mod encryption;
+mod endpoints;
 mod fsck;
 mod grants;
 mod groups;
@@ -50,6 +52,7 @@ mod stale;
 mod status;
 mod thumbnails;
 mod trash;
+mod trust;
 mod unreadable;
 mod user_metadata;
 mod users;
@@ -77,8 +80,10 @@ use super::common::params::{self, Params};
 use super::common::problem::{self, Failure};
 
 pub use super::common::Api;
+pub use health::is_ready;
 pub use health_socket::HealthSocket;
 pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
+pub use trust::plain_router;
 
 /// The default and maximum page size of a listing.
 const PAGE_MAX: usize = 1000;
@@ -202,6 +207,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(cluster::drain))
         .routes(routes!(settings::upgrade))
         .routes(routes!(settings::set_gc))
+        .routes(routes!(trust::replace))
         .routes(routes!(backup::download))
         .routes(routes!(cluster::invites, cluster::invite))
         .routes(routes!(cluster::withdraw))
@@ -226,6 +232,8 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(cluster::show))
         .routes(routes!(settings::show, settings::set))
         .routes(routes!(encryption::show, encryption::set))
+        .routes(routes!(cluster_options::show, cluster_options::set))
+        .routes(routes!(endpoints::show))
         .routes(routes!(listeners::show))
         .routes(routes!(cluster::peers, cluster::add))
         .routes(routes!(repair::show))
@@ -265,6 +273,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(watched)
         .merge(super::console::router())
         .merge(visitor::router())
+        .merge(trust::router())
         .merge(super::dav::router())
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::no_such_method)

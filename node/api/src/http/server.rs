@@ -22,7 +22,6 @@ use protocol_metadata::metadata::policy::Network;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
@@ -73,6 +72,8 @@ pub struct ServerOptions {
     pub rejections_max: usize,
     /// Serves HTTPS when set.
     pub certificate: Option<ServerCertificate>,
+    /// Serves the clients that connect to an HTTPS port without TLS. Without it, they get an error.
+    pub plain_router: Option<Router>,
     /// The format of errors that are sent before a request reaches the router.
     pub error_format: ErrorFormat,
     /// The proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are believed.
@@ -85,6 +86,7 @@ impl Default for ServerOptions {
             connections_max: 1024,
             rejections_max: 64,
             certificate: None,
+            plain_router: None,
             error_format: ErrorFormat::Problem,
             trusted_proxies: Vec::new(),
         }
@@ -107,10 +109,14 @@ pub async fn serve_with(
         connections_max,
         rejections_max,
         certificate,
+        plain_router,
         error_format,
         trusted_proxies,
     } = options;
     let trusted_proxies: Arc<[Network]> = trusted_proxies.into();
+    let refusal = plain_router.is_none().then_some(error_format);
+    let plain_router =
+        plain_router.filter(|_| certificate.is_some()).unwrap_or_else(|| router.clone());
     let slots = Allowance::new(connections_max);
     let mut overflow = Overflow::new(rejections_max, error_format);
     let graceful = GracefulShutdown::new();
@@ -127,7 +133,7 @@ pub async fn serve_with(
                 continue;
             }
         };
-        let tls = certificate.as_ref().map(ServerCertificate::acceptor);
+        let tls = certificate.clone();
         let holder = holder_of(&stream, address.ip(), &trusted_proxies);
         let Some(slot) = slots.try_claim(holder.as_slice(), 1) else {
             if may_warn(&mut last_warning) {
@@ -137,17 +143,20 @@ pub async fn serve_with(
             continue;
         };
         let router = router.clone();
+        let plain_router = plain_router.clone();
         let watcher = graceful.watcher();
         let stop = stop.clone();
         let trusted_proxies = Arc::clone(&trusted_proxies);
-        let from = Connection { peer: address.ip(), is_tls: tls.is_some(), trusted_proxies };
+        let from = move |is_tls| Connection { peer: address.ip(), is_tls, trusted_proxies };
         tokio::spawn(async move {
-            match stop.run_until_cancelled(negotiate(stream, tls, error_format)).await {
+            match stop.run_until_cancelled(negotiate(stream, tls, refusal)).await {
                 // Two separate calls, because `Either` does not forward vectored write support.
                 Some(Ok(Either::Left(plain))) => {
-                    serve_connection(plain, from, router, watcher).await
+                    serve_connection(plain, from(false), plain_router, watcher).await
                 }
-                Some(Ok(Either::Right(tls))) => serve_connection(tls, from, router, watcher).await,
+                Some(Ok(Either::Right(tls))) => {
+                    serve_connection(tls, from(true), router, watcher).await
+                }
                 Some(Err(error)) => debug!(err = %error, "TLS handshake failed"),
                 None => {}
             }
@@ -176,11 +185,12 @@ fn may_warn(last: &mut Option<Instant>) -> bool {
     is_due
 }
 
-/// Prepares a new connection and performs the TLS handshake, if TLS is enabled.
+/// Prepares a new connection and performs the TLS handshake, if TLS is enabled. A client that does
+/// not use TLS then gets an error in the format `refusal`, or keeps its connection without one.
 async fn negotiate(
     stream: TcpStream,
-    tls: Option<TlsAcceptor>,
-    error_format: ErrorFormat,
+    tls: Option<ServerCertificate>,
+    refusal: Option<ErrorFormat>,
 ) -> io::Result<Either<TcpStream, Box<TlsStream<TcpStream>>>> {
     if let Err(error) = stream.set_nodelay(true) {
         debug!(err = %error, "cannot set TCP_NODELAY");
@@ -189,11 +199,12 @@ async fn negotiate(
     let handshake = async {
         let mut first = [0];
         if stream.peek(&mut first).await? == 1 && first != [TLS_HANDSHAKE_RECORD] {
+            let Some(error_format) = refusal else { return Ok(Either::Left(stream)) };
             let detail = "this port serves HTTPS; use an https:// URL";
             reject::respond(stream, &Fault::new(Kind::Invalid, detail), error_format).await?;
             return Err(io::Error::other("the client did not use TLS"));
         }
-        Ok(Either::Right(Box::new(tls.accept(stream).await?)))
+        Ok(Either::Right(Box::new(Box::pin(tls.accept(stream)).await?)))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake).await?
 }

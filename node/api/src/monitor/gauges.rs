@@ -10,7 +10,7 @@ use prometheus_client::registry::Registry;
 use protocol_api::{DiskState, DiskStatus, Peer, RepairStatus};
 
 use super::process::ProcessUsage;
-use super::{LOCAL_TIMEOUT, Monitor, classes, cluster, webhooks};
+use super::{LOCAL_TIMEOUT, Monitor, certificates, classes, cluster, webhooks};
 
 impl Monitor {
     /// Returns the process, HTTP, cluster, disk and repair metrics. Waits for no other peer.
@@ -39,6 +39,7 @@ impl Monitor {
             classes::register(shoal, node, &cluster.peers, repair.as_ref().ok()).await;
             webhooks::register(shoal, node).await;
         }
+        certificates::register(shoal, &node.peers().stats().details());
         register_disks(shoal, &disks);
         if let Some(Ok(space)) = metadata_space {
             let help = "Free space on the data directory's file system";

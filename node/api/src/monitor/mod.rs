@@ -2,6 +2,7 @@
 //!
 //! This runs only in the real daemon, so it cannot affect a simulation.
 
+mod certificates;
 mod classes;
 mod gauges;
 mod index;

@@ -62,15 +62,15 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
                 // A requester that has timed out needs no measurement.
                 if !request.is_closed() {
                     let stats = measure(&node, samples[0], CounterSample::take(&node, &http)).await;
-                    request.send(PeerReport { stats, details: details() }).ok();
+                    request.send(PeerReport { stats, details: details(&node) }).ok();
                 }
             }
         }
     }
 }
 
-fn details() -> PeerDetails {
-    let mut details = PeerDetails::default();
+fn details(node: &Node<RealEnv>) -> PeerDetails {
+    let mut details = node.peers().stats().details();
     details.supported_level = Some(FeatureLevel::LATEST.0);
     details
 }

@@ -136,9 +136,17 @@ fn system_roots() -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {
-        return Err("the leader has no root certificates; install them, or set a CA".into());
+        return Err("the peer has no root certificates; install them, or set a CA".into());
     }
     Ok(roots)
+}
+
+/// Returns a client that trusts the PEM certificates in `ca_cert`, or else the system's.
+///
+/// # Errors
+/// The reason why there is no usable root certificate.
+pub fn https_client(ca_cert: Option<String>) -> Result<Client, String> {
+    build(&ca_cert.map_or(Trust::System, Trust::Pem))
 }
 
 fn build(trust: &Trust) -> Result<Client, String> {
@@ -164,7 +172,9 @@ fn build(trust: &Trust) -> Result<Client, String> {
         .map_err(root_cause)
 }
 
-fn root_cause(error: reqwest::Error) -> String {
+/// Returns the innermost reason for a failed request, without its URL.
+#[must_use]
+pub fn root_cause(error: reqwest::Error) -> String {
     let error = error.without_url();
     let mut cause: &(dyn Error + 'static) = &error;
     while let Some(source) = cause.source() {

@@ -3,4 +3,4 @@
 mod http_webhooks;
 pub mod real;
 
-pub use http_webhooks::check_webhook;
+pub use http_webhooks::{check_webhook, https_client, root_cause};

@@ -4,13 +4,13 @@
 //! at once, whereas it would let an unknown request type time out. The response is JSON, so fields
 //! can be added.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
 use node_runtime::rpc::{Handler, Rpc};
-use protocol_api::PeerReport;
+use protocol_api::{PeerDetails, PeerReport};
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, Kind, PeerId};
 use tokio::sync::{mpsc, oneshot};
@@ -26,19 +26,33 @@ pub(crate) type StatsRequest = oneshot::Sender<PeerReport>;
 
 /// Connects the RPC handler to the task that measures this peer. Simulated peers have no such task.
 #[derive(Clone, Debug, Default)]
-pub struct StatsSource(Arc<OnceLock<mpsc::Sender<StatsRequest>>>);
+pub struct StatsSource {
+    requests: Arc<OnceLock<mpsc::Sender<StatsRequest>>>,
+    details: Arc<Mutex<PeerDetails>>,
+}
 
 impl StatsSource {
+    /// Changes what this peer reports about itself. Each field has one task that sets it.
+    pub fn update_details(&self, change: impl FnOnce(&mut PeerDetails)) {
+        change(&mut self.details.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Returns what this peer reports about itself.
+    #[must_use]
+    pub fn details(&self) -> PeerDetails {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Returns the stream of requests, to the first caller only.
     pub fn take_requests(&self) -> Option<mpsc::Receiver<StatsRequest>> {
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);
-        self.0.set(sender).ok().map(|()| receiver)
+        self.requests.set(sender).ok().map(|()| receiver)
     }
 
     /// Returns this peer's statistics, unless it is starting or stopping.
     pub async fn local(&self) -> Option<PeerReport> {
         let (request, response) = oneshot::channel();
-        self.0.get()?.send(request).await.ok()?;
+        self.requests.get()?.send(request).await.ok()?;
         response.await.ok()
     }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::access::{AccessOp, Grant};
 use super::class::ClassOp;
 use super::command::{Actor, Change, Op};
+use super::https::HttpsOp;
 use super::quota::QuotaOp;
 use super::s3::{BucketChange, S3Op};
 use super::setting::SettingOp;
@@ -37,7 +38,7 @@ pub(super) enum AuditClass {
 /// Returns whether a command is recorded. Changing this needs a new feature level.
 pub(super) const fn is_audited(op: &Op) -> bool {
     // Bucket creation is recorded where it happens, because a write can create a bucket too.
-    // So are S3 keys, passwords, invitations and groups, without their secrets.
+    // So are S3 keys, passwords, invitations, groups and the CA, without their secrets.
     matches!(
         op,
         Op::SetCluster { .. }
@@ -65,6 +66,7 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             | Op::Quota(QuotaOp::Set { .. })
             | Op::Class(ClassOp::Set { .. })
             | Op::Setting(SettingOp::Bucket { .. } | SettingOp::RequireEncryption(_))
+            | Op::Setting(SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_))
     )
 }
 
@@ -154,6 +156,16 @@ impl AuditEntry {
             }
             Op::Setting(SettingOp::RequireEncryption(required)) => {
                 ("cluster.set", format!("change the cluster: require encryption {required}"))
+            }
+            Op::Setting(SettingOp::ClusterUrl(url)) => {
+                let url = url.as_deref().unwrap_or("none");
+                ("cluster.set", format!("change the cluster: URL {url}"))
+            }
+            Op::Setting(SettingOp::DegradedWrites(allowed)) => {
+                ("cluster.set", format!("change the cluster: degraded writes {allowed}"))
+            }
+            Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(authority))) => {
+                ("cluster.ca", format!("create root certificate {}", authority.revision))
             }
             Op::Login(op) => op.describe(),
             Op::Group(op) => op.describe(),

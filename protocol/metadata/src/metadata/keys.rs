@@ -41,6 +41,18 @@ pub(super) fn encrypts(raft_id: u64) -> Vec<u8> {
     Key::of(table::ENCRYPTION).number(raft_id).end()
 }
 
+/// The base URL of links, absent unless it is set.
+pub(super) const CLUSTER_URL: &[u8] = &[table::OPTION, 0];
+/// Present while uploads may continue with one copy.
+pub(super) const DEGRADED_WRITES: &[u8] = &[table::OPTION, 1];
+/// The cluster's certificate authority.
+pub(super) const AUTHORITY: &[u8] = &[table::OPTION, 2];
+
+/// The ACME record of a domain.
+pub(super) fn acme(domain: &str) -> Vec<u8> {
+    Key::of(table::OPTION).bytes(&[3]).text(domain).end()
+}
+
 /// The first byte of each table's keys.
 pub(super) mod table {
     pub(crate) const BUCKET: u8 = b'b';
@@ -98,6 +110,7 @@ pub(super) mod table {
     pub(crate) const IDENTITY: u8 = b'$';
     pub(crate) const TRASH: u8 = b'^';
     pub(crate) const NOTIFICATION: u8 = b'!';
+    pub(crate) const OPTION: u8 = b'+';
 }
 
 /// Room for most keys, so that adding their parts does not reallocate.

@@ -26,6 +26,9 @@ impl Op {
                 setting: BucketSetting::Policy(Some((policy, _))),
                 ..
             }) => policy.required_level(),
+            Self::Setting(
+                SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_) | SettingOp::Https(_),
+            ) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,

@@ -11,6 +11,7 @@
 
 mod access;
 pub mod accounts;
+pub mod address;
 mod apply;
 mod audit;
 mod class;
@@ -22,6 +23,7 @@ mod effect;
 pub mod feed;
 pub mod files;
 mod gc_backlog;
+pub mod https;
 mod keys;
 mod lease;
 mod level;

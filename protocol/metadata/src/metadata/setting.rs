@@ -1,4 +1,4 @@
-//! Commands for the bucket and cluster settings of feature level 3, and their refusals.
+//! Commands for the bucket and cluster settings of feature levels 3 and 4, and their refusals.
 
 use core::time::Duration;
 
@@ -6,6 +6,7 @@ use protocol_base::Kind;
 use serde::{Deserialize, Serialize};
 
 use super::command::ObjectName;
+use super::https::HttpsOp;
 use super::name::BucketName;
 use super::policy::{Acl, Action, Ownership, Policy, PublicAccessBlock};
 use super::refusal::Refusal;
@@ -28,6 +29,13 @@ pub enum SettingOp {
     Encrypts { raft_id: u64 },
     /// Like [`super::Op::Join`], for a peer that encrypts.
     JoinEncrypted { secret_hash: [u8; 32], member: Box<Member> },
+    /// Sets or removes the base URL of share links and invitations. For administrators.
+    ClusterUrl(Option<String>),
+    /// Sets whether uploads continue with one copy while only one storage peer is online. For
+    /// administrators.
+    DegradedWrites(bool),
+    /// Changes the cluster's CA or an ACME record.
+    Https(HttpsOp),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
@@ -127,6 +135,8 @@ pub enum SettingRefusal {
     CustomerKey,
     #[error(transparent)]
     Trash(TrashRefusal),
+    #[error("another peer changed the certificate at the same time; try again")]
+    StaleRevision,
 }
 
 impl SettingRefusal {
@@ -143,6 +153,7 @@ impl SettingRefusal {
             | Self::EncryptionNotRequired
             | Self::Unencrypted(_)
             | Self::EncryptionInUse(_)
+            | Self::StaleRevision
             | Self::CustomerKey => Kind::Conflict,
         }
     }

@@ -1,18 +1,23 @@
 //! Loads the TLS certificate and reloads it when its files change.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protocol_api::CertificateStatus;
 use rustls::ServerConfig;
-use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
 
 use crate::config::TlsFiles;
+use crate::tls::validity::Validity;
+use crate::tls::{self, AutomaticTls};
 
 /// How often the files are read. Comparing contents detects every kind of renewal: a rewrite, a
 /// rename or a swapped symlink.
@@ -21,9 +26,27 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a PEM file. A certificate chain has a few KiB.
 const PEM_BYTES_MAX: u64 = 1 << 20;
 
-/// The last valid certificate and key found in a pair of files.
+/// The last valid certificate and key found in a pair of files, or an automatic certificate.
 #[derive(Clone, Debug)]
-pub struct ServerCertificate(watch::Receiver<Arc<ServerConfig>>);
+pub struct ServerCertificate(CertificateSource);
+
+#[derive(Clone, Debug)]
+enum CertificateSource {
+    Files(watch::Receiver<FileCertificate>),
+    Automatic(AutomaticTls),
+}
+
+#[derive(Debug)]
+struct FileCertificate {
+    config: Arc<ServerConfig>,
+    validity: Option<Validity>,
+}
+
+impl From<AutomaticTls> for ServerCertificate {
+    fn from(automatic: AutomaticTls) -> Self {
+        Self(CertificateSource::Automatic(automatic))
+    }
+}
 
 /// The contents of both files.
 #[derive(Clone, PartialEq, Eq)]
@@ -39,17 +62,31 @@ impl ServerCertificate {
     /// A file is unreadable or invalid, or the key does not match the certificate.
     pub async fn watch(files: TlsFiles) -> Result<Self, String> {
         let pair = read_pair(&files).await?;
-        let (sender, receiver) = watch::channel(server_config(&files, &pair)?);
+        let (sender, receiver) = watch::channel(load(&files, &pair)?);
         tokio::spawn(reload(files, pair, sender));
-        Ok(Self(receiver))
+        Ok(Self(CertificateSource::Files(receiver)))
     }
 
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
-        TlsAcceptor::from(Arc::clone(&self.0.borrow()))
+    /// Returns the expiry of a certificate that came from files.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn file_status(&self) -> Option<CertificateStatus> {
+        let CertificateSource::Files(loaded) = &self.0 else { return None };
+        loaded.borrow().validity.map(|validity| validity.status("file"))
+    }
+
+    pub(super) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        match &self.0 {
+            CertificateSource::Files(loaded) => {
+                let config = Arc::clone(&loaded.borrow().config);
+                TlsAcceptor::from(config).accept(stream).await
+            }
+            CertificateSource::Automatic(automatic) => automatic.accept(stream).await,
+        }
     }
 }
 
-async fn reload(files: TlsFiles, first: PemPair, sender: watch::Sender<Arc<ServerConfig>>) {
+async fn reload(files: TlsFiles, first: PemPair, sender: watch::Sender<FileCertificate>) {
     let mut previous = Ok(first);
     while !sender.is_closed() {
         tokio::time::sleep(RELOAD_INTERVAL).await;
@@ -58,7 +95,7 @@ async fn reload(files: TlsFiles, first: PemPair, sender: watch::Sender<Arc<Serve
             continue;
         }
         previous = current.clone();
-        match current.and_then(|pair| server_config(&files, &pair)) {
+        match current.and_then(|pair| load(&files, &pair)) {
             Ok(config) => {
                 sender.send_replace(config);
                 info!(path = %files.cert.display(), "TLS certificate reloaded");
@@ -82,7 +119,7 @@ async fn read(setting: &str, path: &Path) -> Result<Vec<u8>, String> {
     tokio::fs::read(path).await.map_err(unreadable)
 }
 
-fn server_config(files: &TlsFiles, pair: &PemPair) -> Result<Arc<ServerConfig>, String> {
+fn load(files: &TlsFiles, pair: &PemPair) -> Result<FileCertificate, String> {
     let cert_path = files.cert.display();
     let key_path = files.key.display();
     // PEM errors quote their input, which may be key material, so they are not passed on.
@@ -94,16 +131,13 @@ fn server_config(files: &TlsFiles, pair: &PemPair) -> Result<Arc<ServerConfig>, 
     let key = PrivateKeyDer::from_pem_slice(&pair.key).map_err(|_| {
         format!("tls-key {key_path} is not a complete, unencrypted PEM private key")
     })?;
-    let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
-        .map_err(|error| {
-            if matches!(error, rustls::Error::InconsistentKeys(_)) {
-                format!("tls-key {key_path} does not match the first certificate in {cert_path}")
-            } else {
-                format!("cannot use tls-cert {cert_path} with tls-key {key_path}: {error}")
-            }
-        })?;
-    config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
-    Ok(Arc::new(config))
+    let validity = chain.first().and_then(|leaf| Validity::of(leaf));
+    let config = tls::server_config(chain, key).map_err(|error| {
+        if matches!(error, rustls::Error::InconsistentKeys(_)) {
+            format!("tls-key {key_path} does not match the first certificate in {cert_path}")
+        } else {
+            format!("cannot use tls-cert {cert_path} with tls-key {key_path}: {error}")
+        }
+    })?;
+    Ok(FileCertificate { config, validity })
 }

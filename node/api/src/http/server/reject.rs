@@ -11,9 +11,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 
-use super::{ErrorFormat, negotiate};
+use super::{ErrorFormat, ServerCertificate, negotiate};
 use crate::s3::error_document;
 
 /// How long a rejected connection stays open.
@@ -36,7 +35,7 @@ impl Overflow {
 
     /// Responds with 503 in the background. When full, closes the oldest connection first, so that
     /// idle clients cannot keep others waiting.
-    pub(super) async fn reject(&mut self, stream: TcpStream, tls: Option<TlsAcceptor>) {
+    pub(super) async fn reject(&mut self, stream: TcpStream, tls: Option<ServerCertificate>) {
         self.tasks.retain(|task| !task.is_finished());
         if self.tasks.len() >= self.capacity
             && let Some(mut oldest) = self.tasks.pop_front()
@@ -53,8 +52,9 @@ impl Overflow {
                 detail: "this peer has too many open connections; retry or use another peer".into(),
                 retry_after: Some(Duration::from_secs(1)),
             };
-            let response =
-                async { respond(negotiate(stream, tls, format).await?, &fault, format).await };
+            let response = async {
+                respond(negotiate(stream, tls, Some(format)).await?, &fault, format).await
+            };
             // The client may be gone, which needs no handling.
             timeout(REJECTION_TIMEOUT, response).await.ok();
         }));

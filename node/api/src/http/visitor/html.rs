@@ -10,17 +10,17 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     img-src 'self'; media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; \
     frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-pub(super) struct HtmlPage {
+pub(in crate::http) struct HtmlPage {
     /// The page's title, as plain text.
-    pub(super) title: String,
+    pub(in crate::http) title: String,
     /// The page's main content, as HTML.
-    pub(super) main: String,
+    pub(in crate::http) main: String,
     /// The HTML below the main content.
-    pub(super) footer: String,
+    pub(in crate::http) footer: String,
 }
 
 impl HtmlPage {
-    pub(super) fn respond(self, status: StatusCode) -> Response {
+    pub(in crate::http) fn respond(self, status: StatusCode) -> Response {
         let Self { title, main, footer } = self;
         let title = escape(&title);
         let document = format!(
@@ -55,7 +55,7 @@ impl HtmlPage {
 }
 
 /// Makes text safe inside an element or a quoted attribute.
-pub(super) fn escape(text: &str) -> String {
+pub(in crate::http) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

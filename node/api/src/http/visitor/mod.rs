@@ -4,7 +4,7 @@
 //! Every request starts with a linearizable read of the link and its creator's rights. A response names
 //! nothing above the link's file or folder, and no user or peer.
 
-mod html;
+pub(super) mod html;
 mod pages;
 mod password;
 mod read;

@@ -21,6 +21,7 @@ mod follow;
 mod grant;
 mod group;
 mod history;
+mod https;
 mod leases;
 mod lock;
 mod login;

@@ -1,6 +1,7 @@
 //! Applies [`SettingOp`].
 
 use super::step::{Step, Stop, invalid};
+use crate::metadata::address::parse_base_url;
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
 use crate::metadata::level::FeatureLevel;
@@ -45,8 +46,32 @@ impl Step<'_> {
                 self.audit(Op::Join { secret_hash: *secret_hash, member: Member::clone(member) })?;
                 return Ok(joined);
             }
+            SettingOp::ClusterUrl(url) => {
+                self.check_cluster_option()?;
+                match url.as_deref().map(parse_base_url).transpose().map_err(invalid)? {
+                    Some(url) => self.set(keys::CLUSTER_URL.to_vec(), &url)?,
+                    None => self.delete(keys::CLUSTER_URL.to_vec()),
+                }
+            }
+            SettingOp::DegradedWrites(allowed) => {
+                self.check_cluster_option()?;
+                match allowed {
+                    true => self.set_flag(keys::DEGRADED_WRITES.to_vec()),
+                    false => self.delete(keys::DEGRADED_WRITES.to_vec()),
+                }
+                self.effect(Effect::SettingsChanged);
+            }
+            SettingOp::Https(op) => {
+                self.check_cluster_option()?;
+                self.https(op)?;
+            }
         }
         Ok(Outcome::Done)
+    }
+
+    fn check_cluster_option(&self) -> Result<(), Stop> {
+        self.require_admin()?;
+        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))
     }
 
     fn set_bucket_setting(

@@ -1,4 +1,4 @@
-//! Queries for the feature level, the timeout preset, encryption and the state of disaster recovery.
+//! Queries for the feature level, cluster-wide settings and the state of disaster recovery.
 
 use protocol_base::timeouts::TimeoutPreset;
 
@@ -54,4 +54,20 @@ pub fn requires_encryption(source: &dyn Source) -> Result<bool, SourceError> {
 /// [`SourceError`] if the state cannot be read.
 pub fn encrypts(source: &dyn Source, raft_id: u64) -> Result<bool, SourceError> {
     Ok(source.get(&keys::encrypts(raft_id))?.is_some())
+}
+
+/// Returns the base URL of share links and invitations, if one is set.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn cluster_url(source: &dyn Source) -> Result<Option<String>, SourceError> {
+    Ok(table::get(source, keys::CLUSTER_URL)?)
+}
+
+/// Returns whether uploads continue with one copy while only one storage peer is online.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn allows_degraded_writes(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::DEGRADED_WRITES)?.is_some())
 }

@@ -38,7 +38,10 @@ pub use content::{
     ContentCursor, ContentName, ContentPage, InvalidCursor, NamedContent, OpenUploads,
     committed_upload, committed_uploads, contents, open_uploads,
 };
-pub use control::{encrypts, gc_paused, level, recovery, requires_encryption, timeouts};
+pub use control::{
+    allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
+    timeouts,
+};
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
 pub use object::{

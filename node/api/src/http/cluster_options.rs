@@ -1,0 +1,62 @@
+//! `/api/v1/cluster/options`: the cluster's URL and degraded writes.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use node_services::meta::Freshness;
+use protocol_api as api;
+use protocol_metadata::metadata::address::parse_base_url;
+use protocol_metadata::metadata::{Op, SettingOp, Source, query};
+
+use super::{named, propose, request_id};
+use crate::common::Api;
+use crate::common::auth::Caller;
+use crate::common::problem::Failure;
+
+type Options = Result<Json<api::ClusterOptions>, Failure>;
+
+/// Returns the cluster's URL, and whether it accepts degraded writes.
+///
+/// Works without quorum.
+#[utoipa::path(get, path = "/api/v1/cluster/options", responses((status = 200, body = api::ClusterOptions)))]
+pub(super) async fn show(State(api): State<Arc<Api>>) -> Options {
+    describe(&api, Freshness::Local).await
+}
+
+/// Changes the cluster's URL, or whether it accepts degraded writes.
+///
+/// Requires an administrator and feature level 4.
+#[utoipa::path(patch, path = "/api/v1/cluster/options", request_body = api::SetClusterOptions,
+    responses((status = 200, body = api::ClusterOptions)))]
+pub(super) async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    headers: HeaderMap,
+    Json(change): Json<api::SetClusterOptions>,
+) -> Options {
+    caller.must_be_admin()?;
+    let url = match change.url.as_deref() {
+        None => None,
+        Some("") => Some(SettingOp::ClusterUrl(None)),
+        Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
+    };
+    let mut request = request_id(&api, &headers)?;
+    for op in url.into_iter().chain(change.degraded_writes.map(SettingOp::DegradedWrites)) {
+        propose(&caller.meta(&api), request, Op::Setting(op), caller.actor()).await?;
+        // The second command needs its own id, and a retry must derive the same one.
+        request.0 = request.0.map(|byte| !byte);
+    }
+    describe(&api, Freshness::Latest).await
+}
+
+async fn describe(api: &Api, freshness: Freshness) -> Options {
+    let read = |state: &dyn Source| {
+        let mut options = api::ClusterOptions::default();
+        options.url = query::cluster_url(state)?;
+        options.degraded_writes = query::allows_degraded_writes(state)?;
+        Ok(options)
+    };
+    Ok(Json(api.node.meta().read(freshness, read).await?))
+}

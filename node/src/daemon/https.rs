@@ -1,0 +1,50 @@
+//! Starts automatic HTTPS, and tells the other members how clients reach this peer.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use node_api::config::HttpsSettings;
+use node_api::http::ServerCertificate;
+use node_api::tls::{AutomaticTls, own_endpoint};
+use node_drivers::env::real::RealEnv;
+use node_peer::Node;
+
+/// How often the peer looks for a changed address or certificate file.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns the certificate to serve: an automatic one, or else `from_files`.
+pub(super) async fn start(
+    node: &Node<RealEnv>,
+    settings: &HttpsSettings,
+    from_files: Option<ServerCertificate>,
+    http: SocketAddr,
+) -> anyhow::Result<Option<ServerCertificate>> {
+    let certificate = match settings.is_automatic {
+        true => {
+            let started = AutomaticTls::start(node, settings).await;
+            Some(started.map_err(|fault| anyhow!(fault.detail))?.into())
+        }
+        false => from_files,
+    };
+    tokio::spawn(report(node.clone(), settings.clone(), certificate.clone(), http));
+    Ok(certificate)
+}
+
+async fn report(
+    node: Node<RealEnv>,
+    settings: HttpsSettings,
+    certificate: Option<ServerCertificate>,
+    http: SocketAddr,
+) {
+    loop {
+        let endpoint = own_endpoint(&settings, http, certificate.is_some());
+        node.peers().stats().update_details(|details| {
+            details.endpoint = endpoint;
+            if let Some(status) = certificate.as_ref().and_then(ServerCertificate::file_status) {
+                details.certificates = vec![status];
+            }
+        });
+        tokio::time::sleep(REPORT_INTERVAL).await;
+    }
+}

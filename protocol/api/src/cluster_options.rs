@@ -1,0 +1,28 @@
+//! HTTP API types for the cluster settings of feature level 4.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Response to `GET cluster/options`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ClusterOptions {
+    /// The base URL of share links and invitations; null if clients use the one they connect to.
+    pub url: Option<String>,
+    /// Whether uploads continue with one copy while only one storage peer is online.
+    pub degraded_writes: bool,
+}
+
+/// Body of `PATCH cluster/options`. Absent fields are unchanged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SetClusterOptions {
+    /// A URL without a path, or the empty string to remove it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Whether uploads continue with one copy while only one storage peer is online.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub degraded_writes: Option<bool>,
+}
