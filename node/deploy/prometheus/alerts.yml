@@ -141,3 +141,30 @@ groups:
         annotations:
           summary: Cluster {{ $labels.cluster }} has objects with lost blocks
           description: Run `shoal fsck` to list them, then upload them again or delete them.
+
+      - alert: ShoalCertificateOverdue
+        expr: shoal_tls_overdue_time_seconds{job="shoal"} <= time() unless shoal_tls_expiry_time_seconds{job="shoal"} <= time()
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The {{ $labels.kind }} certificate of peer {{ $labels.instance }} is overdue for renewal
+          description: Run `shoal doctor` to see when it expires and how to renew it.
+
+      # An expired certificate also fails the scrape, so this rule uses the last sample.
+      - alert: ShoalCertificateExpired
+        expr: last_over_time(shoal_tls_expiry_time_seconds{job="shoal"}[1h]) <= time()
+        labels:
+          severity: critical
+        annotations:
+          summary: The {{ $labels.kind }} certificate of peer {{ $labels.instance }} has expired
+          description: Clients refuse to connect. Renew the certificate, and check the peer's log and clock.
+
+      - alert: ShoalCertificateUnavailable
+        expr: shoal_tls_problems{job="shoal"} > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Peer {{ $labels.instance }} cannot get a certificate for a configured name
+          description: Run `shoal doctor` to see the name and the reason.

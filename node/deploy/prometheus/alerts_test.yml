@@ -341,3 +341,48 @@ tests:
               summary: Cluster a has objects with lost blocks
               description: Run `shoal fsck` to list them, then upload them again or delete them.
       - { eval_time: 7m, alertname: ShoalDataLoss, exp_alerts: [] }
+
+  - name: a certificate is overdue after 2 minutes and expires after 10, and scrapes fail until its renewal
+    interval: 1m
+    input_series:
+      - series: shoal_tls_overdue_time_seconds{job="shoal", cluster="a", instance="a0", kind="file"}
+        values: 120x10 stale _x8 8000x5
+      - series: shoal_tls_expiry_time_seconds{job="shoal", cluster="a", instance="a0", kind="file"}
+        values: 600x10 stale _x8 9000x5
+    alert_rule_test:
+      - { eval_time: 6m, alertname: ShoalCertificateOverdue, exp_alerts: [] }
+      - eval_time: 7m
+        alertname: ShoalCertificateOverdue
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0, kind: file }
+            exp_annotations:
+              summary: The file certificate of peer a0 is overdue for renewal
+              description: Run `shoal doctor` to see when it expires and how to renew it.
+      - { eval_time: 10m, alertname: ShoalCertificateOverdue, exp_alerts: [] }
+      - { eval_time: 9m, alertname: ShoalCertificateExpired, exp_alerts: [] }
+      - eval_time: 18m
+        alertname: ShoalCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: a, job: shoal, instance: a0, kind: file }
+            exp_annotations:
+              summary: The file certificate of peer a0 has expired
+              description: Clients refuse to connect. Renew the certificate, and check the peer's log and clock.
+      - { eval_time: 21m, alertname: ShoalCertificateExpired, exp_alerts: [] }
+
+  - name: ACME orders keep failing on one peer, but only briefly on another
+    interval: 1m
+    input_series:
+      - series: shoal_tls_problems{job="shoal", cluster="a", instance="a0"}
+        values: 0 1x18 0x3
+      - series: shoal_tls_problems{job="shoal", cluster="b", instance="b0"}
+        values: 0x13 1x3 0x5
+    alert_rule_test:
+      - { eval_time: 15m, alertname: ShoalCertificateUnavailable, exp_alerts: [] }
+      - eval_time: 16m
+        alertname: ShoalCertificateUnavailable
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: a, job: shoal, instance: a0 }
+            exp_annotations:
+              summary: Peer a0 cannot get a certificate for a configured name
+              description: Run `shoal doctor` to see the name and the reason.
+      - { eval_time: 21m, alertname: ShoalCertificateUnavailable, exp_alerts: [] }
