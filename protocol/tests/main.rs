@@ -9,6 +9,7 @@ mod cluster;
 mod decoders;
 mod files;
 mod notification;
+mod options;
 mod policy;
 mod quota;
 mod s3;

@@ -72,7 +72,8 @@ impl Daemon {
         let client = Client::builder().no_proxy().timeout(TIMEOUT);
         // Each test makes its own certificate.
         let client = client.danger_accept_invalid_certs(true).build().unwrap();
-        let scheme = if flags.contains(&"--tls-cert") { "https" } else { "http" };
+        let is_tls = flags.contains(&"--tls-cert") || flags.contains(&"--tls=auto");
+        let scheme = if is_tls { "https" } else { "http" };
         Self { process, directory, client, scheme, url: String::new(), token: String::new() }
     }
 

@@ -7,6 +7,7 @@ mod bounded_work;
 mod bucket_settings;
 mod changes;
 mod classes;
+mod cluster_options;
 mod conditions;
 mod customer_keys;
 mod daemon;

@@ -1,6 +1,7 @@
 //! Tests of the `shoald` process as an operator runs it.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+mod automatic_tls;
 mod blocks_dir;
 mod container;
 mod damage;
@@ -8,11 +9,13 @@ mod disks;
 mod encryption;
 mod encryption_keys;
 mod file_limit;
+mod https_settings;
 mod memory;
 mod process;
 mod s3;
 mod search;
 mod secrets;
 mod settings;
+mod setup;
 mod tls;
 mod upgrade;

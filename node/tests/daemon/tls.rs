@@ -6,11 +6,15 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
-use rcgen::CertifiedKey;
+use rcgen::{CertificateParams, CertifiedKey, date_time_ymd};
 use rustls::crypto::aws_lc_rs;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
+use super::damage::json;
 use super::process::Daemon;
+
+pub(super) type TlsClient = StreamOwned<ClientConnection, TcpStream>;
 
 const FLAGS: &[&str] = &["--tls-cert", "cert.pem", "--tls-key", "key.pem"];
 const HEALTH: &str = "GET /healthz";
@@ -27,16 +31,21 @@ fn install(dir: &Path) -> CertifiedKey {
 }
 
 /// Connects, trusting only the given certificate.
-fn connect(daemon: &Daemon, trusted: &CertifiedKey) -> StreamOwned<ClientConnection, TcpStream> {
+fn connect(daemon: &Daemon, trusted: &CertifiedKey) -> TlsClient {
+    client(daemon.connect(), trusted.cert.der(), "localhost")
+}
+
+/// Returns a client that expects a certificate for `name` from `root`.
+pub(super) fn client(stream: TcpStream, root: &CertificateDer<'_>, name: &str) -> TlsClient {
     let mut roots = RootCertStore::empty();
-    roots.add(trusted.cert.der().clone()).unwrap();
+    roots.add(root.clone()).unwrap();
     let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let client = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
-    StreamOwned::new(client, daemon.connect())
+    let name = ServerName::try_from(name.to_owned()).unwrap();
+    StreamOwned::new(ClientConnection::new(Arc::new(config), name).unwrap(), stream)
 }
 
 #[test]
@@ -91,5 +100,34 @@ fn unusable_files_prevent_startup_and_change_nothing() {
         daemon.wait_for(expected);
         assert_eq!(daemon.child.wait().unwrap().code(), Some(1));
         assert!(!dir.path().join("data").exists());
+    }
+}
+
+#[test]
+fn the_status_and_metrics_follow_the_expiry_of_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let pair = install(dir.path());
+    let daemon = Daemon::start(dir.path(), "true", FLAGS);
+    // This connection outlasts the change to an expired certificate.
+    let mut established = connect(&daemon, &pair);
+    assert_eq!(daemon.request(&mut established, HEALTH, "").0, 200);
+    for (end, notice_days) in [(date_time_ymd(2020, 1, 13), 2), (date_time_ymd(2200, 1, 1), 30)] {
+        let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = end;
+        let certificate = params.self_signed(&pair.key_pair).unwrap();
+        fs::write(dir.path().join("cert.pem"), certificate.pem()).unwrap();
+        let expiry_s = end.unix_timestamp();
+        daemon.wait_until("the new expiry time", || {
+            let status = json(&daemon.request(&mut established, "GET /api/v1/status", "").1);
+            let details = &status["peer_details"][status["peer_id"].as_str().unwrap_or_default()];
+            details["certificates"][0]["expires_ms"] == expiry_s * 1000
+        });
+        let (_, metrics) = daemon.request(&mut established, "GET /metrics", "");
+        for (name, time) in [("expiry", expiry_s), ("overdue", expiry_s - notice_days * 86_400)] {
+            let sample =
+                format!(r#"shoal_tls_{name}_time_seconds{{kind="file",domain=""}} {time}"#);
+            assert!(metrics.lines().any(|line| line == sample), "{sample}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::process::{Daemon, shoald};
 
 /// Returns the shell commands that install a directory that a released build wrote.
-fn released_directory(format: u32) -> String {
+pub(super) fn released_directory(format: u32) -> String {
     let fixture =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/format-{format}"));
     format!(

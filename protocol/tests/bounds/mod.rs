@@ -6,6 +6,7 @@ mod steps;
 use std::collections::BTreeSet;
 
 use cases::world::{Work, World};
+use protocol_metadata::metadata::https::HttpsOp;
 use protocol_metadata::metadata::s3::{BucketChange, VersionChange};
 use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op};
 use serde::de::DeserializeOwned;
@@ -32,6 +33,7 @@ fn all_commands() -> BTreeSet<String> {
     add("S3.ConfigureBucket", variants::<BucketChange>(json!("?")));
     add("S3.SetVersion", variants::<VersionChange>(json!("?")));
     add("Setting.Bucket", variants::<BucketSetting>(json!("?")));
+    add("Setting.Https", variants::<HttpsOp>(json!("?")));
     commands
 }
 

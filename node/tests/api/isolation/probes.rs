@@ -131,6 +131,7 @@ fn bodies(route: &str) -> Vec<Value> {
         "PATCH users/{name}/quota" => vec![json!({ "quota_bytes": null })],
         "POST tokens" | "POST s3-keys" => vec![json!({ "user": "$user" })],
         "POST session" => vec![json!({ "token": "none" })],
+        "PATCH cluster/options" => vec![json!({ "degraded_writes": true })],
         "PUT cluster/gc" => vec![json!({ "paused": true })],
         "PATCH cluster/settings" => vec![json!({ "replicas": 1 })],
         "POST cluster/invites" | "POST cluster/peers" | "PATCH cluster/peers/{id}" => {

@@ -77,7 +77,9 @@ impl World {
     pub(super) async fn start(mode: Option<&'static str>) -> Self {
         // A bucket's default encryption needs this. The other rows look for content on the disk.
         let encrypting = ["--encryption-key-file", KEY_FILE];
-        let daemon = Daemon::start(if mode.is_some() { &encrypting } else { &[] }).await;
+        // The routes for the root certificate need a CA.
+        let flags: &[&str] = if mode.is_some() { &encrypting } else { &["--tls=auto"] };
+        let daemon = Daemon::start(flags).await;
         if mode.is_some() {
             daemon.require_encryption().await;
         }

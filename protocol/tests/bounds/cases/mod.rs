@@ -8,6 +8,7 @@ mod buckets;
 mod folders;
 pub(super) mod inputs;
 mod objects;
+mod options;
 mod peers;
 pub(super) mod world;
 
@@ -29,4 +30,5 @@ pub(super) const GROUPS: &[fn(&mut World)] = &[
     accounts::administrators,
     peers::members,
     peers::leases,
+    options::largest_records,
 ];

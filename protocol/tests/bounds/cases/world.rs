@@ -172,7 +172,7 @@ fn name_of(op: &Op) -> String {
                 value = inner;
             }
             None => {
-                names.extend(value.as_str());
+                names.extend(value.as_str().filter(|text| text.starts_with(char::is_uppercase)));
                 names.truncate(3);
                 return names.join(".");
             }

@@ -12,7 +12,8 @@ use crate::metadata::policy::access_settings;
 use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionChange};
 use crate::metadata::testing::{World, bucket, user};
 use crate::metadata::{
-    Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, query, trash,
+    Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, https, query,
+    trash,
 };
 
 const STEPS: usize = 400;
@@ -143,6 +144,11 @@ impl Change<'_> {
         };
         if let Some(user) = actor.user().filter(|_| !is_admin(before, actor)) {
             check_change(before, self.after, user);
+            let options = |World { map, .. }: &World| {
+                let certificates = (https::authority(map), https::acme_records(map));
+                (query::cluster_url(map), query::allows_degraded_writes(map), certificates)
+            };
+            assert!(!self.changes(options), "{actor:?}: {op:?}");
         }
         let is_expiry = matches!(op, Op::S3(S3Op::Expire { .. }));
         assert!(

@@ -1,8 +1,9 @@
-//! Generates random commands for policies and the other settings of feature level 3.
+//! Generates random commands for policies and the other settings of feature levels 3 and 4.
 
 use serde_json::json;
 
 use super::Generator;
+use crate::metadata::https::{AcmeRecord, Authority, HttpsOp};
 use crate::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use crate::metadata::s3::Website;
 use crate::metadata::{BucketName, BucketSetting, SettingOp};
@@ -11,7 +12,7 @@ impl Generator {
     pub(super) fn setting_op(&mut self) -> SettingOp {
         let name = self.object();
         let is_set = !self.one_in(3);
-        let setting = match self.below(12) {
+        let setting = match self.below(15) {
             0 => return SettingOp::AuthenticatedRead { name, version: None },
             1 => return SettingOp::RequireEncryption(is_set),
             2 => return SettingOp::Encrypts { raft_id: self.below(3) },
@@ -33,9 +34,27 @@ impl Generator {
                     is_set.then(|| Box::new(Website::Elsewhere { host, scheme: None })),
                 )
             }
+            8..=10 => return self.cluster_option(is_set),
             _ => BucketSetting::Policy(is_set.then(|| self.policy(&name.bucket))),
         };
         SettingOp::Bucket { name: name.bucket, setting }
+    }
+
+    fn cluster_option(&mut self, is_set: bool) -> SettingOp {
+        let revision = self.pick(&[1, 1, 2]);
+        let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
+        match self.below(4) {
+            0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
+            1 => SettingOp::DegradedWrites(is_set),
+            2 => {
+                let authority = Authority { revision, ..Authority::default() };
+                SettingOp::Https(HttpsOp::SetAuthority(Box::new(authority)))
+            }
+            _ => {
+                let record = AcmeRecord { revision, domain, ..AcmeRecord::default() };
+                SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))
+            }
+        }
     }
 
     fn policy(&mut self, bucket: &BucketName) -> (policy::Policy, String) {
