@@ -22,7 +22,7 @@ pub(super) async fn start(
 ) -> anyhow::Result<Option<ServerCertificate>> {
     let certificate = match settings.is_automatic {
         true => {
-            let started = AutomaticTls::start(node, settings).await;
+            let started = AutomaticTls::start(node, settings, http.ip()).await;
             Some(started.map_err(|fault| anyhow!(fault.detail))?.into())
         }
         false => from_files,

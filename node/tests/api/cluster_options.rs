@@ -30,7 +30,7 @@ async fn a_change_is_validated_first_and_applied_once() {
 #[tokio::test]
 async fn a_cluster_without_a_ca_lists_its_endpoints_but_has_no_root() {
     let daemon = Daemon::start(&["--name", "a0"]).await;
-    let _other = daemon.add_peer_with("a1", &["--endpoint", "https://a1.example.net"]).await;
+    let _other = daemon.add_peer_with("a1", &["--client-url", "https://a1.example.net"]).await;
     let endpoints = eventually("both endpoints", async || {
         let found = daemon.admin("GET /api/v1/endpoints").expect(200).await.json();
         let peers = &found["peers"];

@@ -7,11 +7,11 @@ fn invalid_values_are_refused_by_name() {
     let too_many = ["nas"; 17].join(",");
     let cases: [(&str, &[&str]); 7] = [
         ("--tls", &["", "true", "off"]),
-        ("--tls-name", &["nas:4780", "https://nas", "*", "a.*.net", "10.0.0.0/8", &too_many]),
+        ("--tls-name", &["nas:4780", "https://nas", "*", "cloud", "*.com", "192.168.1.300", "a.*.net", "10.0.0.0/8", &too_many]),
         ("--tls-lifetime", &["9s", "366d", "90"]),
         ("--acme-domain", &["nas", "reef.local", "192.0.2.1", "*.example.net", "a.test,b.test"]),
         ("--acme-directory", &["http://acme.test/dir", "acme.test"]),
-        ("--endpoint", &["nas:4780", "https://nas/shoal"]),
+        ("--client-url", &["nas:4780", "https://nas/shoal"]),
         ("--local-name", &["reef.local"]),
     ];
     for (flag, values) in cases {
@@ -39,7 +39,7 @@ fn conflicting_settings_are_refused() {
 #[test]
 fn a_setting_without_effect_draws_a_warning() {
     for file in [
-        "tls-name = 'nas'",
+        "tls-name = 'nas.test'",
         "tls-lifetime = '1d'",
         "acme-dns-command = 'hook'",
         "local-name = true",
@@ -60,7 +60,7 @@ fn printed_settings_are_normalised_and_read_back() {
         ("acme-directory", "https://acme.test/dir", r#""https://acme.test/dir""#),
         ("acme-ca-cert", "ca.pem", r#""ca.pem""#),
         ("acme-dns-command", "/opt/hook", r#""/opt/hook""#),
-        ("endpoint", "https://A.test:443/", r#""https://a.test""#),
+        ("client-url", "https://A.test:443/", r#""https://a.test""#),
         ("local-name", "no", "false"),
         ("witness", "yes", "true"),
     ];

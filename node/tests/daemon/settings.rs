@@ -85,9 +85,7 @@ fn an_existing_directory_is_used_whatever_its_name() {
 
 #[test]
 fn every_variable_refuses_invalid_utf8() {
-    // SHOAL_ENDPOINT belongs to the client, so the daemon ignores it.
-    let variables = SETTINGS.iter().map(|setting| setting.variable());
-    for variable in variables.filter(|variable| variable != "SHOAL_ENDPOINT") {
+    for variable in SETTINGS.iter().map(|setting| setting.variable()) {
         let error = config(&format!("export {variable}=$(printf 'a\\377')"), "", &[]).unwrap_err();
         assert!(error.contains(&format!("{variable}: ")), "{error}");
     }

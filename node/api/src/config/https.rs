@@ -33,7 +33,7 @@ pub struct HttpsSettings {
     pub lifetime: Duration,
     /// `acme-domain` and the settings that go with it.
     pub acme: Option<AcmeSettings>,
-    /// `endpoint`
+    /// `client-url`
     pub endpoint: Option<String>,
     /// `local-name`
     pub serves_local_name: bool,
@@ -79,7 +79,7 @@ impl HttpsSettings {
             names,
             lifetime: reader.take("tls-lifetime", lifetime).unwrap_or(LIFETIME),
             acme,
-            endpoint: reader.take("endpoint", |value| parse_base_url(&value::text(value)?)),
+            endpoint: reader.take("client-url", |value| parse_base_url(&value::text(value)?)),
             serves_local_name: is_reachable && local_name.unwrap_or(is_automatic && settings.mdns),
         }
     }
@@ -96,7 +96,7 @@ impl HttpsSettings {
             "acme-directory" => Some(acme?.directory.clone().into()),
             "acme-ca-cert" => acme?.ca_cert.as_deref().map(path),
             "acme-dns-command" => acme?.dns_command.as_deref().map(path),
-            "endpoint" => self.endpoint.clone().map(Value::from),
+            "client-url" => self.endpoint.clone().map(Value::from),
             "local-name" => Some(self.serves_local_name.into()),
             _ => None,
         }
@@ -139,10 +139,12 @@ fn names(value: &Value) -> Result<Vec<String>, String> {
     if names.len() > NAMES_MAX {
         return Err(format!("{} names were given, but the limit is {NAMES_MAX}", names.len()));
     }
+    // The root covers subdomains, so a single label such as `cloud` would give it a top-level domain.
+    let is_qualified = |name: &str| is_domain(name) && name.contains('.');
     let parse = |text: &String| match (text.parse::<IpAddr>(), fold(text)) {
         (Ok(address), _) => Ok(address.to_string()),
-        (Err(_), name) if is_domain(name.strip_prefix("*.").unwrap_or(&name)) => Ok(name),
-        (Err(_), _) => Err(format!("{text:?} is not a host name or an IP address without a port")),
+        (Err(_), name) if is_qualified(name.strip_prefix("*.").unwrap_or(&name)) => Ok(name),
+        (Err(_), _) => Err(format!("{text:?} is not an IP address or a full host name, such as nas.example.net")),
     };
     names.iter().map(parse).collect()
 }

@@ -296,7 +296,7 @@ pub const SETTINGS: &[SettingInfo] = &[
         help: "Program that proves control of `acme-domain` through DNS. Its arguments are `present` or `cleanup`, and the name and value of a TXT record. Default: none.",
     },
     SettingInfo {
-        name: "endpoint",
+        name: "client-url",
         value_name: "URL",
         help: "URL at which clients reach this peer, which `shoal login` and the console learn. Default: this machine's address with the port of `http`.",
     },

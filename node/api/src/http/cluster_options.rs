@@ -10,7 +10,7 @@ use protocol_api as api;
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::{Op, SettingOp, Source, query};
 
-use super::{named, propose, request_id};
+use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
@@ -42,11 +42,8 @@ pub(super) async fn set(
         Some("") => Some(SettingOp::ClusterUrl(None)),
         Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
     };
-    let mut request = request_id(&api, &headers)?;
     for op in url.into_iter().chain(change.degraded_writes.map(SettingOp::DegradedWrites)) {
-        propose(&caller.meta(&api), request, Op::Setting(op), caller.actor()).await?;
-        // The second command needs its own id, and a retry must derive the same one.
-        request.0 = request.0.map(|byte| !byte);
+        proposed(&api, &caller, &headers, Op::Setting(op)).await?;
     }
     describe(&api, Freshness::Latest).await
 }

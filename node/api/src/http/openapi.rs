@@ -191,6 +191,8 @@ fn is_repeatable(path: &str) -> bool {
         "locks",
         "cluster/peers",
         "cluster/encryption",
+        "cluster/options",
+        "cluster/ca",
     ];
     is_kind.iter().any(|kind| rest.starts_with(kind)) && !rest.ends_with("tokens")
 }

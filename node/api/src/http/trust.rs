@@ -10,17 +10,17 @@ use axum::{Extension, Json, Router, middleware};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
-use protocol_metadata::metadata::{Op, SettingOp};
+use protocol_metadata::metadata::{Command, Op, RequestParams, SettingOp};
 
 use super::visitor::html::{HtmlPage, escape};
-use super::{headers, proposed};
+use super::{headers, named, request_id};
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
-use crate::tls::{AutomaticTls, authority};
+use crate::tls::{AutomaticTls, COMMIT_TIMEOUT, authority};
 
 /// Returns the routes that need neither a token nor a quorum. Every handshake shows the root anyway.
 pub(super) fn router() -> Router<Arc<Api>> {
@@ -72,10 +72,10 @@ async fn page(State(api): State<Arc<Api>>, request: HeaderMap) -> Result<Respons
     Ok(HtmlPage { title, main, footer: String::new() }.respond(StatusCode::OK))
 }
 
-/// Replaces the cluster's CA with one that covers the `tls-name` settings of all online members.
+/// Replaces the cluster's CA with one that covers the `tls-name` settings of all members.
 ///
-/// Peers switch within seconds, and every device must then trust the new root. Requires an
-/// administrator.
+/// Peers switch within seconds, and every device must then trust the new root. Fails with 409 unless
+/// every member is online. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/ca", responses((status = 200, body = api::RootCertificate)))]
 pub(super) async fn replace(
     State(api): State<Arc<Api>>,
@@ -86,12 +86,22 @@ pub(super) async fn replace(
     caller.must_be_admin()?;
     let revision = stored(&api, Freshness::Latest).await?.revision + 1;
     let snapshot = services.monitor.status().await?;
+    if let Some(silent) = snapshot.report.status.peers.iter().find(|it| it.stats.is_none()) {
+        let name = &silent.peer.name;
+        let detail = format!("peer {name} has not reported its names; start or remove it first");
+        return Err(Fault::new(Kind::Conflict, detail).into());
+    }
     let names: Vec<String> =
         snapshot.peer_details.values().flat_map(|it| it.tls_names.clone()).collect();
     let local = AutomaticTls::local_names(&api.node).await?;
     let root = authority::create(&local, &names, revision, api.node.env().wall())?;
     let op = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::new(root))));
-    proposed(&api, &caller, &request, op).await?;
+    // A retry has another key. Leaving the root out of its id makes the retry a replay.
+    let actor = caller.actor();
+    let stable = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::default())));
+    let request = named(request_id(&api, &request)?.to(&actor, &RequestParams::Change(&stable)))?;
+    let command = Command { request, at: WallTime::default(), actor, op };
+    caller.meta(&api).submit(command, COMMIT_TIMEOUT).await?;
     // A replayed request did not store the root above.
     let root = stored(&api, Freshness::Latest).await?;
     let mut response = api::RootCertificate::default();

@@ -59,8 +59,8 @@ impl AutomaticTls {
     ///
     /// # Errors
     /// The feature level is too low, or a file that the ACME settings name is unusable.
-    pub async fn start(node: &Node<RealEnv>, settings: &HttpsSettings) -> Result<Self, Fault> {
-        let renewer = Renewer { node: node.clone(), settings: settings.clone() };
+    pub async fn start(node: &Node<RealEnv>, settings: &HttpsSettings, bound: IpAddr) -> Result<Self, Fault> {
+        let renewer = Renewer { node: node.clone(), settings: settings.clone(), bound };
         let orderer = settings.acme.as_ref().map(|it| acme::Orderer::new(node, it)).transpose()?;
         renewer.wait_for_authority().await?;
         let (sender, current) = watch::channel(renewer.refresh(None).await?);
@@ -104,6 +104,8 @@ impl AutomaticTls {
 struct Renewer {
     node: Node<RealEnv>,
     settings: HttpsSettings,
+    /// The address of the HTTP listener.
+    bound: IpAddr,
 }
 
 impl Renewer {
@@ -188,7 +190,7 @@ impl Renewer {
     /// Any peer may serve the cluster's names, so its certificate has all those of the root.
     fn own_names(&self, authority: &Authority) -> BTreeSet<String> {
         let addresses = own_addresses(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
-        let addresses = addresses.into_iter().chain([IpAddr::V4(Ipv4Addr::LOCALHOST)]);
+        let addresses = addresses.into_iter().chain([IpAddr::V4(Ipv4Addr::LOCALHOST), self.bound]);
         let names = authority.names.iter().chain(&self.settings.names).cloned();
         let all = names.chain(addresses.map(|address| address.to_string()));
         all.filter(|name| authority::permits(authority, name)).collect()
@@ -233,6 +235,13 @@ impl Renewer {
                 format!("the cluster's CA does not cover {name}; run `shoal cluster ca --replace`")
             })
             .collect();
+        let advertised = own_addresses(self.bound).first().map(ToString::to_string);
+        if let Some(address) = advertised.filter(|it| !current.own_names.contains(it))
+            && self.settings.endpoint.is_none()
+            && !self.settings.names.contains(&address)
+        {
+            problems.push(format!("the certificate lacks the public address {address}; add it to tls-name, or set client-url"));
+        }
         let record = current.acme_records.iter().find(|record| own_domain == Some(&record.domain));
         if let Some(AcmeRecord { domain, error: Some(error), .. }) = record {
             problems.push(format!("cannot get a certificate for {domain}: {error}"));

@@ -23,7 +23,7 @@ pub use automatic::AutomaticTls;
 /// How often a peer compares its certificates with the metadata, the clock and its addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the configuration that serves HTTP with a certificate.
 pub(crate) fn server_config(

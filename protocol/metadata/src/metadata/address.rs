@@ -1,6 +1,6 @@
 //! Validates the domains and base URLs at which clients reach a cluster.
 
-use core::net::Ipv6Addr;
+use core::net::{Ipv4Addr, Ipv6Addr};
 
 const DOMAIN_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
@@ -15,7 +15,8 @@ pub fn is_domain(text: &str) -> bool {
             && !label.ends_with('-')
             && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
     };
-    text.len() <= DOMAIN_BYTES_MAX && text.split('.').all(is_label)
+    let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    !is_numeric && text.len() <= DOMAIN_BYTES_MAX && text.split('.').all(is_label)
 }
 
 /// Returns `SCHEME://HOST[:PORT]` in lower case, without a final slash or a default port.
@@ -45,7 +46,7 @@ fn normalize(text: &str) -> Option<String> {
     };
     let is_valid = match host.strip_prefix('[') {
         Some(address) => address.strip_suffix(']')?.parse::<Ipv6Addr>().is_ok(),
-        None => is_domain(host),
+        None => is_domain(host) || host.parse::<Ipv4Addr>().is_ok(),
     };
     let port = if port == default_port { String::new() } else { format!(":{port}") };
     is_valid.then(|| format!("{scheme}://{host}{port}"))
