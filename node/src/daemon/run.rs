@@ -130,6 +130,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let entry = match &settings.join {
         Some(ticket) => StartMode::Join(ticket.clone()),
         None if has_cluster(&env).await? => StartMode::Stay,
+        None if config.witness => bail!(
+            "a witness cannot create a cluster; create it on a storage peer, and start the witness \
+             with --join TICKET"
+        ),
         None => {
             format::check_no_cluster(data_dir.path())?;
             StartMode::Found(Founding {
@@ -144,7 +148,9 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     };
     let is_member = matches!(entry, StartMode::Stay);
     let founds = matches!(entry, StartMode::Found(_));
-    let index = Index::open_within(&data_dir.path().join("names"), &config.memory)
+    let index = (!config.witness)
+        .then(|| Index::open_within(&data_dir.path().join("names"), &config.memory))
+        .transpose()
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
     let federation = match settings.federate {
         true => Some(Federation {
@@ -163,6 +169,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let mut start_options = StartOptions::default();
     start_options.rejoin = config.rejoin;
     start_options.timeouts = config.timeouts;
+    start_options.witness = config.witness;
     start_options.memory = config.memory;
     let started = Node::start_with(
         env,
@@ -176,10 +183,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             spread: ForwardPolicy::default(),
             work: WorkSettings {
                 budget: BudgetSettings::at_most(settings.repair_rate),
-                steals: settings.steal,
+                steals: settings.steal && !config.witness,
             },
             scrub: ScrubSettings { pass: settings.scrub_within, ..ScrubSettings::default() },
-            index: Some(index),
+            index,
             federation,
             placements: Placements::default(),
             planted: Planted::default(),

@@ -5,9 +5,9 @@ use protocol_base::topology::ReplicaCount;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::class_status::ClassStatus;
+use super::class_status::{ClassStatus, stores};
 use super::disk::DiskState;
-use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus};
+use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus, SafetyFacts};
 
 /// Maximum number of peer names listed in one sentence.
 const NAMES_MAX: usize = 5;
@@ -77,15 +77,30 @@ impl Health {
         repair: &RepairStatus,
         classes: &ClassStatus,
     ) -> Self {
+        Self::assess_with_facts(peers, has_leader, repair, classes, &SafetyFacts::new(copies))
+    }
+
+    /// Like [`Self::assess_with_classes`], and takes degraded writes into account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn assess_with_facts(
+        peers: &[Peer],
+        has_leader: bool,
+        repair: &RepairStatus,
+        classes: &ClassStatus,
+        facts: &SafetyFacts,
+    ) -> Self {
+        let copies = facts.copies;
+        let may_degrade = facts.degraded_writes && copies.get() == 2 && count(peers, stores) == 2;
         let voters = count(peers, Peer::is_voter);
         let voters_online = count(peers, |peer| peer.is_voter() && peer.is_online());
         let writable = count(peers, |peer| peer.state == "alive" && peer.capacity > 0);
-        let write_quorum = copies.write_quorum() as u64;
+        let write_quorum = if may_degrade { 1 } else { copies.write_quorum() as u64 };
         let quorum_error = quorum_error(peers, has_leader);
         let quorum = quorum_error.is_none();
         let spare_voters = voters_online.saturating_sub(voters / 2 + 1);
         let spare_writers = writable.saturating_sub(write_quorum);
-        let spare_holders = classes.losses_tolerated(peers, copies, repair);
+        let spare_holders = facts.losses_tolerated(peers, classes, repair);
         let failures_tolerated =
             if quorum { spare_voters.min(spare_writers).min(spare_holders) } else { 0 };
         let (state, summary) = match quorum_error {
@@ -98,7 +113,17 @@ impl Health {
                     write_remedy(peers, writable)
                 ),
             ),
-            None => describe(peers, repair, classes, failures_tolerated),
+            None => {
+                let mut problems = Vec::new();
+                if may_degrade && writable == 1 {
+                    problems.push("new files get one copy".to_owned());
+                }
+                if !facts.sole_holders.is_empty() {
+                    let holders = names(peers, |peer| facts.is_sole_holder(peer), "or");
+                    problems.push(format!("some files have one copy (on {holders})"));
+                }
+                describe(peers, repair, classes, failures_tolerated, problems)
+            }
         };
         Self {
             state,
@@ -219,12 +244,16 @@ pub fn clock_error(now: WallTime) -> Option<String> {
 fn write_remedy(peers: &[Peer], writable: u64) -> String {
     let offline = names(peers, |peer| peer.capacity > 0 && !peer.is_online(), "or");
     let start = if offline.is_empty() { offline } else { format!("start {offline}, or ") };
+    let setting = match count(peers, stores) {
+        2 => ", or run `shoal cluster config --degraded-writes true`",
+        _ => "",
+    };
     match writable {
         0 => format!("{start}add a peer with capacity"),
         _ => format!(
             "{start}add a peer, or use `shoal upload --replicas {writable}`, which leaves that upload \
              with fewer copies for now (`shoal cluster config --replicas {writable}` would also \
-             delete copies of all existing data)"
+             delete copies of all existing data){setting}"
         ),
     }
 }
@@ -239,7 +268,7 @@ pub(super) fn spare_holders(peers: &[Peer], spare: u64, repair: &RepairStatus) -
     spare.saturating_sub(offline_holders(peers) + missing)
 }
 
-fn offline_holders(peers: &[Peer]) -> u64 {
+pub(super) fn offline_holders(peers: &[Peer]) -> u64 {
     count(peers, |peer| !peer.drained && (peer.capacity > 0 || peer.used > 0) && !peer.is_online())
 }
 
@@ -249,6 +278,7 @@ fn describe(
     repair: &RepairStatus,
     classes: &ClassStatus,
     tolerated: u64,
+    copy_problems: Vec<String>,
 ) -> (HealthState, String) {
     let is_offline = |peer: &Peer| !peer.is_online();
     let total = peers.len();
@@ -259,6 +289,7 @@ fn describe(
         let names = names(peers, is_offline, "and");
         problems.push(format!("{offline} of {total} peers {verb} offline ({names})"));
     }
+    problems.extend(copy_problems);
     for coded in &classes.coded {
         problems.extend(coded.unmet.clone());
         if offline_holders(peers) > coded.peers_tolerated {
@@ -296,7 +327,7 @@ fn count(peers: &[Peer], filter: impl Fn(&Peer) -> bool) -> u64 {
 }
 
 /// Lists peers as "a, b or c".
-fn names(peers: &[Peer], filter: impl Fn(&Peer) -> bool, conjunction: &str) -> String {
+pub(super) fn names(peers: &[Peer], filter: impl Fn(&Peer) -> bool, conjunction: &str) -> String {
     let selected = peers.iter().filter(|peer| filter(peer));
     list(selected.map(|peer| peer.name.clone()).collect(), conjunction)
 }

@@ -35,6 +35,7 @@ mod quota;
 mod range;
 pub mod s3;
 mod s3_key;
+mod safety;
 mod search;
 mod settings;
 mod share;
@@ -97,6 +98,7 @@ pub use queue::{DeadLetter, Moved, Queue};
 pub use quota::{QuotaReport, SetQuota};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
+pub use safety::{COPIES_HEADER, Safety, SafetyFacts};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{

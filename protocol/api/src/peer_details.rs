@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{CertificateStatus, PeerStats, StatusReport};
+use super::{CertificateStatus, PeerStats, Safety, StatusReport};
 
 /// What a member reports about itself in addition to its statistics.
 // `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
@@ -17,6 +17,8 @@ pub struct PeerDetails {
     pub supported_level: Option<u32>,
     /// Whether it only votes, and holds no blocks or search index.
     pub witness: bool,
+    /// An opaque number for the topology and running peers under which it found nothing to repair.
+    pub verified_stamp: Option<u64>,
     /// The base URL at which clients reach it.
     pub endpoint: Option<String>,
     /// The multicast DNS name that the cluster has on its network.
@@ -50,6 +52,9 @@ pub struct DetailedStatus {
     /// The details of each member that responded, by peer id.
     #[serde(default)]
     pub peer_details: BTreeMap<String, PeerDetails>,
+    /// Whether the files are safe. Older daemons omit it.
+    #[serde(default)]
+    pub safety: Option<Safety>,
 }
 
 #[cfg(test)]

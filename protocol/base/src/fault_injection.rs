@@ -79,6 +79,8 @@ pub enum Bug {
     KeepBaseAfterRecovery,
     /// A two-way sync forgets the uploads that a kill interrupted.
     ForgetInterruptedUploads,
+    /// A peer clears its single-copy mark before another peer has its blocks.
+    ForgetSingleCopies,
 }
 
 /// A set of bugs, empty by default.

@@ -23,13 +23,22 @@ struct NamedBug {
     property: Property,
 }
 
-const NAMED_BUGS: &[NamedBug] = &[NamedBug {
-    name: "ignore-deny",
-    help: "The Deny statements of bucket policies have no effect (storage)",
-    bug: Bug::IgnoreDeny,
-    scenario: ScenarioName::Storage,
-    property: Property::Permitted,
-}];
+const NAMED_BUGS: &[NamedBug] = &[
+    NamedBug {
+        name: "ignore-deny",
+        help: "The Deny statements of bucket policies have no effect (storage)",
+        bug: Bug::IgnoreDeny,
+        scenario: ScenarioName::Storage,
+        property: Property::Permitted,
+    },
+    NamedBug {
+        name: "forget-single-copies",
+        help: "Degraded writes count as repaired before they have a second copy (storage)",
+        bug: Bug::ForgetSingleCopies,
+        scenario: ScenarioName::Storage,
+        property: Property::Synced,
+    },
+];
 
 /// The arguments of `testnet sim`: [`SimArgs`], with every name for `--plant`.
 #[derive(Clone, Debug)]

@@ -39,6 +39,7 @@ use super::sync_watch::{self, SyncWatch};
 use super::throughput::{self, Throughput};
 use super::wan::{self, Wan};
 use super::webdav::{self, WebDav};
+use super::witness::{self, Witness};
 use super::zip::{self, Zip};
 use crate::harness::{cables, use_daemon};
 
@@ -107,6 +108,8 @@ enum Bench {
     Growth,
     /// S3 throughput, latency, CPU and memory, compared with SeaweedFS, Garage and MinIO.
     Compare,
+    /// Resident memory of an idle witness.
+    Witness,
 }
 
 /// Measure real daemons and the real client.
@@ -234,6 +237,8 @@ struct Results {
     growth: Option<Growth>,
     #[serde(skip_serializing_if = "Option::is_none")]
     compare: Option<Comparison>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    witness: Option<Witness>,
 }
 
 /// Runs the selected benchmarks and returns whether all their checks passed.
@@ -369,6 +374,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &[measured.table()])?;
         results.webdav = Some(measured);
     }
+    if wants(Bench::Witness) {
+        let measured = Box::pin(witness::run(&scratch)).await?;
+        show(args, out, &measured.tables())?;
+        results.witness = Some(measured);
+    }
     if wants(Bench::Folders) {
         let measured = Box::pin(folders::run(&scratch, args.files)).await?;
         show(args, out, &measured.tables())?;
@@ -439,6 +449,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.watch.is_none_or(|watch| watch.holds())
         && results.car.is_none_or(|car| car.holds())
         && results.zip.is_none_or(|zip| zip.holds())
+        && results.witness.is_none_or(|witness| witness.holds())
         && results.cache.is_none_or(|cache| cache.holds())
         && results.growth.is_none_or(|growth| growth.holds())
         && results.compare.is_none_or(|compare| compare.holds())

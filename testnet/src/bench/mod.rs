@@ -44,6 +44,7 @@ mod sync_watch;
 mod throughput;
 mod wan;
 mod webdav;
+mod witness;
 mod zip;
 
 pub use command::{BenchArgs, main, needs_cables};

@@ -69,6 +69,7 @@ mod views;
 pub(crate) mod wait;
 mod wan;
 mod winners;
+mod witness;
 mod workload;
 
 pub use runner::{Share, list, run, run_with};

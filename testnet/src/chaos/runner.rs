@@ -382,6 +382,11 @@ const SCENARIOS: &[Scenario] = &[
         shows: "watches converge after the kernel's queue and the feed overflow, and an unmount deletes nothing",
         run: |ctx| super::sync_watch::overflows(ctx).boxed_local(),
     },
+    Scenario {
+        name: "witness",
+        shows: "uploads continue and nothing is lost while two storage peers and a witness are killed in turn",
+        run: |ctx| super::witness::run(ctx).boxed_local(),
+    },
 ];
 
 /// Shard K of N: every N-th scenario, starting with the K-th.

@@ -26,3 +26,4 @@ mod small_writes;
 mod storage;
 mod stuck_disk;
 mod wan;
+mod witness;

@@ -9,11 +9,12 @@ use axum::http::{HeaderMap, StatusCode};
 use node_peer::cluster::removal;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use node_services::peers::fetch_stats;
 use protocol_api as api;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::{
-    Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
+    FeatureLevel, Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
 };
 
 use super::{PAGE_MAX, documents, id_of, named, proposed};
@@ -34,6 +35,9 @@ const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// The poll interval while waiting for a drain.
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The timeout for asking a member whether it is a witness.
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the cluster and its members, as this peer sees them.
 #[utoipa::path(get, path = "/api/v1/cluster", responses((status = 200, body = api::Cluster)))]
@@ -84,9 +88,31 @@ pub(super) async fn set(
     };
     let raft_id = member.raft_id;
     let capacity_bytes = set.capacity;
+    if member.capacity_bytes == 0 && capacity_bytes > Some(0) {
+        caller.must_be_admin()?;
+        check_may_store(&api, &member).await?;
+    }
     let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
     proposed(&api, &caller, &headers, op).await?;
     shown(&api, member.peer).await.map(Json)
+}
+
+/// Refuses to give capacity to a witness. Only the member itself knows whether it is one.
+async fn check_may_store(api: &Api, member: &Member) -> Result<(), Fault> {
+    let node = &api.node;
+    let is_witness = if member.peer == node.peers().view().own() {
+        Ok(node.peers().stats().details().witness)
+    } else {
+        let report = fetch_stats(&node.objects().rpc, member.peer, DETAILS_TIMEOUT).await;
+        report.map(|report| report.is_some_and(|report| report.details.witness))
+    };
+    let level = node.meta().read(Freshness::Local, query::level).await?;
+    let problem = match is_witness {
+        Ok(true) => "is a witness and stores no blocks; restart it without --witness first",
+        Err(_) if level >= FeatureLevel::FILES => "is offline and may be a witness; start it first",
+        Ok(false) | Err(_) => return Ok(()),
+    };
+    Err(Fault::new(Kind::Conflict, format!("peer {} {problem}", member.name)))
 }
 
 /// Removes a peer from the cluster.

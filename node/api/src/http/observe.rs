@@ -16,6 +16,7 @@ use hyper::body::{Frame, SizeHint};
 use node_runtime::env::Env;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use protocol_api::COPIES_HEADER;
 use protocol_base::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
@@ -34,6 +35,22 @@ const S3_REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS"];
+
+/// The routes on which a request can store content, besides those of WebDAV and drop boxes.
+const CONTENT_ROUTES: [&str; 12] = [
+    "/api/v1/blocks/{cid}",
+    "/api/v1/content",
+    "/api/v1/content/{cid}",
+    "/api/v1/content/{cid}/import",
+    "/api/v1/objects/{bucket}/{*key}",
+    "/api/v1/uploads/{id}/join",
+    "s3:CompleteMultipartUpload",
+    "s3:CopyObject",
+    "s3:PostObject",
+    "s3:PutObject",
+    "s3:UploadPart",
+    "s3:UploadPartCopy",
+];
 
 type ObserverState = State<(Arc<Api>, Arc<Services>)>;
 
@@ -94,12 +111,23 @@ async fn measure(
     if s3_operation.is_some() {
         request.extensions_mut().insert(RequestId(id.clone()));
     }
+    let objects = api.node.objects();
+    let degraded_before = objects.degraded_writes();
     let mut response = next.run(request).instrument(span.clone()).await;
 
-    let _entered = span.enter();
     if let Some(operation) = s3_operation {
         labels.route = format!("s3:{}", operation.get().unwrap_or("unmatched"));
     }
+    // The count includes concurrent requests, which errs on the safe side. It misses copies that
+    // store no block and responses that start before their write ends, hence the second condition.
+    if (response.status().is_success() || response.status().is_redirection())
+        && writes_content(&labels)
+        && (objects.degraded_writes() != degraded_before
+            || Box::pin(objects.writes_one_copy()).await)
+    {
+        insert(&mut response, HeaderName::from_static(COPIES_HEADER), "1");
+    }
+    let _entered = span.enter();
     let status = response.status().as_u16();
     let elapsed = api.now().since(started);
     let is_link = visitor::ROUTES.contains(&labels.route.as_str());
@@ -122,6 +150,14 @@ async fn measure(
     metrics.record(labels, status, elapsed);
     insert(&mut response, REQUEST_ID, &id);
     response.map(|body| CountedBody::wrap(body, &metrics.sent_bytes))
+}
+
+fn writes_content(labels: &RouteLabels) -> bool {
+    let route = labels.route.as_str();
+    matches!(labels.method, "PUT" | "POST" | "PATCH" | "COPY")
+        && (CONTENT_ROUTES.contains(&route)
+            || dav::ROUTES.contains(&route)
+            || (labels.method == "PUT" && visitor::ROUTES.contains(&route)))
 }
 
 /// Allows one warning per second, so that an outage does not flood the log.

@@ -71,6 +71,7 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
 
 fn details(node: &Node<RealEnv>) -> PeerDetails {
     let mut details = node.peers().stats().details();
+    details.verified_stamp = node.verified_stamp();
     details.supported_level = Some(FeatureLevel::LATEST.0);
     details
 }

@@ -8,14 +8,14 @@ use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use node_services::peers::fetch_stats;
+use node_services::peers::{View, fetch_stats};
 use protocol_api::{
     Capacity, ClassFacts, DetailedStatus, Health, Peer, PeerDetails, PeerStatus, RepairStatus,
-    Status, StatusReport,
+    Safety, SafetyFacts, Status, StatusReport,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
-use protocol_metadata::metadata::{Source, query};
+use protocol_metadata::metadata::{FeatureLevel, Source, query};
 
 use super::cluster;
 
@@ -49,11 +49,23 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> 
     }
     let capacity = Capacity::assess(&peers, copies);
     let capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
-    let health = Health::assess_with_classes(&cluster.peers, has_leader, copies, &repair, &classes)
-        .with_disks(&peers)
-        .with_clock(node.env().wall())
-        .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
-        .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
+    let read = move |state: &dyn Source| {
+        let mut facts = SafetyFacts::new(copies);
+        facts.degraded_writes = query::allows_degraded_writes(state)?;
+        facts.sole_holders = query::single_copies(state)?.keys().map(PeerId::to_string).collect();
+        Ok(facts)
+    };
+    let mut safety_facts = node.meta().read(Freshness::Local, read).await?;
+    safety_facts.is_verified = topology.peers().len() == peers.len()
+        && peers
+            .iter()
+            .all(|member| has_verified(&view, member, peer_details.get(&member.peer.peer_id)));
+    let health =
+        Health::assess_with_facts(&cluster.peers, has_leader, &repair, &classes, &safety_facts)
+            .with_disks(&peers)
+            .with_clock(node.env().wall())
+            .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
+            .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
     let status = Status {
@@ -71,7 +83,27 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> 
         repair,
         peers,
     };
-    Ok(DetailedStatus { report: StatusReport { status, classes }, peer_details })
+    let report = StatusReport { status, classes };
+    let safety = Some(Safety::assess(&report, &safety_facts));
+    Ok(DetailedStatus { report, peer_details, safety })
+}
+
+/// Returns whether the topology is up to date for a member, and the member has found nothing to
+/// repair under the same view as this peer's.
+fn has_verified(view: &View, member: &PeerStatus, details: Option<&PeerDetails>) -> bool {
+    let placed =
+        member.peer.peer_id.parse().ok().and_then(|id| view.placement().topology().peer(id));
+    let (Some(placed), Some(details), Some(repair)) = (placed, details, &member.repair) else {
+        return false;
+    };
+    if placed.capacity_bytes != member.peer.capacity {
+        return false;
+    }
+    // Older builds report no stamp, only whether a round is pending.
+    if details.supported_level < Some(FeatureLevel::FILES.0) {
+        return !repair.is_more;
+    }
+    details.verified_stamp.is_some() && details.verified_stamp == view.stamp()
 }
 
 #[derive(Default)]

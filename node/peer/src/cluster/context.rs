@@ -1,5 +1,8 @@
 //! The services that membership management depends on.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use node_runtime::env::Env;
 use node_services::meta::Meta;
 use node_services::peers::Peers;
@@ -11,6 +14,8 @@ pub struct ClusterContext<E: Env> {
     pub(crate) env: E,
     pub(crate) meta: Meta<E>,
     pub(crate) peers: Peers,
+    /// Whether the metadata marks this peer as holding the only copy of a degraded write.
+    pub(crate) holds_single_copies: Arc<AtomicBool>,
 }
 
 impl<E: Env> ClusterContext<E> {
@@ -26,6 +31,7 @@ impl<E: Env> ClusterContext<E> {
         let live = online.map(|member| member.raft_id.0).collect();
         let voters = status.voters().iter().map(|voter| voter.0).collect();
         topology.copies().get() > 1
+            && !self.holds_single_copies.load(Ordering::Relaxed)
             && holders.next().is_some()
             && may_leave(status.raft_id.0, &live, &voters)
     }

@@ -9,6 +9,7 @@ mod peer_key;
 mod removal;
 mod startup;
 mod watchdog;
+mod witness;
 
 pub(crate) use context::ClusterContext;
 pub(crate) use disks::follow_disks;
@@ -22,3 +23,4 @@ pub use removal::removal;
 pub use startup::{Founding, StartMode, has_cluster};
 pub(crate) use startup::{LocalMember, ensure_member, load_or_create_record};
 pub(crate) use watchdog::watchdog;
+pub(crate) use witness::check_witness;

@@ -13,7 +13,7 @@ use node_services::meta::Freshness;
 use protocol_base::membership::Liveness;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::voters::may_leave;
-use protocol_metadata::metadata::{Member, MemberState, Op};
+use protocol_metadata::metadata::{Member, MemberState, Op, query};
 
 use super::ClusterContext;
 use super::members::all_members;
@@ -28,8 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// accepts the loss of blocks that only this member holds.
 ///
 /// # Errors
-/// [`Kind::Conflict`] if the member is online and not drained, or the quorum still needs it after
-/// the timeout. [`Kind::Unavailable`] if there is no quorum now.
+/// [`Kind::Conflict`] if the member is not drained and is online or holds single copies, or if the quorum
+/// still needs it after the timeout. [`Kind::Unavailable`] if there is no quorum now.
 pub async fn removal<E: Env>(
     context: &ClusterContext<E>,
     member: &Member,
@@ -46,6 +46,9 @@ pub async fn removal<E: Env>(
     }
     let end = context.env.now().after(context.meta.timeouts().scale(VOTER_CHANGE_TIMEOUT));
     loop {
+        if !force && member.state != MemberState::Drained {
+            check_no_single_copies(context, member).await?;
+        }
         let members = context.meta.read(Freshness::Latest, |state| all_members(state)).await?;
         let voters: BTreeSet<u64> = context.meta.status().voters().iter().map(|id| id.0).collect();
         let live = live(context, &members);
@@ -65,6 +68,22 @@ pub async fn removal<E: Env>(
         }
         context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
     }
+}
+
+async fn check_no_single_copies<E: Env>(
+    context: &ClusterContext<E>,
+    member: &Member,
+) -> Result<(), Fault> {
+    let marks = context.meta.read(Freshness::Latest, query::single_copies).await?;
+    if !marks.contains_key(&member.peer) {
+        return Ok(());
+    }
+    let detail = format!(
+        "peer {} holds the only copy of files that were written while another peer was offline: \
+         start it and wait for repair, or accept their loss with force=true (`--force`)",
+        member.name
+    );
+    Err(Fault::new(Kind::Conflict, detail))
 }
 
 /// Returns whether the cluster appears to keep its quorum without a member. Other departing members

@@ -66,6 +66,9 @@ pub struct StartOptions {
     pub memory: MemoryBudget,
     /// The timeout preset of a cluster that this peer founds.
     pub timeouts: TimeoutPreset,
+    /// Whether the peer is a witness. Its settings must then have no capacity and no index.
+    #[doc(hidden)]
+    pub witness: bool,
 }
 
 impl Default for StartOptions {
@@ -75,6 +78,7 @@ impl Default for StartOptions {
             level: FeatureLevel::LATEST,
             memory: MemoryBudget::default(),
             timeouts: TimeoutPreset::Lan,
+            witness: false,
         }
     }
 }

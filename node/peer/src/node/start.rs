@@ -1,7 +1,7 @@
 //! Peer startup: starts the services in order, then each subsystem's background tasks.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node_runtime::cache::BlockCache;
@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cluster::{self, LocalMember};
 use crate::federation::{self, Catalogs};
-use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
+use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, OutageHandler, TransferState};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::search::{self, PublicIndex, Search};
 use crate::serve::PeerHandler;
@@ -60,6 +60,9 @@ impl<E: Env> Node<E> {
         let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
         meta.limit_level(options.level);
         cluster::verify_peer_key(&env, &meta).await?;
+        if options.witness {
+            cluster::check_witness(&meta, store.usage().blocks).await?;
+        }
         let (heal, heal_inbox) = Heal::new();
         let (work, work_inbox, tasks) = Work::new();
         let (scrub, scrub_inbox) = Scrub::new();
@@ -67,6 +70,9 @@ impl<E: Env> Node<E> {
         let handler =
             PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
         let stats = StatsSource::default();
+        stats.update_details(|details| details.witness = options.witness);
+        let peer_table = Arc::new(OnceLock::new());
+        let handler = OutageHandler { peers: Arc::clone(&peer_table), inner: handler };
         let conversion_space = repair::ConversionSpace::default();
         let handler = stats.wrap(conversion_space.wrap(store.clone(), handler));
         let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
@@ -102,6 +108,7 @@ impl<E: Env> Node<E> {
         let events = env.net().take_events().ok_or_else(taken)?;
         let peers =
             Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?.with_stats(stats);
+        peer_table.get_or_init(|| peers.clone());
         env.spawn("node.usage", report_usage(env.clone(), store.clone(), peers.clone()));
         let sessions = Sessions::start(env.clone(), meta.clone());
         let objects = ObjectContext {

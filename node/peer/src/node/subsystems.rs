@@ -1,6 +1,7 @@
 //! Gives each subsystem the services it needs.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use node_runtime::env::Env;
 use node_services::peers::Placements;
@@ -8,7 +9,7 @@ use node_services::peers::Placements;
 use crate::cluster::ClusterContext;
 use crate::federation::{FederationContext, FederationMetrics};
 use crate::objects::ObjectContext;
-use crate::repair::{GcMetrics, RepairContext, ScanMetrics};
+use crate::repair::{GcMetrics, RepairContext, ScanMetrics, Verification};
 use crate::search::{IndexerMetrics, SearchContext, SearchMetrics};
 
 /// The context of every subsystem on this peer.
@@ -26,6 +27,8 @@ impl<E: Env> Subsystems<E> {
     pub(super) fn new(objects: ObjectContext<E>, placements: Placements) -> Self {
         let objects = Arc::new(objects);
         let ObjectContext { env, store, peers, rpc, meta, work, bugs, .. } = &*objects;
+        // Assume a mark until the metadata has been read.
+        let holds_single_copies = Arc::new(AtomicBool::new(true));
         Self {
             repair: RepairContext {
                 env: env.clone(),
@@ -41,9 +44,16 @@ impl<E: Env> Subsystems<E> {
                 bugs: *bugs,
                 recovery: Arc::default(),
                 conversion_space: Default::default(),
+                verification: Verification::default(),
+                holds_single_copies: Arc::clone(&holds_single_copies),
                 full: Arc::default(),
             },
-            cluster: ClusterContext { env: env.clone(), meta: meta.clone(), peers: peers.clone() },
+            cluster: ClusterContext {
+                env: env.clone(),
+                meta: meta.clone(),
+                peers: peers.clone(),
+                holds_single_copies,
+            },
             search: SearchContext {
                 env: env.clone(),
                 meta: meta.clone(),

@@ -21,6 +21,7 @@ use protocol_metadata::metadata::{query, session_of};
 use tokio::sync::Semaphore;
 
 use super::coded::CodingMetrics;
+use super::degraded::DegradedCount;
 use super::edit::EditQueues;
 use super::loss::LostContent;
 use super::multipart::RenewalCache;
@@ -87,6 +88,7 @@ pub(crate) struct TransferState {
     /// Slots for acknowledged uploads that wait for late replicas.
     pub(super) late: Arc<Semaphore>,
     pub(super) lag: ReplicaLag,
+    pub(super) degraded: DegradedCount,
     pub(super) thumbnails: Thumbnails,
 }
 
@@ -110,6 +112,7 @@ impl TransferState {
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
             lag: ReplicaLag::default(),
+            degraded: DegradedCount::default(),
             thumbnails: Thumbnails::new(memory_bytes),
         }
     }

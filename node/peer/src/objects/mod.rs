@@ -5,6 +5,7 @@
 
 pub(crate) mod coded;
 mod context;
+mod degraded;
 mod download;
 mod edit;
 mod idempotency;
@@ -43,6 +44,7 @@ pub use upload::{UploadOptions, Uploaded};
 pub use write::{Change, Description, pin_content, put_object, put_object_with_metadata};
 
 pub(crate) use context::TransferState;
+pub(crate) use degraded::OutageHandler;
 pub use download::block_of;
 pub use join::join_parts;
 pub use late::WriteTerms;

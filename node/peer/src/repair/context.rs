@@ -1,6 +1,7 @@
 //! The services that repair depends on.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use protocol_base::fault_injection::Bugs;
 use protocol_base::{Instant, PeerId};
 use protocol_blocks::repair::ClientLatency;
 
-use super::{ConversionSpace, GcMetrics, RecoveryGate, ScanMetrics};
+use super::{ConversionSpace, GcMetrics, RecoveryGate, ScanMetrics, Verification};
 use crate::cluster::ClusterContext;
 use crate::objects::ObjectContext;
 
@@ -37,13 +38,21 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) bugs: Bugs,
     pub(crate) recovery: Arc<RecoveryGate>,
     pub(crate) conversion_space: ConversionSpace,
+    pub(crate) verification: Verification,
+    /// Whether the metadata marks this peer as holding the only copy of a degraded write.
+    pub(crate) holds_single_copies: Arc<AtomicBool>,
     /// Peers that reported a full disk, and when each report expires.
     pub(crate) full: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
 }
 
 impl<E: Env> RepairContext<E> {
     pub(super) fn cluster(&self) -> ClusterContext<E> {
-        ClusterContext { env: self.env.clone(), meta: self.meta.clone(), peers: self.peers.clone() }
+        ClusterContext {
+            env: self.env.clone(),
+            meta: self.meta.clone(),
+            peers: self.peers.clone(),
+            holds_single_copies: Arc::clone(&self.holds_single_copies),
+        }
     }
 
     /// Records that a peer rejected a block for lack of space.

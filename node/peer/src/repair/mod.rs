@@ -20,6 +20,7 @@ mod refill;
 mod scan_metrics;
 mod scrub;
 mod survey;
+mod verified;
 
 pub use anti_entropy::{Heal, HealMetrics, HealSettings, repair_status};
 pub use jobs::WorkSettings;
@@ -39,3 +40,4 @@ pub(crate) use recovered::{RecoveryGate, restore_after_recovery};
 pub(crate) use references::restore_references;
 pub(crate) use refill::refill;
 pub(crate) use scrub::{ScrubInbox, rewrite, scrub};
+pub(crate) use verified::Verification;

@@ -44,6 +44,13 @@ impl MemoryBudget {
         (total_bytes >= Self::TOTAL_BYTES_MIN).then(|| Self::divide(total_bytes))
     }
 
+    /// Returns the smallest budget, which is the default of a witness.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn smallest() -> Self {
+        Self::divide(Self::TOTAL_BYTES_MIN)
+    }
+
     fn divide(total_bytes: u64) -> Self {
         let search_writer =
             (total_bytes / 32).clamp(SEARCH_WRITER_BYTES_MIN, SEARCH_WRITER_BYTES_MAX);

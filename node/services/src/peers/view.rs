@@ -153,6 +153,28 @@ impl View {
         peer == self.own || info.is_some_and(|info| self.liveness(info) == Liveness::Alive)
     }
 
+    /// Returns the two storage peers, if the topology has exactly two and both hold every block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn storage_pair(&self) -> Option<[PeerId; 2]> {
+        let topology = self.placement.topology();
+        let mut storage = topology.peers().iter().filter(|peer| peer.capacity_bytes > 0);
+        let pair = [storage.next()?.id, storage.next()?.id];
+        (storage.next().is_none() && topology.replicas().get() > 1).then_some(pair)
+    }
+
+    /// Returns a number that changes with the topology and whenever a peer restarts, or `None` while
+    /// a peer is offline. Peers with the same view compute the same number.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stamp(&self) -> Option<u64> {
+        let topology = self.placement.topology();
+        topology.peers().iter().try_fold(topology.epoch().0, |sum, peer| {
+            let info = self.peers.get(&peer.id).filter(|_| self.is_online(peer.id))?;
+            Some(sum.wrapping_add(info.incarnation))
+        })
+    }
+
     /// Describes a peer for a transfer. `belongs` means that the block is expected there.
     fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
         let info = self.peers.get(&peer);

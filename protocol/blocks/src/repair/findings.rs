@@ -184,6 +184,13 @@ impl Findings {
         (copies..).zip(targets).map(repair).collect()
     }
 
+    /// Returns the local rows that a compared peer lacks, whichever peer coordinates them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn missing_elsewhere(&self) -> Vec<Row> {
+        self.rows.values().filter(|finding| finding.is_here).map(|finding| finding.row).collect()
+    }
+
     /// Returns the copies from this peer's surplus partitions to their coordinators. They cover
     /// only rows that no online assigned peer has. Cost: O(rows · replicas).
     #[must_use]

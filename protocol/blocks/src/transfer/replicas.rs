@@ -65,6 +65,8 @@ pub(super) struct BlockReplicas {
     slots: Vec<PutSlot>,
     /// Duplicate acknowledgements, which count only under [`Bug::CountTwice`].
     duplicate_acks: usize,
+    /// Whether one replica is a write quorum, because the only other candidate is offline.
+    is_degraded: bool,
 }
 
 impl BlockReplicas {
@@ -81,6 +83,7 @@ impl BlockReplicas {
             late_since: None,
             slots: candidates.into_iter().map(slot).collect(),
             duplicate_acks: 0,
+            is_degraded: false,
         }
     }
 
@@ -137,6 +140,25 @@ impl BlockReplicas {
         self.failed(now, peer, Kind::Unavailable)
     }
 
+    /// Gives up on `offline` and accepts one replica, if the block has exactly one other candidate.
+    pub(super) fn degrade(&mut self, offline: PeerId) {
+        if self.slots.len() != 2 {
+            return;
+        }
+        for slot in &mut self.slots {
+            if slot.candidate.peer == offline && slot.state != PutState::Stored {
+                let cause = PutFailure::Refused(Kind::Unavailable);
+                slot.state = PutState::Failed { cause, retry_at: None };
+                slot.outstanding = false;
+                self.is_degraded = true;
+            }
+        }
+    }
+
+    const fn quorum(&self, rule: &WritePolicy) -> usize {
+        if self.is_degraded { 1 } else { rule.replicas.write_quorum() }
+    }
+
     /// Fails the puts that have timed out, and appends their peers to `overdue`.
     pub(super) fn expire(&mut self, now: Instant, timeout: Duration, overdue: &mut Vec<PeerId>) {
         for slot in &mut self.slots {
@@ -179,7 +201,7 @@ impl BlockReplicas {
             if live >= wanted && !zones_short {
                 return;
             }
-            let last_resort = live < rule.replicas.write_quorum();
+            let last_resort = live < self.quorum(rule);
             if rule.bugs.has(Bug::CountTwice)
                 && let Some(peer) = self.repeat()
             {
@@ -239,7 +261,7 @@ impl BlockReplicas {
         rule: &WritePolicy,
         avoided: &AvoidedPeers,
     ) -> bool {
-        let quorum = rule.replicas.write_quorum();
+        let quorum = self.quorum(rule);
         if rule.bugs.has(Bug::CountTwice) {
             return self.counted(rule) >= quorum;
         }
@@ -282,13 +304,13 @@ impl BlockReplicas {
             PutState::Untried | PutState::Pending { .. } | PutState::Stored => true,
             PutState::Failed { retry_at, .. } => retry_at.is_some(),
         });
-        possible.count() < rule.replicas.write_quorum()
+        possible.count() < self.quorum(rule)
     }
 
     /// Returns the next timeout or retry.
     pub(super) fn next_deadline(&self, rule: &WritePolicy) -> Option<Instant> {
         let live = self.counted(rule) + self.pending_count();
-        let waits_to_retry = live < rule.replicas.write_quorum();
+        let waits_to_retry = live < self.quorum(rule);
         let deadline = |slot: &PutSlot| match slot.state {
             PutState::Pending { since } => Some(since.after(rule.request_timeout)),
             PutState::Failed { retry_at, .. } if waits_to_retry => retry_at,
@@ -351,7 +373,7 @@ impl BlockReplicas {
             let has = |slot: &&PutSlot| matches!(slot.state, PutState::Failed { cause, .. } if cause == wanted);
             self.slots.iter().filter(has).count()
         };
-        let quorum = rule.replicas.write_quorum();
+        let quorum = self.quorum(rule);
         let full = count(PutFailure::Refused(Kind::Full));
         let mut responses = vec![format!("{} stored it", self.stored_count())];
         for kind in Kind::ALL {

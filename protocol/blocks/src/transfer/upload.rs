@@ -255,6 +255,21 @@ impl Upload {
         }
     }
 
+    /// Lets a block that has two candidates become durable without the one that is `offline`.
+    #[doc(hidden)]
+    pub fn degrade(
+        &mut self,
+        now: Instant,
+        cid: Cid,
+        offline: PeerId,
+        out: &mut Vec<UploadOutput>,
+    ) {
+        let Some(copies) = self.blocks.get_mut(&cid) else { return };
+        copies.degrade(offline);
+        self.advance(now, cid, out);
+        self.advance_phase(now, out);
+    }
+
     fn accept(
         &mut self,
         now: Instant,

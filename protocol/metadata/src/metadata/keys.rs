@@ -47,6 +47,8 @@ pub(super) const CLUSTER_URL: &[u8] = &[table::OPTION, 0];
 pub(super) const DEGRADED_WRITES: &[u8] = &[table::OPTION, 1];
 /// The cluster's certificate authority.
 pub(super) const AUTHORITY: &[u8] = &[table::OPTION, 2];
+/// The peers that hold the only copy of a degraded write.
+pub(super) const SINGLE_COPIES: &[u8] = &[table::OPTION, 4];
 
 /// The ACME record of a domain.
 pub(super) fn acme(domain: &str) -> Vec<u8> {

@@ -27,7 +27,11 @@ impl Op {
                 ..
             }) => policy.required_level(),
             Self::Setting(
-                SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_) | SettingOp::Https(_),
+                SettingOp::ClusterUrl(_)
+                | SettingOp::DegradedWrites(_)
+                | SettingOp::Https(_)
+                | SettingOp::MarkSingleCopies { .. }
+                | SettingOp::ClearSingleCopies { .. },
             ) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,

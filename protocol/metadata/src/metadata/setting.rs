@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use protocol_base::Kind;
+use protocol_base::{Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
 use super::command::ObjectName;
@@ -36,6 +36,11 @@ pub enum SettingOp {
     DegradedWrites(bool),
     /// Changes the cluster's CA or an ACME record.
     Https(HttpsOp),
+    /// Records that `holder` has synced blocks that no other peer has. Refused unless degraded
+    /// writes are on. For peers.
+    MarkSingleCopies { holder: PeerId },
+    /// Removes the mark of `holder`, unless it was renewed after the log entry `index`. For peers.
+    ClearSingleCopies { holder: PeerId, index: u64 },
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.

@@ -111,6 +111,15 @@ impl Host {
         lock(&self.state).compresses = compresses;
     }
 
+    /// Makes the peer a witness from the next start on.
+    pub fn set_witness(&self) {
+        lock(&self.state).options.witness = true;
+    }
+
+    pub(super) fn is_witness(&self) -> bool {
+        lock(&self.state).options.witness
+    }
+
     /// Makes the next join replace this peer's earlier membership.
     pub fn set_rejoining(&self) {
         lock(&self.state).options.rejoin = true;
@@ -128,8 +137,11 @@ impl Host {
             return;
         }
         let Some(entry) = lock(&self.state).entry.clone() else { return };
-        let settings = NodeSettings { entry, ..self.settings.clone() };
+        let mut settings = NodeSettings { entry, ..self.settings.clone() };
         let options = lock(&self.state).options;
+        if options.witness {
+            settings.store.capacity_bytes = 0;
+        }
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {

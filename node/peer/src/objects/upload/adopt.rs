@@ -91,7 +91,7 @@ impl<E: Env> UploadTask<E> {
                     if let Some(PutResult { input: UploadInput::Failed { cid, kind: Kind::NotFound, .. }, .. }) = put {
                         return Err(missing_block(cid));
                     }
-                    if let Some(PutResult { input: UploadInput::Stored { cid, .. }, bytes_len }) = &put
+                    if let Some(PutResult { input: UploadInput::Stored { cid, .. }, bytes_len, .. }) = &put
                         && audit.wants_leaf(cid)
                     {
                         match bytes_len {

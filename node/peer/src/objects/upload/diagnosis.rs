@@ -45,8 +45,14 @@ impl<E: Env> UploadTask<E> {
         if online == 0 || online >= self.replicas.write_quorum() {
             return String::new();
         }
+        let setting = if self.has_default_replicas && view.storage_pair().is_some() {
+            ", accept one copy whenever no member reaches a peer (`shoal cluster config \
+             --degraded-writes true`)"
+        } else {
+            ""
+        };
         format!(
-            ", add a peer, or use `shoal upload --replicas {online}`, which leaves that upload with \
+            "{setting}, add a peer, or use `shoal upload --replicas {online}`, which leaves that upload with \
              fewer copies until the peers return (`shoal cluster config --replicas {online}` would \
              also delete copies of all existing data)"
         )

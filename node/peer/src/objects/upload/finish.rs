@@ -15,6 +15,7 @@ use tracing::debug;
 
 use super::lag::ReplicaLag;
 use super::{UploadTask, Uploaded};
+use crate::objects::degraded::mark_holders;
 
 /// Content that has reached its write quorum.
 #[derive(Debug)]
@@ -71,6 +72,11 @@ impl<E: Env> UploadTask<E> {
         let mut acknowledge = None;
         let mut pending = self.touched.clone();
         loop {
+            if self.durable_at.is_some() && !self.sole_holders.is_empty() {
+                let holders = std::mem::take(&mut self.sole_holders);
+                let marked = Box::pin(mark_holders(&self.context, holders)).await;
+                self.failed = self.failed.take().or(marked.err());
+            }
             if let Some(fault) = self.failed.take()
                 && let Some(report) = report.take()
             {

@@ -9,6 +9,7 @@ mod copy;
 mod diagnosis;
 mod finish;
 mod lag;
+mod put;
 mod relay;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::{AbortHandle, Abortable};
+use futures::future::AbortHandle;
 use futures::stream::{FuturesOrdered, FuturesUnordered};
 use futures::{Stream, StreamExt};
 use node_runtime::env::Env;
@@ -25,7 +26,6 @@ use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::fault_injection::Bug;
 use protocol_base::placement::Partition;
 use protocol_base::topology::ReplicaCount;
-use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::Restore;
 use protocol_blocks::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
@@ -38,7 +38,7 @@ pub(super) use adopt::adopt;
 pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
 pub(super) use finish::{Durable, RemainingReplicas};
 pub(super) use lag::ReplicaLag;
-use relay::{RelayPlan, Route};
+use relay::RelayPlan;
 
 /// Chunks hashed concurrently per upload: enough to keep the cores busy.
 const HASHING_MAX: usize = 4;
@@ -100,6 +100,8 @@ struct PutResult {
     input: UploadInput,
     /// The block's size, if reported.
     bytes_len: Option<u32>,
+    /// Whether the target is offline, and degraded writes let the block do without it.
+    is_offline: bool,
 }
 
 /// What happens to the owner's blocks when an upload fails.
@@ -180,6 +182,12 @@ struct UploadTask<E: Env> {
     /// Peers that refused a block for lack of space.
     full: BTreeSet<PeerId>,
     replicas: ReplicaCount,
+    /// False if the client chose the replica count, which degraded writes must not lower.
+    has_default_replicas: bool,
+    /// Whether a block was allowed to do without an offline peer.
+    is_degraded: bool,
+    /// The peers with the only copy of a block, until they are marked in the metadata.
+    sole_holders: BTreeSet<PeerId>,
     spread: RelayPlan,
     blocks: u64,
     started: Instant,
@@ -220,6 +228,9 @@ impl<E: Env> UploadTask<E> {
             touched: BTreeSet::new(),
             full: BTreeSet::new(),
             replicas,
+            has_default_replicas: options.replicas.is_none(),
+            is_degraded: false,
+            sole_holders: BTreeSet::new(),
             blocks: 0,
             durable_at: None,
             complete: false,
@@ -351,7 +362,7 @@ impl<E: Env> UploadTask<E> {
 
     /// Handles a finished write. `None` means that it was cancelled.
     fn placed(&mut self, put: Option<PutResult>) {
-        if let Some(PutResult { input, .. }) = put {
+        if let Some(PutResult { input, is_offline, .. }) = put {
             if let UploadInput::Stored { cid, peer } | UploadInput::Failed { cid, peer, .. } =
                 &input
             {
@@ -364,6 +375,12 @@ impl<E: Env> UploadTask<E> {
             }
             if let UploadInput::Failed { peer, kind: Kind::Full, .. } = &input {
                 self.full.insert(*peer);
+            }
+            if is_offline && let UploadInput::Failed { cid, peer, .. } = &input {
+                self.is_degraded = true;
+                let mut outputs = Vec::new();
+                self.machine.degrade(self.context.env.now(), *cid, *peer, &mut outputs);
+                self.perform(outputs);
             }
             // The injected bug shows only when a response is duplicated.
             if self.context.bugs.has(Bug::CountTwice) && matches!(input, UploadInput::Stored { .. })
@@ -385,6 +402,11 @@ impl<E: Env> UploadTask<E> {
             match output {
                 UploadOutput::Put { cid, peer } => self.put(cid, peer),
                 UploadOutput::CopiesLack { cid, bytes_len, stored } => {
+                    if self.is_degraded
+                        && let [holder] = stored[..]
+                    {
+                        self.sole_holders.insert(holder);
+                    }
                     self.queue_missing_replicas(cid, bytes_len, stored);
                 }
                 UploadOutput::BlockDone { cid, copies: _ } => {
@@ -416,47 +438,6 @@ impl<E: Env> UploadTask<E> {
             let restore = Restore { owner: self.owner, target, sources: stored.clone() };
             self.context.work.try_submit(restore.job(JobKind::Repair, cid, bytes_len, copies));
         }
-    }
-
-    /// Starts a replica write.
-    fn put(&mut self, cid: Cid, peer: PeerId) {
-        let Some(held) = self.held.get(&cid) else { return };
-        self.touched.insert(peer);
-        let copy = ReplicaWrite {
-            context: self.context.clone(),
-            cid,
-            bytes: held.bytes.clone(),
-            owner: self.owner,
-            class: Class::Bulk,
-        };
-        let (abort, registration) = AbortHandle::new_pair();
-        self.aborts.insert((cid, peer), abort);
-        let is_own = peer == self.context.peers.view().own();
-        let now = self.context.env.now();
-        let route = if is_own { Route::Direct } else { self.spread.route(now, &cid, peer) };
-        let timeouts = self.spread.timeouts();
-        let write = async move {
-            match route {
-                Route::Direct => relay::send(copy, peer, &timeouts).await,
-                Route::Relayed { bytes_len, first, holder } => {
-                    relay::forward(copy, peer, bytes_len, first, holder, &timeouts).await
-                }
-            }
-        };
-        let work = Abortable::new(write, registration);
-        self.puts.push(Box::pin(async move {
-            match work.await {
-                Ok(Ok(StoredReplica { bytes_len, .. })) => {
-                    Some(PutResult { input: UploadInput::Stored { cid, peer }, bytes_len })
-                }
-                Ok(Err(fault)) => {
-                    debug!(%peer, %cid, err = %fault, "replica write failed");
-                    let input = UploadInput::Failed { cid, peer, kind: fault.kind };
-                    Some(PutResult { input, bytes_len: None })
-                }
-                Err(_cancelled) => None,
-            }
-        }));
     }
 
     /// Fails the upload and applies its [`OnFailure`] policy.

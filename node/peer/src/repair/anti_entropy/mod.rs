@@ -20,6 +20,7 @@ mod metrics;
 mod round;
 mod server;
 mod settings;
+mod single_copies;
 mod status;
 mod task;
 

@@ -27,7 +27,7 @@ use super::inventory::Inventory;
 use super::liveness::LivenessTracker;
 use super::round::{RoundParams, RoundReport, round};
 use super::server::ResponseGate;
-use super::{HealInbox, HealMetrics, HealSettings, server};
+use super::{HealInbox, HealMetrics, HealSettings, server, single_copies};
 use crate::repair::RepairContext;
 
 /// How often peer liveness is checked.
@@ -67,6 +67,10 @@ struct AntiEntropyTask<E: Env> {
     /// Whether liveness changed since the last round began. If so, the next survey restarts with
     /// the most urgent partitions.
     restart_survey: bool,
+    /// The stamp of the view at the last poll.
+    stamp: Option<u64>,
+    /// The stamp when the current round began, unless an event has since called for another round.
+    round_stamp: Option<u64>,
 }
 
 /// Runs anti-entropy for one class until its handle is dropped.
@@ -82,6 +86,11 @@ pub(super) async fn run<E: Env>(
     let gate = ResponseGate::new();
     let serving = server::serve(context.clone(), inventory.clone(), gate.clone(), requests);
     context.env.spawn("heal.answers", serving);
+    if class == StorageClass::Replicated {
+        let copying = single_copies::run(context.clone(), inventory.clone());
+        context.env.spawn("heal.single_copies", copying);
+    }
+    context.verification.set_class(class, None);
     let mut task = AntiEntropyTask {
         eviction: EvictionContext { inventory, gate, from: now },
         metrics,
@@ -99,6 +108,8 @@ pub(super) async fn run<E: Env>(
         is_cut: false,
         resume_at: None,
         restart_survey: false,
+        stamp: None,
+        round_stamp: None,
         unreadable: 0,
         context,
     };
@@ -127,8 +138,8 @@ pub(super) async fn run<E: Env>(
                 drop(reply.send(task.status()));
             }
             trigger = triggers.recv() => match trigger {
-                Some(()) => task.next.call(task.context.env.now()),
-                None => return,
+                Some(()) => task.call_round(task.context.env.now()),
+                None => return task.context.verification.remove_class(class),
             },
             () = task.context.env.sleep_until(wake) => {}
         }
@@ -139,8 +150,11 @@ impl<E: Env> AntiEntropyTask<E> {
     /// Checks liveness and the topology, and schedules a round if needed.
     fn poll(&mut self, now: Instant) {
         let epoch = self.tracker.scope().epoch;
-        if self.tracker.observe(now, &self.context.peers.view()) {
-            self.next.call(now);
+        let view = self.context.peers.view();
+        let stamp = view.stamp();
+        let has_new_stamp = std::mem::replace(&mut self.stamp, stamp) != stamp && stamp.is_some();
+        if self.tracker.observe(now, &view) || has_new_stamp {
+            self.call_round(now);
             self.restart_survey = true;
         }
         if self.tracker.scope().epoch != epoch {
@@ -152,9 +166,17 @@ impl<E: Env> AntiEntropyTask<E> {
         }
     }
 
+    /// Schedules a round after an event that outdates the results so far.
+    fn call_round(&mut self, now: Instant) {
+        self.next.call(now);
+        self.round_stamp = None;
+        self.context.verification.set_class(self.eviction.inventory.class(), None);
+    }
+
     fn begin_round(&mut self, now: Instant) {
         if self.rounds.is_empty() && self.next.begin(now) {
             let scope = self.tracker.scope().clone();
+            self.round_stamp = self.stamp.filter(|_| scope.absent.is_empty());
             if std::mem::take(&mut self.restart_survey) {
                 self.resume_at = None;
             }
@@ -199,7 +221,10 @@ impl<E: Env> AntiEntropyTask<E> {
         self.metrics.dropped_bytes.inc_by(deleted.bytes);
         let found = repairs.len() + hand_overs.len();
         let is_committed = |repair: &Repair| !uncommitted.contains(&repair.row.owner);
-        if repairs.iter().chain(&hand_overs).any(is_committed) {
+        let is_lacking = repairs.iter().chain(&hand_overs).any(is_committed);
+        let verified = self.round_stamp.filter(|_| is_complete && !is_cut && !is_lacking);
+        self.context.verification.set_class(self.eviction.inventory.class(), verified);
+        if is_lacking {
             info!(
                 epoch = assignment.epoch().0,
                 references = found,

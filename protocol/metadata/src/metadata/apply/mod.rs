@@ -37,6 +37,7 @@ mod s3_key;
 mod save;
 mod setting;
 mod share;
+mod single_copies;
 mod step;
 mod ticket;
 mod trash;

@@ -61,6 +61,10 @@ impl Step<'_> {
                 }
                 self.effect(Effect::SettingsChanged);
             }
+            SettingOp::MarkSingleCopies { holder } => self.mark_single_copies(*holder)?,
+            SettingOp::ClearSingleCopies { holder, index } => {
+                self.clear_single_copies(*holder, *index)?;
+            }
             SettingOp::Https(op) => {
                 self.check_cluster_option()?;
                 self.https(op)?;

@@ -1,5 +1,8 @@
 //! Queries for the feature level, cluster-wide settings and the state of disaster recovery.
 
+use std::collections::BTreeMap;
+
+use protocol_base::PeerId;
 use protocol_base::timeouts::TimeoutPreset;
 
 use crate::metadata::control::Recovery;
@@ -70,4 +73,20 @@ pub fn cluster_url(source: &dyn Source) -> Result<Option<String>, SourceError> {
 /// [`SourceError`] if the state cannot be read.
 pub fn allows_degraded_writes(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::DEGRADED_WRITES)?.is_some())
+}
+
+/// Returns the members that may hold the only copy of a degraded write, each with the log index of
+/// its latest mark. A peer that rejoins keeps its blocks and its id, and therefore its mark.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn single_copies(source: &dyn Source) -> Result<BTreeMap<PeerId, u64>, SourceError> {
+    let stored: Option<BTreeMap<PeerId, u64>> = table::get(source, keys::SINGLE_COPIES)?;
+    let mut marks = BTreeMap::new();
+    for (holder, index) in stored.unwrap_or_default() {
+        if source.get(&keys::member_peer(holder))?.is_some() {
+            marks.insert(holder, index);
+        }
+    }
+    Ok(marks)
 }

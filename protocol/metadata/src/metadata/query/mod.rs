@@ -40,7 +40,7 @@ pub use content::{
 };
 pub use control::{
     allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
-    timeouts,
+    single_copies, timeouts,
 };
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks, uploads_of};

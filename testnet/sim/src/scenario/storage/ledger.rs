@@ -11,14 +11,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_services::meta::{Observed, Observer};
 use protocol_base::{Cid, OwnerId, WallTime};
-use protocol_metadata::metadata::{ClusterClock, Draft, StampedCommand, feed, query, session_of};
+use protocol_metadata::metadata::{
+    ClusterClock, Draft, StampedCommand, feed, query, recall, session_of,
+};
 use protocol_metadata::raft::{Content, Record, decode};
 
+use super::checks::options::OptionsView;
 use super::checks::{self, Change};
 use super::erasure::RECOVERED_ACROSS;
 use super::timeline::{Timeline, timestamp};
 use super::view::{Times, View, conversions, upload_of};
 use super::webhooks::Notice;
+use super::witness;
 use super::workload::Workload;
 use crate::lock::lock;
 use crate::properties::Property;
@@ -120,6 +124,8 @@ impl Ledger {
         };
         let stamped = StampedCommand::decode(&bytes)?;
         let command = &stamped.command;
+        let old_options = OptionsView::read(&inner.state)?;
+        let is_retry = recall(&inner.state, command.request)?.is_some();
         let (mut draft, mut records) = (Draft::new(&inner.state), Vec::new());
         let result = feed::apply_recording(&mut draft, index, &stamped, &mut records)?;
         for (key, value) in draft.into_changes() {
@@ -129,7 +135,27 @@ impl Ledger {
             };
         }
         self.check_clock(inner, index)?;
+        let options = OptionsView::read(&inner.state)?;
+        let is_accepted = result.is_ok() && !is_retry;
+        if let Err(detail) = checks::options::check(command, is_accepted, &old_options, &options) {
+            self.record_violation(
+                Property::Permitted,
+                format!("{detail}, by entry {index}: {command:?}"),
+            );
+        }
+        if let Some(name) = witness::event(&old_options, &options) {
+            *inner.counts.entry(name).or_default() += 1;
+        }
         let (before, after) = (inner.latest(), View::read(&inner.state)?);
+        let is_cleared = options.sole_holders.len() < old_options.sole_holders.len();
+        if let Err(detail) =
+            witness::check_copies(&self.cluster(), &before.view, &after, &options, is_cleared)
+        {
+            self.record_violation(
+                Property::Synced,
+                format!("{detail} when entry {index} commits: {command:?}"),
+            );
+        }
         if *before.view == after {
             return Ok(());
         }
@@ -256,6 +282,10 @@ impl Ledger {
             *inner.counts.entry(RECOVERED_ACROSS).or_default() += 1;
         }
         (inner.state, inner.next_index, inner.unrecoverable) = (state, index + 1, unrecoverable);
+    }
+
+    pub(super) fn has_single_copies(&self) -> bool {
+        !query::single_copies(&lock(&self.inner).state).is_ok_and(|marks| marks.is_empty())
     }
 
     pub(super) fn is_unrecoverable(&self, upload: OwnerId) -> bool {

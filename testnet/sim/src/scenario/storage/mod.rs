@@ -16,6 +16,7 @@ mod recovery;
 mod timeline;
 mod view;
 mod webhooks;
+mod witness;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -96,7 +97,7 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
         Bug::IgnoreDeny => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
-        Bug::ReleaseEarly => Some(Property::Synced),
+        Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
         Bug::AckBeforeDelivery => Some(Property::Delivered),
         _ => None,
     }
@@ -120,14 +121,21 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     if has_webhooks {
         world.set_webhooks(Arc::<Receiver>::clone(&receiver));
     }
-    let plan = Plan {
-        observer: Some(ledger.observer()),
-        ..options.workload.plan(&mut prng, options.peers)
+    let has_witness = options.workload == Workload::Storage
+        && options.peers.is_none()
+        && seed.is_multiple_of(witness::SEED_INTERVAL);
+    let drawn = match has_witness {
+        true => witness::plan(&mut prng),
+        false => options.workload.plan(&mut prng, options.peers),
     };
+    let plan = Plan { observer: Some(ledger.observer()), ..drawn };
     let shape = format!("peers {} replicas {}", plan.zones.len(), plan.replicas.get());
     let cluster =
         Cluster::new(&world, &oracle, plan.with_varied_stores(seed), options.placements.clone());
     ledger.attach(&cluster);
+    if has_witness {
+        cluster.hosts()[witness::WITNESS].set_witness();
+    }
     if prng.chance(1, 8) {
         cluster.hosts().iter().for_each(|host| host.machine.set_clock(WallTime::default()));
     }
@@ -162,6 +170,7 @@ async fn round(site: &mut Site) {
     let clients = (0..CLIENTS).map(|_| client::run_client(&cluster, &ledger, site.prng.fork()));
     let clients = futures::future::join_all(clients.collect::<Vec<_>>());
     let episodes = async {
+        witness::stop_storage_peer(site).await;
         for _ in 0..EPISODES_PER_ROUND {
             site.take_backup().await;
             let length = Duration::from_millis(1_000 + site.prng.below(4_000));
@@ -179,4 +188,5 @@ async fn round(site: &mut Site) {
         _ = clients => {}
     }
     audit::run(site).await;
+    witness::audit(site).await;
 }

@@ -98,7 +98,7 @@ impl Site {
             peer: host.machine.peer(),
             name: DisplayName::new(&format!("n{}", host.number))?,
             zone: host.zone(),
-            capacity_bytes: DEVICE_BYTES,
+            capacity_bytes: if host.is_witness() { 0 } else { DEVICE_BYTES },
             addresses: Vec::new(),
             state: MemberState::Active,
             joined: env.wall(),

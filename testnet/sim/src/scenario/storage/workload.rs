@@ -7,7 +7,7 @@ use protocol_base::topology::{ReplicaCount, Zone};
 
 use super::incidents::{ERASURE_INCIDENTS, INCIDENTS, Incident};
 use super::operations::{ERASURE_OPERATIONS, OPERATIONS, Operation, settings};
-use super::{checks, erasure, webhooks};
+use super::{checks, erasure, webhooks, witness};
 use crate::scenario::plan::Plan;
 
 /// The grace period of some runs. Only skipped time ends it.
@@ -33,8 +33,14 @@ impl Workload {
         let events = match self {
             Self::Storage => {
                 let delivered = [webhooks::DELIVERED];
-                [&checks::TIMED_EVENTS[..], &settings::EVENTS, &checks::trash::EVENTS, &delivered]
-                    .concat()
+                [
+                    &checks::TIMED_EVENTS[..],
+                    &settings::EVENTS,
+                    &checks::trash::EVENTS,
+                    &delivered,
+                    &witness::EVENTS,
+                ]
+                .concat()
             }
             Self::Erasure => [&checks::classes::EVENTS[..], &erasure::EVENTS].concat(),
         };

@@ -6,6 +6,7 @@ pub(super) mod feed;
 mod files;
 mod locks;
 pub(super) mod notifications;
+pub(super) mod options;
 mod permissions;
 mod quotas;
 mod removals;

@@ -6,6 +6,7 @@ mod classes;
 mod drives;
 mod multipart;
 mod notifications;
+mod options;
 pub(super) mod reads;
 pub(super) mod settings;
 mod shares;
@@ -81,6 +82,10 @@ operations! {
     1 settings::set_website,
     1 settings::require_encryption,
     6 settings::write_as_anyone,
+    1 options::set_cluster_url,
+    1 options::set_degraded_writes,
+    1 options::set_authority,
+    1 options::set_acme_record,
     3 shares::create_share,
     1 shares::revoke_share,
     3 shares::drop_file,

@@ -1,0 +1,71 @@
+//! Starts the replica writes that the state machine requests.
+
+use futures::future::{AbortHandle, Abortable};
+use node_runtime::env::Env;
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Kind, PeerId};
+use protocol_blocks::transfer::UploadInput;
+use tracing::debug;
+
+use super::relay::{self, Route};
+use super::{PutResult, ReplicaWrite, StoredReplica, UploadTask};
+use crate::objects::degraded;
+
+impl<E: Env> UploadTask<E> {
+    /// Starts a replica write.
+    pub(super) fn put(&mut self, cid: Cid, peer: PeerId) {
+        let Some(held) = self.held.get(&cid) else { return };
+        self.touched.insert(peer);
+        let copy = ReplicaWrite {
+            context: self.context.clone(),
+            cid,
+            bytes: held.bytes.clone(),
+            owner: self.owner,
+            class: Class::Bulk,
+        };
+        let (abort, registration) = AbortHandle::new_pair();
+        self.aborts.insert((cid, peer), abort);
+        let is_own = peer == self.context.peers.view().own();
+        let now = self.context.env.now();
+        let route = if is_own { Route::Direct } else { self.spread.route(now, &cid, peer) };
+        let timeouts = self.spread.timeouts();
+        let write = async move {
+            match route {
+                Route::Direct => relay::send(copy, peer, &timeouts).await,
+                Route::Relayed { bytes_len, first, holder } => {
+                    relay::forward(copy, peer, bytes_len, first, holder, &timeouts).await
+                }
+            }
+        };
+        let may_degrade = self.has_default_replicas
+            && !is_own
+            && self.context.peers.view().storage_pair().is_some();
+        let context = may_degrade.then(|| self.context.clone());
+        let write = Box::pin(write);
+        let write = async move {
+            match context {
+                Some(context) => Box::pin(degraded::unless_offline(&context, peer, write)).await,
+                None => write.await.map(Some),
+            }
+        };
+        let work = Abortable::new(write, registration);
+        self.puts.push(Box::pin(async move {
+            match work.await {
+                Ok(Ok(Some(StoredReplica { bytes_len, .. }))) => {
+                    let input = UploadInput::Stored { cid, peer };
+                    Some(PutResult { input, bytes_len, is_offline: false })
+                }
+                Ok(Ok(None)) => {
+                    let input = UploadInput::Failed { cid, peer, kind: Kind::Unavailable };
+                    Some(PutResult { input, bytes_len: None, is_offline: true })
+                }
+                Ok(Err(fault)) => {
+                    debug!(%peer, %cid, err = %fault, "replica write failed");
+                    let input = UploadInput::Failed { cid, peer, kind: fault.kind };
+                    Some(PutResult { input, bytes_len: None, is_offline: false })
+                }
+                Err(_cancelled) => None,
+            }
+        }));
+    }
+}

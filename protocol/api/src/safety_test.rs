@@ -1,0 +1,132 @@
+//! Tests the safety sentence and health for each shape of cluster and each kind of problem.
+
+use protocol_base::topology::ReplicaCount;
+
+use crate::{
+    Capacity, CapacityState, CodedClass, DiskState, DiskStatus, Health, HealthState, Peer,
+    PeerStats, PeerStatus, Safety, SafetyFacts, StatusReport,
+};
+
+struct TestCluster {
+    report: StatusReport,
+    facts: SafetyFacts,
+}
+
+/// One letter per peer: `s` stores, `w` is a witness; upper case is online.
+fn cluster(layout: &str) -> TestCluster {
+    let mut report = StatusReport::default();
+    for (index, letter) in layout.chars().enumerate() {
+        let reachable = letter.is_uppercase();
+        let peer = Peer {
+            peer_id: format!("id{index}"),
+            name: format!("a{index}"),
+            capacity: "sS".contains(letter).into(),
+            state: if reachable { "alive" } else { "dead" }.to_owned(),
+            raft: if layout.len() == 2 && index == 1 { "learner" } else { "voter" }.to_owned(),
+            ..Peer::default()
+        };
+        report.status.peers.push(PeerStatus { peer, reachable, ..PeerStatus::default() });
+    }
+    let copies = u8::try_from(layout.matches(['s', 'S']).count().min(3)).unwrap();
+    let facts =
+        SafetyFacts { is_verified: true, ..SafetyFacts::new(ReplicaCount::new(copies).unwrap()) };
+    TestCluster { report, facts }
+}
+
+impl TestCluster {
+    #[track_caller]
+    fn check(&mut self, state: &str, tolerated: u64, words: &str) -> Safety {
+        let StatusReport { status, classes } = &mut self.report;
+        let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
+        status.health =
+            Health::assess_with_facts(&peers, true, &status.repair, classes, &self.facts)
+                .with_lost_objects(status.health.lost_objects);
+        let safety = Safety::assess(&self.report, &self.facts);
+        assert_eq!(safety.state, state, "{safety:?}");
+        assert_eq!(safety.failures_tolerated, tolerated, "{safety:?}");
+        assert!(safety.summary.contains(words), "{safety:?}");
+        safety
+    }
+}
+
+#[test]
+fn each_layout_gets_its_margin_and_advice() {
+    for (layout, state, tolerated, words) in [
+        ("S", "at_risk", 0, "add a second machine"),
+        ("SS", "safe", 1, "third machine or a witness"),
+        ("Ss", "unavailable", 0, "uploads have stopped; turn on a1"),
+        ("SSW", "safe", 1, "--degraded-writes true"),
+        ("SSw", "safe", 1, "turn on or replace a2"),
+        ("SSS", "safe", 2, "nothing to do"),
+        ("SSs", "safe", 1, "1 more machine"),
+        ("Sss", "unavailable", 0, "turn on a1 and a2"),
+    ] {
+        let safety = cluster(layout).check(state, tolerated, words);
+        assert_eq!(safety.settled, layout.chars().all(char::is_uppercase), "{layout}");
+    }
+}
+
+#[test]
+fn degraded_writes_let_service_survive_one_storage_peer() {
+    let mut pair = cluster("SSW");
+    pair.facts.degraded_writes = true;
+    pair.check("safe", 1, "nothing to do");
+    assert_eq!(pair.report.status.health.failures_tolerated, 1);
+}
+
+#[test]
+fn single_copies_tolerate_no_failure_until_they_are_repaired() {
+    for (layout, state, words) in [
+        ("SsW", "at_risk", "only one copy"),
+        ("SSW", "repairing", "keep all machines on"),
+        ("sSW", "unavailable", "turn on a0"),
+    ] {
+        let mut pair = cluster(layout);
+        pair.facts.degraded_writes = true;
+        pair.facts.sole_holders.push("id0".to_owned());
+        let safety = pair.check(state, 0, words);
+        assert!(safety.single_copies && !safety.settled);
+        let health = pair.report.status.health;
+        assert_eq!((health.state, health.failures_tolerated), (HealthState::Degraded, 0));
+        assert!(health.summary.contains("one copy (on a0)"), "{health:?}");
+    }
+}
+
+#[test]
+fn an_empty_repair_plan_is_not_settled_until_it_is_verified() {
+    let mut three = cluster("SSS");
+    three.facts.is_verified = false;
+    assert!(!three.check("repairing", 2, "checking").settled);
+}
+
+#[test]
+fn a_failed_disk_counts_until_its_blocks_are_refilled() {
+    let mut pair = cluster("SSW");
+    let refilling = PeerStats { missing_bytes: 1, ..PeerStats::default() };
+    let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
+    pair.report.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
+    assert!(!pair.check("at_risk", 0, "failed disk in a1").settled);
+    pair.report.status.peers[1].stats = Some(refilling);
+    assert!(!pair.check("repairing", 0, "copying").settled);
+}
+
+#[test]
+fn the_weakest_class_sets_the_margin() {
+    for (layout, state, tolerated) in
+        [("SSSSS", "safe", 1), ("SSSSs", "at_risk", 0), ("SSSss", "unavailable", 0)]
+    {
+        let mut coded = cluster(layout);
+        coded.report.classes.coded.push(CodedClass { peers_tolerated: 1, ..CodedClass::default() });
+        coded.check(state, tolerated, "files");
+    }
+}
+
+#[test]
+fn a_loss_outranks_a_full_cluster() {
+    let mut three = cluster("SSS");
+    three.report.status.capacity =
+        Some(Capacity { state: CapacityState::Full, ..Capacity::default() });
+    three.check("safe", 2, "space has run out");
+    three.report.status.health.lost_objects = 1;
+    assert!(!three.check("data_lost", 2, "shoal fsck").settled);
+}

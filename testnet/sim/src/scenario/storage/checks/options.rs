@@ -1,0 +1,72 @@
+//! The cluster's options change exactly as accepted commands say, and revisions never skip or repeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_base::PeerId;
+use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
+use protocol_metadata::metadata::{Command, Op, SettingOp, Source, SourceError, UserName, query};
+
+/// The cluster's options after one command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::scenario::storage) struct OptionsView {
+    url: Option<String>,
+    degraded_writes: bool,
+    authority: Authority,
+    acme: BTreeMap<String, AcmeRecord>,
+    pub(in crate::scenario::storage) sole_holders: BTreeSet<PeerId>,
+}
+
+impl OptionsView {
+    pub(in crate::scenario::storage) fn read(state: &dyn Source) -> Result<Self, SourceError> {
+        let records = https::acme_records(state)?.into_iter();
+        Ok(Self {
+            url: query::cluster_url(state)?,
+            degraded_writes: query::allows_degraded_writes(state)?,
+            authority: https::authority(state)?.unwrap_or_default(),
+            acme: records.map(|record| (record.domain.clone(), record)).collect(),
+            sole_holders: query::single_copies(state)?.into_keys().collect(),
+        })
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other settings are not options")]
+pub(in crate::scenario::storage) fn check(
+    command: &Command,
+    is_accepted: bool,
+    before: &OptionsView,
+    after: &OptionsView,
+) -> Result<(), String> {
+    let is_peer = command.actor.user().is_none();
+    let is_admin = is_peer || command.actor.user() == Some(&UserName::admin());
+    // `witness::check_copies` compares the marks with the disks.
+    let mut expected = OptionsView { sole_holders: after.sole_holders.clone(), ..before.clone() };
+    if is_accepted && let Op::Setting(op) = &command.op {
+        let is_permitted = match op {
+            SettingOp::ClusterUrl(url) => {
+                expected.url.clone_from(url);
+                is_admin
+            }
+            SettingOp::DegradedWrites(allowed) => {
+                expected.degraded_writes = *allowed;
+                is_admin
+            }
+            SettingOp::Https(HttpsOp::SetAuthority(authority)) => {
+                expected.authority = Authority::clone(authority);
+                is_admin && authority.revision == before.authority.revision + 1
+            }
+            SettingOp::Https(HttpsOp::SetAcme(record)) => {
+                let old = expected.acme.insert(record.domain.clone(), AcmeRecord::clone(record));
+                is_peer && record.revision == old.map_or(0, |old| old.revision) + 1
+            }
+            SettingOp::MarkSingleCopies { .. } => is_peer && before.degraded_writes,
+            _ => true,
+        };
+        if !is_permitted {
+            return Err(format!("a forbidden or stale command was accepted under {before:?}"));
+        }
+    }
+    if expected != *after {
+        return Err(format!("the options are {after:?} instead of {expected:?}"));
+    }
+    Ok(())
+}

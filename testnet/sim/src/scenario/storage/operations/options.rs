@@ -1,0 +1,47 @@
+//! Requests that change the cluster's options and certificates. `checks::options` judges the results.
+
+use node_services::meta::Freshness;
+use protocol_base::Fault;
+use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
+use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, UserName};
+
+use crate::scenario::storage::client::Client;
+
+/// Added to the stored revision. Only 1 may succeed, and only if no other request came first.
+const REVISION_STEPS: [u64; 5] = [0, 1, 1, 1, 2];
+
+/// Commits a command as `entitled`, or sometimes as any user.
+async fn send(mut client: Client, entitled: Actor, op: SettingOp) -> Result<(), Fault> {
+    let actor = if client.one_in(4) { Actor::User(client.user()?) } else { entitled };
+    client.commit(actor, Op::Setting(op), None).await.map(drop)
+}
+
+pub(super) async fn set_cluster_url(mut client: Client) -> Result<(), Fault> {
+    let url = client.pick([None, Some("https://a.example"), Some("https://b.example:4780")])?;
+    let op = SettingOp::ClusterUrl(url.map(str::to_owned));
+    send(client, Actor::User(UserName::admin()), op).await
+}
+
+pub(super) async fn set_degraded_writes(mut client: Client) -> Result<(), Fault> {
+    let op = SettingOp::DegradedWrites(client.one_in(2));
+    send(client, Actor::User(UserName::admin()), op).await
+}
+
+pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
+    let stored = client.node.meta().read(Freshness::Local, https::authority).await?;
+    let authority = Authority {
+        revision: stored.map_or(0, |stored| stored.revision) + client.pick(REVISION_STEPS)?,
+        certificate: client.prng.next_u64().to_be_bytes().to_vec(),
+        ..Authority::default()
+    };
+    send(client, Actor::System, SettingOp::Https(HttpsOp::SetAuthority(Box::new(authority)))).await
+}
+
+pub(super) async fn set_acme_record(mut client: Client) -> Result<(), Fault> {
+    let domain = client.pick(["a.example", "b.example"])?;
+    let read = move |state: &dyn Source| https::acme_record(state, domain);
+    let mut record = client.node.meta().read(Freshness::Local, read).await?;
+    record.revision += client.pick(REVISION_STEPS)?;
+    record.error = Some(client.prng.next_u64().to_string());
+    send(client, Actor::System, SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))).await
+}
