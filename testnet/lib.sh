@@ -62,6 +62,24 @@ can_mount_fuse() {
     [ "$(id -u)" -eq 0 ] && [ -c /dev/fuse ] && (: <>/dev/fuse && unshare --mount true) 2>/dev/null
 }
 
+can_boot_containers() { [ "$(id -u)" -eq 0 ] && unshare --net --pid --fork --mount-proc true 2>/dev/null; }
+
+# Installs the Debian system that testnet/machines boots. After a change, raise its number here and in containers.py.
+need_machine_tree() {
+    local tree=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/machine-bookworm-1
+    local packages=systemd-sysv,dbus,dbus-user-session,avahi-daemon,libnss-mdns,adduser,ca-certificates,curl,sudo
+    [ ! -d "$tree" ] || return 0
+    need_programs debootstrap:debootstrap
+    say "Installing Debian into $tree"
+    rm -rf --one-file-system "$tree.part"
+    mkdir -p "$tree.part"
+    # In its own namespace, an interrupted debootstrap leaves no mounts behind.
+    unshare --mount debootstrap --variant=minbase --include=$packages bookworm "$tree.part" >/dev/null ||
+        fail "cannot install Debian; see $tree.part/debootstrap/debootstrap.log"
+    rm "$tree.part"/var/cache/apt/archives/*.deb
+    mv "$tree.part" "$tree"
+}
+
 need_prometheus() {
     if have prometheus; then
         need_programs promtool:promtool

@@ -1,0 +1,85 @@
+// The browser of testnet/machines. Reads one step per line as JSON, and prints each result.
+
+import { createInterface } from "node:readline";
+import { chromium, expect as defaultExpect } from "@playwright/test";
+import config from "../playwright.config.js";
+import { Console } from "./console.js";
+
+const expect = defaultExpect.configure(config.expect);
+/** How long the user waits for a page before loading it again. */
+const PATIENCE_MS = 5000;
+
+const browser = await chromium.launch({
+  executablePath: process.argv[2],
+  // Names must go to the system's resolver. The network namespace has no route to the outside.
+  args: config.use.launchOptions.args.filter((it) => !it.startsWith("--host-resolver-rules")),
+});
+const owner = new Console(await browser.newPage());
+const visitor = new Console(await browser.newPage());
+
+/** Loads a URL until it shows `content`, and returns the address that served it. */
+async function load(page, url, content) {
+  let address;
+  await expect(async () => {
+    // Going to the current URL would only scroll to its fragment.
+    await page.goto("about:blank");
+    const response = await page.goto(url, { timeout: PATIENCE_MS });
+    await content.waitFor({ timeout: PATIENCE_MS });
+    address = (await response.serverAddr()).ipAddress;
+  }).toPass({ timeout: config.timeout, intervals: [500] });
+  return address;
+}
+
+const steps = {
+  async acceptInvitation(link, password) {
+    await owner.page.goto(link);
+    await owner.page.getByLabel("New password").fill(password);
+    await owner.page.getByLabel("Repeat it").fill(password);
+    await owner.click("Set password");
+    await expect(owner.page.getByRole("banner")).toContainText("admin");
+  },
+
+  async createBucket(name) {
+    await owner.click("New bucket");
+    await owner.submit("Create", { Name: name });
+    await expect(owner.button("Upload files")).toBeVisible();
+    return owner.page.url();
+  },
+
+  async upload(name, text) {
+    await owner.upload(name, text);
+    await expect(owner.uploads).toContainText(/1 of 1 files? uploaded/);
+    await owner.click("Close uploads");
+  },
+
+  async share(name) {
+    await owner.select(name);
+    await owner.click("Share 1 selected");
+    await owner.submit("Create link");
+    return owner.dialog.getByRole("textbox", { name: "Link", exact: true }).inputValue();
+  },
+
+  /** Opens the bookmark as the owner and the link as a visitor, who downloads the file. */
+  async revisit(bookmark, name, link) {
+    const [address] = await Promise.all([
+      load(owner.page, bookmark, owner.row(name)),
+      load(visitor.page, link, visitor.link("Download")),
+    ]);
+    const { bytes } = await visitor.download(() => visitor.link("Download").click());
+    return { address, text: bytes.toString() };
+  },
+};
+
+try {
+  for await (const line of createInterface({ input: process.stdin })) {
+    const [name, ...parameters] = JSON.parse(line);
+    console.log(JSON.stringify((await steps[name](...parameters)) ?? null));
+  }
+} catch (error) {
+  for (const { page } of [owner, visitor]) {
+    console.error(page.url(), JSON.stringify(await page.innerText("body").catch(String)));
+  }
+  throw error;
+} finally {
+  await browser.close();
+}

@@ -1,0 +1,1 @@
+../two-way/processes.py
