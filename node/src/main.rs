@@ -18,7 +18,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use node_api::config::{Config, Settings, Source, redact};
 
 use daemon::log_targets::LogWriter;
-use daemon::{args, data_dir, run};
+use daemon::{args, data_dir, run, setup};
 
 // jemalloc returns freed transfer buffers to the system, whereas the C library's allocator keeps
 // them. Its options are in daemon/allocator.c.
@@ -41,6 +41,9 @@ fn main() -> ExitCode {
     };
     if let Some(written) = args.write_documentation() {
         return exit_status(written);
+    }
+    if let Some(request) = args.setup() {
+        return exit_status(setup::run(&request));
     }
     let config = match args.config() {
         Ok(config) => config,
@@ -105,7 +108,7 @@ fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
 fn exit_status(outcome: anyhow::Result<()>) -> ExitCode {
     let Err(error) = outcome else { return ExitCode::SUCCESS };
     print_error(&format!("{error:#}"));
-    ExitCode::FAILURE
+    if error.is::<setup::InvalidSettings>() { ExitCode::from(USAGE) } else { ExitCode::FAILURE }
 }
 
 fn init_logging(settings: &Settings) {

@@ -11,6 +11,7 @@ use node_api::config::{self, Config, Layer, SETTINGS, Source};
 use protocol_base::invite::Ticket;
 use toml::Value;
 
+use super::setup::{self, SetupRequest};
 use super::{move_blocks, print_line, recover, remove_disk};
 
 const ABOUT: &str = "Run a Shoal storage peer.
@@ -21,6 +22,8 @@ HTTP API on 127.0.0.1:4780 and S3 on 127.0.0.1:4781, and listens for peers on po
 const AFTER_HELP: &str =
     "Each setting can also be given in the configuration file (data-dir = \"...\") \
 or the environment (SHOAL_DATA_DIR). Flags override the environment, which overrides the file.
+
+To install a peer as a service with HTTPS, run `sudo shoald setup`.
 
 To add a peer, run `shoal cluster invite` to get a ticket, then on the new machine:
   shoald --join TICKET --zone rack2 --capacity 500GB";
@@ -103,6 +106,7 @@ fn command() -> Command {
         .args([file, moved, rejoin, reset])
         .args(settings)
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
+        .subcommand(setup::command())
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
         .subcommand(rotate_key_command())
         .subcommands(documentation_commands())
@@ -194,7 +198,21 @@ fn attach_negative_values(arguments: impl Iterator<Item = OsString>) -> Vec<OsSt
 impl Args {
     /// Parses the arguments of this process.
     pub(crate) fn parse() -> Result<Self, clap::Error> {
-        command().try_get_matches_from(attach_negative_values(std::env::args_os())).map(Self)
+        let matches =
+            command().try_get_matches_from(attach_negative_values(std::env::args_os()))?;
+        let has_start_flag = matches.get_flag("moved")
+            || matches.get_flag("reset-admin-token")
+            || matches.contains_id("rejoin");
+        if has_start_flag && matches.subcommand_name() == Some("setup") {
+            let message = "--moved, --rejoin and --reset-admin-token do not apply to `setup`";
+            return Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message));
+        }
+        Ok(Self(matches))
+    }
+
+    /// The arguments of `shoald setup`, if that is the command.
+    pub(crate) fn setup(&self) -> Option<SetupRequest> {
+        Some(SetupRequest::new(self.0.subcommand_matches("setup")?, self.flags()))
     }
 
     /// Whether the command is `shoald config`.

@@ -22,15 +22,20 @@ pub(super) fn renumbers_inodes(path: &Path) -> bool {
     matches!(type_of(path), Some(FUSE | CIFS | SMB2 | V9FS | FAT | EXFAT))
 }
 
-/// Warns if a directory's file system can lose acknowledged writes.
-pub(super) fn warn_if_unsuitable(path: &Path) {
-    let reason = match type_of(path) {
+/// Says why a directory's file system can lose acknowledged writes, if it can.
+pub(super) fn weakness(path: &Path) -> Option<&'static str> {
+    Some(match type_of(path) {
         Some(TMPFS | RAMFS) => "it is in memory, so a reboot erases it",
         Some(FUSE) => "FUSE can ignore syncs; instead of pooling disks, list each in blocks-dir",
         Some(NFS | CIFS | SMB2 | V9FS) => "its syncs and locks depend on a server",
         Some(FAT | EXFAT) => "it has no journal, so a power cut can corrupt it",
-        _ => return,
-    };
+        _ => return None,
+    })
+}
+
+/// Warns if a directory's file system can lose acknowledged writes.
+pub(super) fn warn_if_unsuitable(path: &Path) {
+    let Some(reason) = weakness(path) else { return };
     tracing::warn!(
         path = %path.display(),
         reason,

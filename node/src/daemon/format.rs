@@ -58,6 +58,11 @@ pub(crate) fn check(dir: &Path) -> anyhow::Result<Option<FeatureLevel>> {
     Ok(Some(FeatureLevel(level)))
 }
 
+/// Whether the directory's peer has finished creating or joining a cluster.
+pub(super) fn has_cluster_id(dir: &Path) -> anyhow::Result<bool> {
+    Ok(read(dir, CLUSTER_ID)?.is_some())
+}
+
 /// Refuses a ticket or backup (`source`) of another cluster than the directory's.
 pub(crate) fn check_cluster(dir: &Path, source: &str, cluster: ClusterId) -> anyhow::Result<()> {
     match read(dir, CLUSTER_ID)? {

@@ -15,7 +15,6 @@ pub(crate) mod format;
 mod https;
 mod leftovers;
 mod local_name;
-pub(crate) mod setup;
 pub(crate) mod log_targets;
 pub(crate) mod move_blocks;
 mod ports;
@@ -25,6 +24,7 @@ pub(crate) mod remove_disk;
 pub(crate) mod restart;
 pub(crate) mod rotate_key;
 pub(crate) mod run;
+pub(crate) mod setup;
 pub(crate) mod snapshots;
 mod startup_reserve;
 

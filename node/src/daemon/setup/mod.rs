@@ -1,0 +1,64 @@
+//! `shoald setup`: configures this machine as a peer and starts it.
+//!
+//! Setup compares the machine with the request, prints the steps that are missing, and applies them.
+//! It keeps no record of its progress, so running it again continues after any interruption.
+
+mod account;
+mod checks;
+mod config_file;
+mod detached;
+mod directories;
+mod files;
+mod install;
+mod local_api;
+mod machine;
+mod mounts;
+mod plan;
+mod qr;
+mod questions;
+mod replace_disk;
+mod request;
+mod service;
+mod settings;
+mod units;
+mod wait;
+mod welcome;
+
+use anyhow::ensure;
+use rustix::fs::Mode;
+
+use super::print_line;
+use machine::Machine;
+
+pub(crate) use config_file::InvalidSettings;
+pub(crate) use request::{SetupRequest, command};
+
+/// Runs the command.
+pub(crate) fn run(request: &SetupRequest) -> anyhow::Result<()> {
+    // The service's user must read what root creates here. Private files have explicit modes.
+    rustix::process::umask(Mode::from_raw_mode(0o022));
+    let machine = Machine::detect(request)?;
+    let plan = match &request.replacement {
+        Some(replacement) => replace_disk::plan(&machine, request, replacement)?,
+        None => install::plan(&machine, request)?,
+    };
+    print_line(&plan.describe(&machine))?;
+    if request.is_dry_run {
+        return print_line("This was a dry run. Nothing was changed.");
+    }
+    if let Some(confirmation) = plan.confirmation {
+        ensure!(questions::confirm(confirmation)?, "cancelled. Nothing was changed");
+    }
+    plan.apply(&machine)?;
+    match request.replacement {
+        Some(_) => print_line(
+            "The peer uses the new disk. `shoal cluster status` shows when the files are safe again.",
+        ),
+        None => welcome::print(&machine, &plan.config),
+    }
+}
+
+/// Setup does one thing at a time, so each network exchange gets a runtime of its own.
+fn block_on<T>(future: impl Future<Output = T>) -> std::io::Result<T> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future))
+}

@@ -1,0 +1,80 @@
+//! The questions that setup asks on a terminal: the cluster, the disks and a confirmation.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use node_api::config::{Config, redact};
+use protocol_base::byte_count;
+use toml::Table;
+
+use super::{config_file, mounts};
+use crate::daemon::print_line;
+
+/// What the operator must agree to after seeing the plan.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Confirmation {
+    Continue,
+    GiveUpBlocks,
+}
+
+fn ask(question: &str) -> anyhow::Result<String> {
+    write!(io::stdout(), "{question} ")?;
+    io::stdout().flush()?;
+    let mut answer = String::new();
+    let length = io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    ensure!(length > 0, "cancelled. Nothing was changed");
+    Ok(answer.trim().to_owned())
+}
+
+pub(super) fn confirm(confirmation: Confirmation) -> anyhow::Result<bool> {
+    Ok(match confirmation {
+        Confirmation::Continue => {
+            matches!(ask("Continue? [Y/n]")?.to_lowercase().as_str(), "" | "y" | "yes")
+        }
+        Confirmation::GiveUpBlocks => {
+            ask("Type yes to give up the old disk's blocks for good:")?.eq_ignore_ascii_case("yes")
+        }
+    })
+}
+
+/// Adds the answers to `flags`, and returns whether there was anything to ask.
+pub(super) fn ask_missing(
+    given: &Config,
+    offers_disks: bool,
+    flags: &mut Table,
+) -> anyhow::Result<bool> {
+    let lacks_cluster = given.settings.cluster.is_none() && given.settings.join.is_none();
+    if lacks_cluster {
+        let answer = ask("Name of a new cluster (such as home), or a ticket to join one:")?;
+        // Even a truncated ticket must not become the name of a cluster.
+        let is_ticket =
+            redact(&answer) != answer || (answer.starts_with("shoal1") && answer.len() > 12);
+        flags.insert(if is_ticket { "join" } else { "cluster" }.to_owned(), answer.into());
+    }
+    let data_dir = &given.settings.data_dir;
+    let lacks_disks = offers_disks && !given.witness && given.blocks_dirs.is_empty();
+    let disks = if lacks_disks { mounts::candidates(data_dir) } else { Vec::new() };
+    if disks.is_empty() {
+        return Ok(lacks_cluster);
+    }
+    print_line("Shoal can store files in these places. It leaves their other contents alone.")?;
+    for (number, path) in [data_dir].into_iter().chain(&disks).enumerate() {
+        let free = byte_count::format(mounts::free_bytes(path));
+        print_line(&format!("  {number}  {} ({free} free)", path.display()))?;
+    }
+    let answer = ask("Enter 0, or the numbers of one or more other disks [0]:")?;
+    if !matches!(answer.as_str(), "" | "0") {
+        flags.insert("blocks-dir".into(), config_file::paths_value(&select(&answer, &disks)?));
+    }
+    Ok(true)
+}
+
+fn select(answer: &str, disks: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
+    let find = |word: &str| {
+        let index = word.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+        let disk = index.and_then(|index| disks.get(index)).cloned();
+        disk.with_context(|| format!("{word:?} is not a number from 1 to {}", disks.len()))
+    };
+    answer.split([' ', ',']).filter(|word| !word.is_empty()).map(find).collect()
+}

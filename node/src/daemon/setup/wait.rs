@@ -1,0 +1,83 @@
+//! Waits for the daemon to become ready or to drain a disk, and notices if it exits instead.
+
+use std::fs;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use node_api::config::Config;
+
+use super::local_api::LocalApi;
+use super::machine::Machine;
+use super::service::Service;
+use crate::daemon::blocks_dir::{self, SEGMENTS};
+use crate::daemon::{format, print_line};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const READY_TIMEOUT: Duration = Duration::from_secs(300);
+
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A drain that frees no segment for this long has stalled.
+const DRAIN_STALL_TIMEOUT: Duration = Duration::from_secs(600);
+const DRAIN_ADVICE: &str = "the old disk cannot be emptied. Once `shoal doctor` shows it as drained or failed, unmount it and add --lost";
+
+pub(super) fn until_ready(
+    machine: &Machine,
+    config: &Config,
+    service: &mut Service<'_>,
+) -> anyhow::Result<()> {
+    let api = LocalApi::new(machine, config)?;
+    let start = Instant::now();
+    let mut next_report = REPORT_INTERVAL;
+    loop {
+        let readiness = api.check_ready();
+        if let Err(error) = service.check_alive() {
+            if !format::has_cluster_id(&config.settings.data_dir)? {
+                // systemd would otherwise present a refused ticket again and again.
+                service.stop()?;
+            }
+            return Err(error);
+        }
+        let Err(reason) = readiness else { return Ok(()) };
+        if start.elapsed() >= next_report {
+            let report = format!("({}). {}", reason.root_cause(), service.recent_log());
+            ensure!(
+                next_report < READY_TIMEOUT,
+                "the peer keeps running, but is not ready {report}"
+            );
+            print_line(&format!("The peer is not ready yet {report}"))?;
+            next_report = READY_TIMEOUT.min(next_report * 4);
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+/// Watches the segment files, because only the founding peer has a token with which to ask the daemon.
+pub(super) fn until_drained(path: &Path, service: &mut Service<'_>) -> anyhow::Result<()> {
+    let mut fewest = usize::MAX;
+    let mut last_progress = Instant::now();
+    let mut last_report = Instant::now();
+    loop {
+        let remaining = fs::read_dir(path.join(SEGMENTS)).context(DRAIN_ADVICE)?.count();
+        if remaining == 0 {
+            return Ok(());
+        }
+        service.check_alive()?;
+        ensure!(blocks_dir::write_problem(path).is_none(), "{DRAIN_ADVICE}. It is read-only");
+        if remaining < fewest {
+            fewest = remaining;
+            last_progress = Instant::now();
+        }
+        ensure!(
+            last_progress.elapsed() < DRAIN_STALL_TIMEOUT,
+            "{DRAIN_ADVICE}. If it is still draining, check that the other disks have room"
+        );
+        if last_report.elapsed() >= REPORT_INTERVAL {
+            print_line(&format!("Segment files left in {}: {remaining}", path.display()))?;
+            last_report = Instant::now();
+        }
+        sleep(DRAIN_POLL_INTERVAL);
+    }
+}

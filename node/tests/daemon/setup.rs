@@ -1,0 +1,200 @@
+//! `shoald setup --user`: creating and joining a cluster, repeated and interrupted runs, and bad input.
+
+mod home;
+mod replace_disk;
+
+use std::fs::{self, File};
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt;
+
+use protocol_api::certificate_fingerprint;
+use protocol_base::WallTime;
+use protocol_base::invite::Ticket;
+use serde_json::json;
+
+use super::blocks_dir::tree;
+use home::{CONFIG, Home, LOG};
+
+const FOUND: &[&str] = &["--cluster", "home"];
+const CLUSTER_ID: &str = "data/shoal/cluster-id";
+
+fn founder() -> Home {
+    let home = Home::new();
+    home.set_up(FOUND);
+    home
+}
+
+fn secret(output: &str) -> Option<&str> {
+    output.split_once("/#/invitation?secret=")?.1.lines().next()
+}
+
+#[test]
+fn the_founder_invites_the_administrator_until_there_is_a_password() {
+    let home = Home::new();
+    let first = home.set_up(&["--cluster", "home", "--no-service"]);
+    let url = format!("https://{}", home.http);
+    let login = format!("shoal login '{url}/#ca={}'", certificate_fingerprint(&home.root()));
+    let trust = format!("http://{}/trust", home.http);
+    for expected in [login.as_str(), trust.as_str(), "█ ▄▄▄▄▄ █", "@reboot"] {
+        assert!(first.contains(expected), "{expected}: {first}");
+    }
+    assert_eq!(home.json("GET /api/v1/cluster/options", "")["url"], url);
+    assert_eq!(home.path(CONFIG).metadata().unwrap().mode() & 0o777, 0o600);
+
+    let files = tree(&home.path("config"));
+    let pid = home.pid().unwrap();
+    let second = home.set_up(FOUND);
+    assert_ne!(secret(&first), secret(&second));
+    let accept = json!({ "secret": secret(&second), "password": "a long walk by the sea" });
+    home.request("POST /api/v1/invitation/accept", &accept.to_string());
+    home.request("PATCH /api/v1/cluster/options", r#"{"url": "https://files.example"}"#);
+    let third = home.set_up(&[]);
+    assert!(secret(&third).is_none() && third.contains("at https://files.example"), "{third}");
+    assert_eq!(tree(&home.path("config")), files);
+    assert_eq!(home.pid(), Some(pid));
+    for private in [secret(&second).unwrap(), home.read("data/shoal/admin-token").trim()] {
+        assert!(!home.read(LOG).contains(private));
+    }
+}
+
+#[test]
+fn the_link_is_not_printed_to_the_journal() {
+    let home = Home::new();
+    let journal = File::create(home.path("journal")).unwrap();
+    let metadata = journal.metadata().unwrap();
+    let mut command = home.command(FOUND);
+    command.env("JOURNAL_STREAM", format!("{}:{}", metadata.dev(), metadata.ino()));
+    assert!(command.stdout(journal).status().unwrap().success());
+    assert_eq!(secret(&home.read("journal")), None);
+    assert!(secret(&home.set_up(&[])).is_some());
+}
+
+#[test]
+fn a_dry_run_prints_the_plan_and_changes_nothing() {
+    let home = Home::new();
+    let template = "# My notes\nprint-admin-token = false\n";
+    home.write(CONFIG, template);
+    let flags = ["--dry-run", "--cluster=home", "--blocks-dir=my disk"];
+    let before = tree(&home.path(""));
+    let output = home.set_up(&flags);
+    assert_eq!(tree(&home.path("")), before);
+    let (plan, _) = output.split_once("This was a dry run").unwrap();
+    assert!(plan.contains(&format!("blocks-dir = [{:?}]", home.path("my disk"))), "{plan}");
+    assert!(home.set_up(&flags[1..]).starts_with(plan));
+    assert_eq!(home.read(&format!("{CONFIG}.orig")), template);
+}
+
+#[test]
+fn a_refused_join_is_retried_with_a_fresh_ticket_and_never_creates_a_cluster() {
+    let founder = founder();
+    let text = founder.ticket();
+    let ticket = Ticket::from_text(&text).unwrap();
+    let expired = Ticket { expires: WallTime::from_unix_millis(1), ..ticket.clone() }.to_text();
+    let unknown = Ticket { secret: [0; 32], ..ticket }.to_text();
+    let home = Home::new();
+    home.assert_refused(&["--join", &expired], "the ticket expired");
+    home.assert_refused(&["--join", &text[..60]], "damaged or incomplete");
+    home.assert_refused(&["--join", &text, "--cluster=home"], "either --cluster or --join");
+
+    // The daemon's own error is the indented line.
+    home.assert_fails(&["--join", &unknown], "\n  shoald: ");
+    home.assert_fails(&["--no-service"], "\n  shoald: ");
+    home.assert_refused(FOUND, "cannot create one");
+    assert!(!home.path(CLUSTER_ID).exists());
+
+    let output = home.set_up(&["--join", &text]);
+    assert!(!output.contains(&text) && secret(&output).is_none(), "{output}");
+    assert_eq!(home.read(CLUSTER_ID), founder.read(CLUSTER_ID));
+    let pid = home.pid().unwrap();
+    home.set_up(&["--join", &expired]);
+    assert_eq!(home.pid(), Some(pid));
+}
+
+#[test]
+fn founding_continues_after_an_interruption_at_each_step() {
+    for actions in 1.. {
+        let home = Home::new();
+        home.fail_to_write(FOUND, CONFIG);
+        home.fail_to_write(FOUND, "config/systemd/user/shoald.service");
+        if !home.interrupt(FOUND, actions) {
+            assert!(actions > 4);
+            break;
+        }
+        assert!(secret(&home.set_up(FOUND)).is_some());
+        assert!(home.path("enabled").exists() && home.path("lingering").exists());
+    }
+}
+
+#[test]
+fn an_interrupted_join_continues_without_its_flags() {
+    let founder = founder();
+    let ticket = founder.ticket();
+    let flags = ["--join", &ticket, "--witness"];
+    let home = Home::new();
+    home.fail_to_write(&flags, CONFIG);
+    home.assert_refused(&["--yes"], "give --cluster NAME");
+    home.fail_to_write(&flags, "config/systemd/user/shoald.service");
+    assert!(home.interrupt(&[], 4));
+    home.kill();
+    home.set_up(&[]);
+    assert_eq!(home.read(CLUSTER_ID), founder.read(CLUSTER_ID));
+    assert!(home.read(CONFIG).contains("witness = true"));
+}
+
+#[test]
+fn an_edited_configuration_is_used_as_it_is() {
+    let home = Home::new();
+    let edited = format!(
+        "\u{feff}# Mine\r\ncluster = 'home'\r\ncapacity = '1GB' # small\r\nhttp = '{}'\r\n\
+         s3 = 'off'\r\nlisten = '/ip4/127.0.0.1/tcp/0'\r\nprivate-metrics = true",
+        home.http
+    );
+    home.write(CONFIG, &edited);
+    home.assert_refused(&["--capacity=2GB"], r#"capacity is "1GB", but you asked for "2GB""#);
+    home.assert_refused(&["--zone=attic"], "zone is not set");
+    home.assert_refused(&["--cluster=work"], r#"cluster is "home""#);
+    let output = home.set_up(&["--capacity=1000MB"]);
+    assert!(output.contains(&format!("http://{}/#/invitation", home.http)), "{output}");
+    assert_eq!(home.read(CONFIG), edited);
+}
+
+#[test]
+fn existing_data_keeps_its_cluster() {
+    let other = founder();
+    let home = founder();
+    let cluster = home.read(CLUSTER_ID);
+    home.assert_fails(&["--no-service"], "another daemon uses");
+    home.kill();
+    fs::remove_file(home.path(CONFIG)).unwrap();
+    home.assert_refused(&["--join", &other.ticket()], "belongs to cluster");
+    home.assert_refused(&["--cluster=work"], "already holds a peer");
+    home.assert_refused(&["--blocks-dir=disk"], "keeps its segments in");
+    home.set_up(&[]);
+    assert_eq!(home.read(CLUSTER_ID), cluster);
+}
+
+#[test]
+fn bad_input_changes_nothing() {
+    let home = Home::new();
+    home.write("photos/cat.jpg", "cat");
+    home.assert_refused(&["--cluster=my home"], "not a valid cluster name");
+    for (flag, reason) in [
+        ("--witness", "a witness cannot create"),
+        ("--capacity=lots", "is not a size"),
+        ("--port=70000", "--port"),
+        ("--port=8443", "either --port or --http"),
+        ("--blocks-dir=photos", "is not empty"),
+        ("--blocks-dir=photos/cat.jpg", "not a directory"),
+        ("--blocks-dir=absent/shoal", "does not exist"),
+        ("--blocks-dir=disk,./disk", "listed twice"),
+        ("--blocks-dir=data", "must not contain each other"),
+        ("--encryption-key-file=photos/cat.jpg", "as an encryption key"),
+        ("--config=other.toml", "omit --config"),
+    ] {
+        home.assert_refused(&["--cluster=home", flag], reason);
+    }
+    let _taken = TcpListener::bind(home.http).unwrap();
+    home.assert_refused(FOUND, "cannot listen on");
+    home.write(CONFIG, "zone = attic");
+    home.assert_refused(FOUND, "invalid TOML on line 1");
+}
