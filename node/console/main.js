@@ -15,6 +15,7 @@ import { tokensPage } from "./pages/admin/tokens.js";
 import { usersPage } from "./pages/admin/users.js";
 import { webhooksPage } from "./pages/admin/webhooks.js";
 import { clusterPage } from "./pages/cluster/page.js";
+import { replacePage } from "./pages/cluster/replace/page.js";
 import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
 import { pinsPage } from "./pages/files/pins.js";
@@ -25,6 +26,7 @@ import { searchPage } from "./pages/search/page.js";
 import { signInPage } from "./pages/sign-in.js";
 import { trashPage } from "./pages/trash/page.js";
 import { shell } from "./shell.js";
+import { connectionNotice, watchConnection } from "./ui/connection.js";
 import { closeDialogs } from "./ui/dialog.js";
 import { emptyState, pageHeader, spinner } from "./ui/elements.js";
 import { closeMenus } from "./ui/menu.js";
@@ -44,6 +46,7 @@ const ROUTES = new Map([
   ["pins", { section: "Pins", page: pinsPage }],
   ["search", { section: "Search", page: searchPage }],
   ["cluster", { section: "Cluster", page: clusterPage }],
+  ["replace", { section: "Cluster", page: replacePage, adminOnly: true }],
   ["buckets", { section: "Buckets", page: bucketsPage }],
   ["bucket", { section: "Buckets", page: bucketPage }],
   ["users", { section: "Users", page: usersPage, adminOnly: true }],
@@ -101,7 +104,9 @@ function openPage() {
   mount(root, () => {
     const content = keyed(view, view());
     return [
-      session && page !== invitationPage ? shell(session, section, content) : content,
+      session && page !== invitationPage
+        ? shell(session, section, content)
+        : [connectionNotice(), content],
       toastView(),
     ];
   });
@@ -113,6 +118,7 @@ function openPage() {
 
 restoreTheme();
 refuseStrayDrops();
+watchConnection();
 mount(root, spinner);
 await checkSession().catch((error) => toastError("Cannot restore your session", error));
 openPage();

@@ -6,6 +6,7 @@ import { html, nothing } from "./lib/lit.js";
 import { isDark, toggleTheme } from "./lib/theme.js";
 import { redraw } from "./lib/view.js";
 import { clusterWarning } from "./ui/cluster-warning.js";
+import { connectionNotice } from "./ui/connection.js";
 import { formDialog } from "./ui/dialog.js";
 import { iconButton, userText } from "./ui/elements.js";
 import { icon } from "./ui/icons.js";
@@ -87,7 +88,9 @@ export function shell({ user, cluster }, section, content) {
       </div>
     </header>
     <div class="content">
-      <main class="stack" tabindex="-1">${clusterWarning(section)}${content}</main>
+      <main class="stack" tabindex="-1">
+        ${connectionNotice() ?? clusterWarning(section)}${content}
+      </main>
       ${uploadPanel()}
     </div>
   </div>`;

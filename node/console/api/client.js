@@ -5,6 +5,7 @@ import { withQuery } from "../lib/routes.js";
 export const PAGE_ROWS = 100;
 
 const CSRF_HEADER = { "X-Shoal-CSRF": "1" };
+const COPIES_HEADER = "X-Shoal-Copies";
 const UNREACHABLE =
   "The peer did not respond. Check your connection, or open the console on another peer.";
 /** A frozen peer or a dead link leaves a request open, and its page loading, indefinitely. */
@@ -14,7 +15,7 @@ const STALL_TIMEOUT_MS = 50_000;
 /** After the last byte has left the browser, it may still have a slow link to cross. */
 const RESPONSE_TIMEOUT_MS = 300_000;
 
-/** Dispatches `unauthorized` when the peer rejects the session. */
+/** Dispatches `unauthorized` when the peer rejects the session, and `unreachable` when it is silent. */
 export const apiEvents = new EventTarget();
 
 /** An error response. */
@@ -101,6 +102,7 @@ function failure(status, problem) {
  * @property {object | string} [body]
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
+ * @property {() => void} [onSingleCopy] Called if the write was stored with only one copy.
  * @property {boolean} [keepalive] Whether the request may outlive the tab.
  */
 
@@ -120,7 +122,7 @@ function withTimeout(signal) {
  * @param {string} url
  * @param {Options} options
  */
-export async function send(method, url, { body, headers, signal, keepalive } = {}) {
+export async function send(method, url, { body, headers, signal, keepalive, onSingleCopy } = {}) {
   // A change gets no timeout, because aborting it would leave its outcome unknown.
   if (method === "GET") signal = withTimeout(signal);
   const response = await fetch(url, {
@@ -132,9 +134,11 @@ export async function send(method, url, { body, headers, signal, keepalive } = {
     signal,
   }).catch((cause) => {
     signal?.throwIfAborted();
+    apiEvents.dispatchEvent(new Event("unreachable"));
     throw new NetworkError(UNREACHABLE, { cause });
   });
   if (!response.ok) throw failure(response.status, await response.json().catch(() => null));
+  if (response.headers.get(COPIES_HEADER) === "1") onSingleCopy?.();
   return response;
 }
 
@@ -161,7 +165,13 @@ export async function request(method, url, options) {
   }
 }
 
-/** @typedef {{ headers: Record<string, string>, signal: AbortSignal, onProgress: (sentBytes: number) => void }} UploadOptions */
+/**
+ * @typedef {object} UploadOptions
+ * @property {Record<string, string>} headers
+ * @property {AbortSignal} signal
+ * @property {(sentBytes: number) => void} onProgress
+ * @property {() => void} onSingleCopy Called if the content was stored with only one copy.
+ */
 
 /**
  * Streams a file from disk and returns the JSON response. Unlike fetch, XMLHttpRequest reports
@@ -172,7 +182,7 @@ export async function request(method, url, options) {
  * @param {UploadOptions & { method?: string }} options
  * @returns {Promise<T>}
  */
-export function sendFile(url, file, { method = "PUT", headers, signal, onProgress }) {
+export function sendFile(url, file, { method = "PUT", headers, signal, onProgress, onSingleCopy }) {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const xhr = new XMLHttpRequest();
@@ -188,8 +198,11 @@ export function sendFile(url, file, { method = "PUT", headers, signal, onProgres
       timer = setTimeout(abort, loaded < file.size ? STALL_TIMEOUT_MS : RESPONSE_TIMEOUT_MS);
       onProgress(loaded);
     };
-    xhr.onload = () =>
-      xhr.status < 300 ? resolve(xhr.response) : reject(failure(xhr.status, xhr.response));
+    xhr.onload = () => {
+      if (xhr.getResponseHeader(COPIES_HEADER) === "1") onSingleCopy();
+      if (xhr.status < 300) resolve(xhr.response);
+      else reject(failure(xhr.status, xhr.response));
+    };
     xhr.onerror = () => uploadError(file).then(reject);
     xhr.onabort = () => reject(signal.reason ?? new NetworkError("The connection stalled."));
     xhr.onloadend = () => {

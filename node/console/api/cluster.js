@@ -1,8 +1,8 @@
 // Cluster membership, maintenance and locks.
 
-import { apiUrl, request } from "./client.js";
+import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { ClusterSettings, Invite, Listeners, Lock, PageOf, Peer } from "./types.js" */
+/** @import { ClusterOptions, ClusterSettings, FsckPage, Invite, JoinTicket, Listeners, Lock, PageOf, Peer } from "./types.js" */
 
 /** @param {Peer} peer */
 export function drainPeer(peer) {
@@ -30,6 +30,29 @@ export function getListeners(signal) {
   return request("GET", apiUrl(["listeners"]), { signal });
 }
 
+/**
+ * @param {AbortSignal} signal
+ * @returns {Promise<ClusterOptions>}
+ */
+export function getOptions(signal) {
+  return request("GET", apiUrl(["cluster", "options"]), { signal });
+}
+
+/** @param {{ url?: string, degraded_writes?: boolean }} body An empty `url` removes it. */
+export function setOptions(body) {
+  return request("PATCH", apiUrl(["cluster", "options"]), { body });
+}
+
+/**
+ * Checks one page of files against the blocks on the online members.
+ * @param {string | null} after
+ * @param {AbortSignal} signal
+ * @returns {Promise<FsckPage>}
+ */
+export function checkFiles(after, signal) {
+  return request("GET", apiUrl(["fsck"], { after, limit: PAGE_ROWS }), { signal });
+}
+
 export function upgradeCluster() {
   return request("POST", apiUrl(["cluster", "upgrade"]));
 }
@@ -52,8 +75,8 @@ export function listInvites(signal) {
 }
 
 /**
- * @param {{ label: string, valid_ms: number }} body
- * @returns {Promise<{ ticket: string }>}
+ * @param {{ label: string, valid_ms?: number }} body
+ * @returns {Promise<JoinTicket>}
  */
 export function createInvite(body) {
   return request("POST", apiUrl(["cluster", "invites"]), { body });

@@ -1,5 +1,6 @@
 // Buckets, objects and versions. Every change to an object carries a precondition.
 
+import { linkOrigin } from "./addresses.js";
 import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js";
 
 /** @import { Bucket, BucketSettings, ClassPreview, Hit, Listing, ObjectName, PageOf, StoredObject, Tags } from "./types.js" */
@@ -120,7 +121,7 @@ export function thumbnailUrl({ bucket, key, version, cid }, large = false) {
 export function publicUrl({ bucket, key }) {
   const parts = key.split("/");
   const path = parts.every(isAddressable) ? parts : [key];
-  return `${location.origin}/public/${[bucket, ...path].map(segment).join("/")}`;
+  return `${linkOrigin()}/public/${[bucket, ...path].map(segment).join("/")}`;
 }
 
 /**

@@ -1,5 +1,6 @@
 // Pins: content that is stored by its CID, without a name.
 
+import { linkOrigin } from "./addresses.js";
 import { PAGE_ROWS, apiUrl, request, segment } from "./client.js";
 
 /** @import { PageOf, Pin } from "./types.js" */
@@ -32,5 +33,5 @@ export function unpin(cid) {
 
 /** @param {string} cid */
 export function gatewayUrl(cid) {
-  return `${location.origin}/ipfs/${segment(cid)}`;
+  return `${linkOrigin()}/ipfs/${segment(cid)}`;
 }

@@ -251,6 +251,48 @@ export interface Status {
   capacity: Capacity | null;
   repair: Repair;
   peers: Peer[];
+  peer_details?: Record<string, Partial<PeerDetails>>;
+  safety?: Safety | null;
+}
+
+export interface Safety {
+  state: string;
+  summary: string;
+  single_copies: boolean;
+  settled: boolean;
+}
+
+export interface PeerDetails {
+  witness: boolean;
+  endpoint: string | null;
+  local_name_problem: string | null;
+  certificates: Certificate[];
+  tls_names: string[];
+  acme_domain: string | null;
+  tls_problems: string[];
+}
+
+export interface Certificate {
+  kind: "file" | "root" | "peer" | "acme";
+  domain: string;
+  expires_ms: number;
+  overdue_ms: number;
+}
+
+export interface Endpoints {
+  url: string | null;
+  ca_fingerprint: string | null;
+  peers: { peer_id: string; name: string; url: string | null }[];
+}
+
+export interface ClusterOptions {
+  url: string | null;
+  degraded_writes: boolean;
+}
+
+export interface FsckPage extends PageOf<"problems", { state: string }> {
+  checked: number;
+  unreachable_peers: string[];
 }
 
 export interface Capacity {
@@ -361,6 +403,12 @@ export interface MemberVersion {
 export interface Invite {
   id: string;
   label: string;
+  expires: string;
+}
+
+export interface JoinTicket {
+  id: string;
+  ticket: string;
   expires: string;
 }
 

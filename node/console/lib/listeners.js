@@ -4,7 +4,7 @@
 
 /** @param {string} host */
 export function isLoopback(host) {
-  return /^(127\.[\d.]+|\[?::1\]?|localhost)$/.test(host);
+  return /^(127\.[\d.]+|\[?::1\]?|(.+\.)?localhost)$/.test(host);
 }
 
 /**

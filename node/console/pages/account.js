@@ -9,7 +9,9 @@ import {
   revokeSessions,
   setPassword,
 } from "../api/access.js";
+import { linkOrigin, loginLink, trustUrl } from "../api/addresses.js";
 import { checkSession, currentSession, isAdmin } from "../api/session.js";
+import { commandLine } from "../lib/command.js";
 import { date } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
@@ -25,7 +27,7 @@ import {
   pageHeader,
   userText,
 } from "../ui/elements.js";
-import { copyField } from "../ui/forms.js";
+import { copyCommand, copyField } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
@@ -102,9 +104,29 @@ export function accountPage(params, signal) {
   return () => html`
     ${pageHeader(title, html`A password works in the console, with <code>shoal login</code> and for network drives.`)}
     ${card("Sign-in", loaded(account, "the account", signInView))}
-    ${name === own ? driveCard() : nothing}
+    ${name === own ? [deviceCard(), driveCard()] : nothing}
     ${card("Sessions", loaded(sessions, "sessions", sessionsView), revokeAll)}
   `;
+}
+
+function deviceCard() {
+  const trustPage = trustUrl();
+  const browser = trustPage
+    ? html`<p class="muted">
+          On a new phone or computer, open this page first. It helps the device to trust the
+          cluster, and then leads to the sign-in page.
+        </p>
+        ${copyField("Trust page", trustPage)}`
+    : html`<p class="muted">Open this address in the device's browser, and sign in.</p>
+        ${copyField("Console address", linkOrigin())}`;
+  return card(
+    "Connect a device",
+    html`<div class="padded stack drive">
+      ${browser}
+      <p class="muted">To use the <code>shoal</code> command, run this in a terminal.</p>
+      ${copyCommand("Login command", commandLine("shoal", "login", loginLink()))}
+    </div>`,
+  );
 }
 
 function driveCard() {
@@ -114,9 +136,9 @@ function driveCard() {
       <p class="muted">
         Open this WebDAV address in a file manager, and sign in with your user name and your
         password or a token.
-        ${location.protocol === "https:" ? nothing : "Without HTTPS, they are sent unencrypted."}
+        ${linkOrigin().startsWith("https:") ? nothing : "Without HTTPS, they are sent unencrypted."}
       </p>
-      ${copyField("WebDAV address", `${location.origin}/dav/`)}
+      ${copyField("WebDAV address", `${linkOrigin()}/dav/`)}
     </div>`,
   );
 }

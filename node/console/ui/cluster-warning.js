@@ -1,6 +1,6 @@
 // The banner that every page shows while the cluster is degraded or full.
 
-import { NetworkError, apiUrl, request } from "../api/client.js";
+import { apiUrl, request } from "../api/client.js";
 import { currentSession, sessionEvents } from "../api/session.js";
 import { visible } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
@@ -36,24 +36,27 @@ sessionEvents.addEventListener("change", () => {
  * @returns {Promise<Warning | undefined>}
  */
 async function check(signal) {
-  try {
-    return warningOf(await request("GET", apiUrl(["status"]), { signal }));
-  } catch (error) {
-    if (!(error instanceof NetworkError)) throw error;
-    return { tone: "bad", title: "No connection.", detail: error.message };
-  }
+  return warningOf(await request("GET", apiUrl(["status"]), { signal }));
 }
 
 /**
  * @param {Status} status
  * @returns {Warning | undefined}
  */
-function warningOf({ health, capacity }) {
+function warningOf({ health, capacity, safety }) {
   const detail = health.summary;
   if (health.state === "unavailable") {
     return { tone: "bad", title: "Changes cannot be saved.", detail };
   }
   if (health.lost_objects) return { tone: "bad", title: "Some files cannot be read.", detail };
+  if (safety?.single_copies) {
+    const more = capacity?.state === "full" ? " The cluster is full." : "";
+    return {
+      tone: "warn",
+      title: "Some files have one copy for now.",
+      detail: safety.summary + more,
+    };
+  }
   if (capacity?.state === "full") {
     const remedy = "Uploads fail until files are removed or storage is added.";
     return { tone: "bad", title: "The cluster is full.", detail: remedy };

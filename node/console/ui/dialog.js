@@ -138,11 +138,20 @@ export function secretDialog({ title, hint, label, secret, extra, usage }) {
  * @param {unknown} content
  */
 export function infoDialog(title, content) {
+  return liveDialog(title, () => content);
+}
+
+/**
+ * Like `infoDialog`, for content that changes while the dialog is open.
+ * @param {string} title
+ * @param {() => unknown} view
+ */
+export function liveDialog(title, view) {
   return open(
     title,
     (close) =>
       html`<div class="stack">
-        ${content}
+        ${view()}
         <footer class="actions">${button("Done", close, { style: "primary" })}</footer>
       </div>`,
   );

@@ -1,7 +1,9 @@
 // Small building blocks shared by all pages.
 
+import { linkOrigin } from "../api/addresses.js";
 import { ApiError } from "../api/client.js";
 import { errorText, visible } from "../lib/format.js";
+import { isLoopback } from "../lib/listeners.js";
 import { html, nothing } from "../lib/lit.js";
 import { icon } from "./icons.js";
 
@@ -71,9 +73,25 @@ export function notice(tone, content) {
   </div>`;
 }
 
-/** Warns that a link to this page's origin is useless to others, if that is a loopback address. */
+/** @param {unknown} content */
+export function success(content) {
+  return html`<div class="notice good" role="status">
+    ${icon("check")}
+    <p>${content}</p>
+  </div>`;
+}
+
+/**
+ * Reports on something that happens elsewhere and may take a long time.
+ * @param {string} text
+ */
+export function waiting(text) {
+  return html`<p class="waiting" role="status">${text}</p>`;
+}
+
+/** Warns that links are useless to others, if they start with a loopback address. */
 export function loopbackNotice() {
-  if (!/^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)) return nothing;
+  if (!isLoopback(new URL(linkOrigin()).hostname)) return nothing;
   return notice(
     "warn",
     "This address works only on this computer. For others, replace its host with a peer's address.",

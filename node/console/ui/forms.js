@@ -1,6 +1,6 @@
 // Labelled form controls.
 
-import { html, nothing } from "../lib/lit.js";
+import { html, keyed, nothing } from "../lib/lit.js";
 import { icon } from "./icons.js";
 
 /**
@@ -102,6 +102,22 @@ export function copyBlock(label, value) {
     <button>${icon("copy")}Copy</button>
     <output></output>
   </form>`;
+}
+
+/**
+ * Like `copyField`, for a long command. A change of the command clears the "Copied" message.
+ * @param {string} label
+ * @param {string} value
+ */
+export function copyCommand(label, value) {
+  return keyed(
+    value,
+    html`<form class="copy command" @submit=${copy}>
+      <textarea readonly aria-label=${label} rows="4" .value=${value}></textarea>
+      <button>${icon("copy")}Copy</button>
+      <output></output>
+    </form>`,
+  );
 }
 
 /** @param {Event} event */

@@ -45,7 +45,7 @@ export function uploadPanel() {
       </div>
     </header>
     ${unfinished.length ? progress("All uploads", uploadsIn("queued", "sending", "done")) : nothing}
-    ${conflictNotice()} ${failureNotice()} ${collapsed ? nothing : list()}
+    ${conflictNotice()} ${failureNotice()} ${singleCopyNotice()} ${collapsed ? nothing : list()}
   </section>`;
 }
 
@@ -92,6 +92,15 @@ function failureNotice() {
     html`<div class="actions">
       ${count(failures.length, "upload")} failed. ${control("Retry all", failures, retry)}
     </div>`,
+  );
+}
+
+function singleCopyNotice() {
+  const { length } = uploadsIn("done").filter(({ hasSingleCopy }) => hasSingleCopy);
+  if (!length) return nothing;
+  return notice(
+    "warn",
+    `${count(length, "file")} ${length === 1 ? "has" : "have"} one copy for now, because a machine is off. Keep your originals until it is back and the cluster is safe.`,
   );
 }
 
@@ -143,6 +152,6 @@ function describe(upload) {
     case "skipped":
       return ["Skipped", nothing];
     case "done":
-      return [bytes(file.size), icon("check")];
+      return [bytes(file.size) + (upload.hasSingleCopy ? ", one copy for now" : ""), icon("check")];
   }
 }

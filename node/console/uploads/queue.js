@@ -29,6 +29,7 @@ const RETRY_DELAYS_MS = [500, 1500, 4000, ...Array(60).fill(10_000)];
  * @property {ResumableUpload} [resumable] The stored parts of a large file.
  * @property {Record<string, string>} [headers] The precondition and request id. Retries repeat
  *   them, so that a write whose response was lost is recognised instead of conflicting with itself.
+ * @property {boolean} [hasSingleCopy] Whether any part of it was stored with only one copy.
  * @property {boolean} [isPaused] Whether it is waiting to be retried.
  */
 
@@ -210,7 +211,8 @@ async function send(upload, signal) {
     upload.sentBytes = sentBytes;
     redraw();
   }
-  const options = { headers: upload.headers, signal, onProgress };
+  const onSingleCopy = () => (upload.hasSingleCopy = true);
+  const options = { headers: upload.headers, signal, onProgress, onSingleCopy };
   if (upload.resumable) await upload.resumable.send(upload, options);
   else await sendFile(objectUrl(upload), upload.file, options);
   return "done";

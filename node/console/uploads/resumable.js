@@ -4,6 +4,7 @@
 import { ApiError, apiUrl, sendFile, request } from "../api/client.js";
 import { objectUrl } from "../api/objects.js";
 
+/** @import { UploadOptions } from "../api/client.js" */
 /** @typedef {{ cid: string, size: number }} Stored */
 
 /** Parts must be a multiple of the peer's chunk size. */
@@ -38,17 +39,18 @@ export class ResumableUpload {
   /**
    * Sends what is missing and commits the object with `headers`. Call it again after a failure.
    * @param {import("../api/types.js").ObjectName} name
-   * @param {import("../api/client.js").UploadOptions} options
+   * @param {UploadOptions} options
    */
-  async send(name, { headers, signal, onProgress }) {
+  async send(name, options) {
+    const { headers, signal, onProgress, onSingleCopy } = options;
     try {
       const upload = (this.#id ??= await begin(signal));
       onProgress(this.storedBytes);
-      while (this.storedBytes < this.#file.size) await this.#sendPart(upload, signal, onProgress);
+      while (this.storedBytes < this.#file.size) await this.#sendPart(upload, options);
       /** @type {Stored} */
-      const { cid, size } = (this.#joined ??= await join(upload, this.#parts, signal));
+      const { cid, size } = (this.#joined ??= await join(upload, this.#parts, options));
       const body = { op: "name", cid, size, upload, content_type: this.#file.type || undefined };
-      await request("POST", objectUrl(name), { body, headers });
+      await request("POST", objectUrl(name), { body, headers, onSingleCopy });
     } catch (error) {
       // The upload has expired or lost a block, so the next attempt must start over.
       if (error instanceof ApiError && error.status === 409) this.discard();
@@ -58,10 +60,9 @@ export class ResumableUpload {
 
   /**
    * @param {string} upload
-   * @param {AbortSignal} signal
-   * @param {(sentBytes: number) => void} onProgress
+   * @param {UploadOptions} options
    */
-  async #sendPart(upload, signal, onProgress) {
+  async #sendPart(upload, { signal, onProgress, onSingleCopy }) {
     const start = this.storedBytes;
     const part = this.#file.slice(start, start + this.#partBytes);
     /** @type {Stored} */
@@ -69,6 +70,7 @@ export class ResumableUpload {
       method: "POST",
       headers: {},
       signal,
+      onSingleCopy,
       onProgress: (sentBytes) => onProgress(start + sentBytes),
     });
     signal.throwIfAborted();
@@ -96,9 +98,13 @@ async function begin(signal) {
 /**
  * @param {string} upload
  * @param {Stored[]} parts
- * @param {AbortSignal} signal
+ * @param {UploadOptions} options
  * @returns {Promise<Stored>}
  */
-function join(upload, parts, signal) {
-  return request("POST", apiUrl(["uploads", upload, "join"]), { body: { parts }, signal });
+function join(upload, parts, { signal, onSingleCopy }) {
+  return request("POST", apiUrl(["uploads", upload, "join"]), {
+    body: { parts },
+    signal,
+    onSingleCopy,
+  });
 }

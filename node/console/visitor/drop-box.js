@@ -38,6 +38,9 @@ async function send(file, progress) {
     request.upload.onprogress = ({ loaded }) => (progress.value = loaded);
     request.onerror = () => resolve("The connection was lost, or this is a folder.");
     request.onload = () => {
+      if (request.getResponseHeader("X-Shoal-Copies") === "1") {
+        progress.after(element("small", "", "This file has one copy for now. Keep your original."));
+      }
       if (request.status === 204) resolve("");
       else resolve(request.response?.detail ?? `The upload failed with status ${request.status}.`);
     };

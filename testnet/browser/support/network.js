@@ -1,17 +1,26 @@
 // Real clusters from `testnet up`, and an API client to prepare and verify their contents.
 
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+const LOOPBACK_FLAGS = [
+  "--http=127.0.0.1:0",
+  "--listen=/ip4/127.0.0.1/tcp/0",
+  "--mdns=false",
+  "--s3=off",
+];
+
 /** Acts as the administrator, through the cluster's first peer. */
 class Cluster {
-  constructor({ nodes, admin_token }, testnet) {
+  constructor({ nodes, admin_token }, testnet, startDaemon) {
     this.nodes = nodes;
     this.url = nodes[0].http;
     this.token = admin_token;
+    this.startDaemon = startDaemon;
     this.kill = (name) => testnet("kill", name);
     this.restart = (name) => testnet("restart", name);
   }
@@ -78,6 +87,17 @@ export async function withClusters(sizes, portOffset, use, flags = []) {
   const testnet = (command, ...args) =>
     promisify(execFile)(join(CONSOLE_BIN_DIR, "testnet"), [command, "--dir", dir, ...args]);
   const ports = CONSOLE_BASE_PORT ? [`--base-port=${Number(CONSOLE_BASE_PORT) + portOffset}`] : [];
+  const extraDaemons = [];
+  /** Starts a daemon that `testnet` does not manage, so that a test can choose its ticket and name. */
+  function startDaemon(...args) {
+    const dataDir = join(scratch, `extra-${extraDaemons.length}`);
+    const child = spawn(
+      join(CONSOLE_BIN_DIR, "shoald"),
+      ["--data-dir", dataDir, ...LOOPBACK_FLAGS, ...args],
+      { stdio: "ignore" },
+    );
+    extraDaemons.push({ child, exited: once(child, "exit") });
+  }
   try {
     await testnet(
       "up",
@@ -89,8 +109,12 @@ export async function withClusters(sizes, portOffset, use, flags = []) {
       ...flags,
     );
     const { clusters } = JSON.parse(await readFile(join(dir, "testnet.json")));
-    await use(clusters.map((state) => new Cluster(state, testnet)));
+    await use(clusters.map((state) => new Cluster(state, testnet, startDaemon)));
   } finally {
+    for (const { child, exited } of extraDaemons) {
+      child.kill("SIGKILL");
+      await exited;
+    }
     await testnet("down").catch((error) => console.error(error.message));
     await rm(scratch, { recursive: true, force: true });
   }

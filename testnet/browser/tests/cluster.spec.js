@@ -54,14 +54,14 @@ threePeers(
     await cluster.kill(victim === "a1" ? "a2" : "a1");
     await expect(ui.health).toContainText("no quorum");
     // A poll can reach the peer after the session has ended.
-    expectedErrors.push(/status of 401.*(locks|invites)/);
+    expectedErrors.push(/status of 401.*(locks|invites|status|endpoints)/);
     await ui.click("Sign out");
     await expect(ui.button("Sign in")).toBeVisible();
     await page.reload();
     await ui.enterToken(cluster.token);
     await expect(ui.health).toContainText("no quorum");
     await expect(ui.region("Locks")).toContainText("Unavailable until quorum is restored");
-    await expect(ui.button("Invite a peer")).toBeDisabled();
+    await expect(ui.button("Add a machine")).toBeDisabled();
     await ui.expectAccessible();
     await page.screenshot({ path: info.outputPath("no-quorum.png") });
 
@@ -80,9 +80,11 @@ fourPeers("an administrator invites, scrubs, drains and removes", async ({ ui, p
   await ui.signIn("cluster");
   await expect(ui.row("backup")).toContainText("nightly");
 
-  await ui.click("Invite a peer");
-  await ui.submit("Create invitation", { Label: "rack 7" });
-  await expect(page.getByLabel("Join command")).toHaveValue(/^shoald --join \S{40,}$/);
+  await ui.click("Add a machine");
+  await ui.submit("Show the command", { Label: "rack 7" });
+  await expect(page.getByLabel("Join command")).toHaveValue(
+    /^sudo shoald setup --join \S{40,} --port \d+$/,
+  );
   await ui.complete("Done");
   await ui.click("Revoke", ui.row("rack 7"));
   await ui.complete("Revoke");

@@ -10,6 +10,7 @@ const PAGES = [
   ["pins"],
   ["search", { q: "a" }],
   ["cluster"],
+  ["replace", { peer: "a" }],
   ["buckets"],
   ["bucket", { name: bucket }],
   ["grants", { bucket }],
@@ -39,8 +40,11 @@ for (const [name, fail] of Object.entries(FAILURES)) {
       request.url().endsWith("/session") ? route.continue() : fail(route),
     );
     for (const [route, query] of PAGES) {
-      // The cluster warning polls `status` on every page.
-      await Promise.all([page.waitForRequest(/\/api\/v1\/(?!status)/), ui.open(route, query)]);
+      // Every page polls `status` and `endpoints`.
+      await Promise.all([
+        page.waitForRequest(/\/api\/v1\/(?!status|endpoints)/),
+        ui.open(route, query),
+      ]);
       if (name === "no response") await page.clock.fastForward(31_000);
       await expect(page.getByRole("alert").first(), route).toBeVisible();
       await expect(page.getByText("Loading…"), route).toHaveCount(0);

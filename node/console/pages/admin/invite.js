@@ -1,10 +1,11 @@
 // The dialog that creates an invitation link.
 
 import { createInvitation } from "../../api/access.js";
-import { html } from "../../lib/lit.js";
+import { linkOrigin, refreshAddresses, trustUrl } from "../../api/addresses.js";
+import { html, nothing } from "../../lib/lit.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
 import { loopbackNotice } from "../../ui/elements.js";
-import { select } from "../../ui/forms.js";
+import { copyField, select } from "../../ui/forms.js";
 
 const DAY_MS = 86_400_000;
 
@@ -30,6 +31,7 @@ export async function inviteDialog(user) {
     ],
     async submit(value) {
       ({ path } = await createInvitation(user, Number(value("days")) * DAY_MS));
+      await refreshAddresses();
     },
   });
   if (path) {
@@ -37,8 +39,18 @@ export async function inviteDialog(user) {
       title: "Invitation created",
       hint: `Send this link to ${user}. Whoever opens it first gets the account.`,
       label: "Invitation link",
-      usage: loopbackNotice,
-      secret: location.origin + path,
+      usage: () => [trustStep(), loopbackNotice()],
+      secret: linkOrigin() + path,
     });
   }
+}
+
+function trustStep() {
+  const url = trustUrl();
+  if (!url) return nothing;
+  return html`<p>
+      Send this address too. They open it first, once on each device, so that their browser trusts
+      the cluster.
+    </p>
+    ${copyField("Trust page", url)}`;
 }

@@ -1,5 +1,6 @@
 // The live status stream, and the recent snapshots that the charts draw.
 
+import { refreshAddresses } from "../../api/addresses.js";
 import { apiUrl } from "../../api/client.js";
 import { checkSession } from "../../api/session.js";
 import { redraw } from "../../lib/view.js";
@@ -17,9 +18,14 @@ export class StatusFeed {
   /** @type {EventSource | undefined} */
   #source;
   #timer = 0;
+  #onStatus;
 
-  /** @param {AbortSignal} signal */
-  constructor(signal) {
+  /**
+   * @param {AbortSignal} signal
+   * @param {(status: import("../../api/types.js").Status) => void} [onStatus]
+   */
+  constructor(signal, onStatus) {
+    this.#onStatus = onStatus;
     document.addEventListener("visibilitychange", this.#connect, { signal });
     signal.addEventListener("abort", this.#close);
     this.#connect();
@@ -48,9 +54,11 @@ export class StatusFeed {
   #receive(status) {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(this.#reconnect, SILENCE_MS);
+    if (this.latest && responders(this.latest) !== responders(status)) void refreshAddresses();
     const followsGap = status.time_ms - (this.latest?.time_ms ?? 0) > SILENCE_MS;
     this.history = followsGap ? [status] : [...this.history, status].slice(-HISTORY_LENGTH);
     this.disconnected = false;
+    this.#onStatus?.(status);
     redraw();
   }
 
@@ -62,4 +70,9 @@ export class StatusFeed {
     this.disconnected = true;
     redraw();
   };
+}
+
+/** @param {import("../../api/types.js").Status} status */
+function responders({ peer_details = {} }) {
+  return Object.keys(peer_details).join();
 }

@@ -7,7 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, card, facts, notice } from "../../ui/elements.js";
 import { toast } from "../../ui/toast.js";
-import { peerName } from "./peers.js";
+import { peerName } from "./members.js";
 
 /** @import { Peer, Scrub, Status } from "../../api/types.js" */
 

@@ -1,8 +1,8 @@
 // Cluster health and load. Only locks and invitations need a quorum, or stale reads, to load.
 
-import { getSettings, listInvites, listLocks } from "../../api/cluster.js";
+import { getOptions, getSettings, listInvites, listLocks } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
-import { bytes, count, visible } from "../../lib/format.js";
+import { bytes, count } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { every } from "../../lib/view.js";
@@ -16,18 +16,18 @@ import {
   usageBar,
   userText,
 } from "../../ui/elements.js";
-import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
+import { addMachineDialog } from "./add.js";
 import { METRICS, chart, figure } from "./charts.js";
 import { StatusFeed } from "./feed.js";
-import { inviteDialog, inviteTable } from "./invites.js";
+import { inviteTable } from "./invites.js";
 import { repairCard, scrubCard } from "./maintenance.js";
 import { peerCard } from "./peers.js";
+import { replacementReminder } from "./replace/page.js";
+import { problemNotices, safetyBanner } from "./safety.js";
 import { settingsCard, versionsCard } from "./settings.js";
 
-/** @import { Capacity, Health, Lock, Peer, Status } from "../../api/types.js" */
-
-const HEALTH_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
+/** @import { Capacity, Lock, Peer, Status } from "../../api/types.js" */
 
 /** @type {import("../../lib/routes.js").Page} */
 export function clusterPage(_params, signal) {
@@ -35,12 +35,15 @@ export function clusterPage(_params, signal) {
   const locks = new PagedResource(signal, listLocks);
   const invites = isAdmin() ? new Resource(signal, listInvites) : undefined;
   const settings = new Resource(signal, getSettings);
+  const options = new Resource(signal, getOptions);
   const hasQuorum = () => feed.latest?.health.quorum && !feed.disconnected;
   every(3000, signal, () => {
     if (feed.disconnected) return;
     locks.poll();
     invites?.poll();
-    if (hasQuorum()) settings.poll();
+    if (!hasQuorum()) return;
+    settings.poll();
+    options.poll();
   });
 
   /** @param {Status} status */
@@ -54,7 +57,8 @@ export function clusterPage(_params, signal) {
           : html`<p class="padded muted">Unavailable until quorum is restored.</p>`,
       );
     return html`
-      ${feed.disconnected ? nothing : healthBanner(status.health)} ${totals(status, feed.history)}
+      ${feed.disconnected ? nothing : [safetyBanner(status), problemNotices(status)]}
+      ${isAdmin() ? replacementReminder() : nothing} ${totals(status, feed.history)}
       <div class="tiles">
         ${repeat(
           status.peers,
@@ -63,8 +67,8 @@ export function clusterPage(_params, signal) {
         )}
       </div>
       <div class="halves">
-        ${repairCard(status)} ${scrubCard(status)} ${settingsCard(settings, status.health.quorum)}
-        ${versionsCard(settings)}
+        ${repairCard(status)} ${scrubCard(status)}
+        ${settingsCard(settings, options, status.health.quorum)} ${versionsCard(settings)}
         ${quorumCard("Locks", locks, [loaded(locks, "locks", lockTable), pager(locks)])}
         ${
           invites &&
@@ -81,7 +85,7 @@ export function clusterPage(_params, signal) {
   return () => {
     const invite =
       invites &&
-      button("Invite a peer", () => inviteDialog().then(invites.reload), {
+      button("Add a machine", () => addMachineDialog({ feed, invites, options }), {
         icon: "plus",
         style: "primary",
         disabled: !hasQuorum(),
@@ -98,13 +102,6 @@ export function clusterPage(_params, signal) {
     if (feed.latest) return [parts, content(feed.latest)];
     return [parts, feed.disconnected ? nothing : spinner()];
   };
-}
-
-/** @param {Health} health */
-function healthBanner({ state, summary }) {
-  return html`<div class="notice health ${HEALTH_TONES[state]}" role="status" aria-label="Health">
-    ${icon(state === "healthy" ? "check" : "warning")}${visible(summary)}
-  </div>`;
 }
 
 /**

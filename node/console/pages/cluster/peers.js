@@ -1,4 +1,4 @@
-// One peer's state and load, with drain and remove.
+// One peer's state and load, with replace, drain and remove.
 
 import { drainPeer, removePeer } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
@@ -8,13 +8,10 @@ import { formDialog } from "../../ui/dialog.js";
 import { badge, button, usageBar } from "../../ui/elements.js";
 import { METRICS, chart } from "./charts.js";
 import { storage } from "./disks.js";
+import { distinctName, isWitness, peerName } from "./members.js";
+import { replaceDialog } from "./replace/dialogs.js";
 
 /** @import { Link, Peer, Status } from "../../api/types.js" */
-
-/** @param {Peer} peer */
-export function peerName(peer) {
-  return visible(peer.name) || peer.peer_id.slice(-8);
-}
 
 /** @param {Peer} peer */
 function stateBadge({ state, drained, reachable }) {
@@ -31,6 +28,8 @@ function stateBadge({ state, drained, reachable }) {
  */
 export function peerCard(peer, status, history) {
   const { peer_id: id, stats } = peer;
+  const name = distinctName(peer, status);
+  const witness = isWitness(peer, status);
   const samples = history.map(
     ({ peers }) => peers.find((other) => other.peer_id === id)?.stats ?? null,
   );
@@ -45,34 +44,36 @@ export function peerCard(peer, status, history) {
     id === status.leader ? "leader" : peer.raft,
   ];
   if (id === status.peer_id) traits.push("this peer");
-  return html`<section
-    class="card peer ${stats ? "" : "silent"}"
-    aria-label="Peer ${peerName(peer)}"
-  >
+  return html`<section class="card peer ${stats ? "" : "silent"}" aria-label="Peer ${name}">
     <header>
       <div class="grow">
-        <h2 title=${id}>${peerName(peer)}</h2>
+        <h2 title=${id}>${name}</h2>
         <small>${traits.join(" · ")}</small>
       </div>
       ${stats?.jobs_failed ? badge(count(stats.jobs_failed, "failed job"), "warn") : nothing}
-      ${stateBadge(peer)}
+      ${witness ? badge("Witness") : nothing} ${stateBadge(peer)}
     </header>
     <div class="padded stack">
-      <div>
-        <small>${bytes(peer.used)} of ${bytes(peer.capacity)} used</small
-        >${usageBar("Capacity used", peer.used, peer.capacity)}
-      </div>
-      ${stats ? storage(stats) : nothing}
+      ${witness ? html`<small>Stores no files. It votes, to keep the cluster available.</small>` : usage(peer)}
       <div class="figures">${charts}</div>
       ${links(stats?.links ?? [], status)}
       <div class="actions">
         <small class="grow"
           >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
         >
-        ${isAdmin() ? control(peer, status.health.quorum) : nothing}
+        ${isAdmin() ? [button("Replace", () => replaceDialog(peer, status), { style: "small" }), control(peer, name, status.health.quorum)] : nothing}
       </div>
     </div>
   </section>`;
+}
+
+/** @param {Peer} peer */
+function usage({ used, capacity, stats }) {
+  return html`<div>
+      <small>${bytes(used)} of ${bytes(capacity)} used</small>
+      ${usageBar("Capacity used", used, capacity)}
+    </div>
+    ${stats ? storage(stats) : nothing}`;
 }
 
 /**
@@ -106,22 +107,29 @@ function links(list, status) {
 /**
  * A running peer must be drained before it can be removed.
  * @param {Peer} peer
+ * @param {string} name
  * @param {boolean} hasQuorum
  */
-function control(peer, hasQuorum) {
+function control(peer, name, hasQuorum) {
   if (peer.drained || peer.state === "dead") {
-    return button("Remove", () => removeDialog(peer), { style: "small", disabled: !hasQuorum });
+    return button("Remove", () => removeDialog(peer, name), {
+      style: "small",
+      disabled: !hasQuorum,
+    });
   }
-  return button("Drain", () => drainDialog(peer), {
+  return button("Drain", () => drainDialog(peer, name), {
     style: "small",
     disabled: !hasQuorum || peer.state === "draining",
   });
 }
 
-/** @param {Peer} peer */
-function drainDialog(peer) {
+/**
+ * @param {Peer} peer
+ * @param {string} name
+ */
+export function drainDialog(peer, name) {
   return formDialog({
-    title: `Drain ${peerName(peer)}`,
+    title: `Drain ${name}`,
     action: "Drain",
     danger: true,
     body: () =>
@@ -133,13 +141,16 @@ function drainDialog(peer) {
   });
 }
 
-/** @param {Peer} peer */
-function removeDialog(peer) {
+/**
+ * @param {Peer} peer
+ * @param {string} name
+ */
+export function removeDialog(peer, name) {
   const data = peer.drained
     ? "Its data has been moved."
     : "It was not drained, so any data that only this peer holds is lost.";
   return formDialog({
-    title: `Remove ${peerName(peer)}`,
+    title: `Remove ${name}`,
     action: "Remove",
     danger: true,
     body: () =>

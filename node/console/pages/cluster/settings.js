@@ -7,20 +7,26 @@ import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, card, facts, loaded, userText } from "../../ui/elements.js";
 import { table } from "../../ui/table.js";
+import { optionsDialog } from "./options.js";
 
 /** @import { ClusterSettings, MemberVersion } from "../../api/types.js" */
+/** @import { Options } from "./options.js" */
 /** @typedef {import("../../lib/resource.js").Resource<ClusterSettings>} Settings */
 
 /**
  * @param {Settings} settings
+ * @param {Options} options
  * @param {boolean} hasQuorum
  */
-export function settingsCard(settings, hasQuorum) {
+export function settingsCard(settings, options, hasQuorum) {
   /** @type {(label: string, dialog: () => Promise<unknown>) => unknown} */
   const action = (label, dialog) =>
     button(label, () => dialog().then(settings.reload), { style: "small", disabled: !hasQuorum });
   const current = isAdmin() ? settings.value : undefined;
-  return card("Settings", loaded(settings, "settings", details), [
+  const editable = isAdmin() ? options.value : undefined;
+  const content = loaded(settings, "settings", (value) => details(value, options));
+  return card("Settings", content, [
+    editable ? action("Edit", () => optionsDialog(editable).then(options.reload)) : nothing,
     current && current.feature_level < current.latest_feature_level
       ? action("Upgrade", upgradeDialog)
       : nothing,
@@ -28,10 +34,17 @@ export function settingsCard(settings, hasQuorum) {
   ]);
 }
 
-/** @param {ClusterSettings} settings */
-function details(settings) {
+/**
+ * @param {ClusterSettings} settings
+ * @param {Options} options
+ */
+function details(settings, { value: options }) {
   const { replicas, grace_ms, timeouts, gc_paused, feature_level, latest_feature_level } = settings;
   return facts({
+    ...(options && {
+      "Cluster URL": userText(options.url ?? "Not set"),
+      "Degraded writes": options.degraded_writes ? "On" : "Off",
+    }),
     Replicas: replicas,
     "Grace period": duration(grace_ms),
     Timeouts: timeouts.toUpperCase(),

@@ -1,5 +1,6 @@
 // The dialogs that create, show and revoke a share link.
 
+import { linkOrigin, refreshAddresses } from "../../api/addresses.js";
 import { createShare, revokeShare } from "../../api/shares.js";
 import { baseName, bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -82,6 +83,7 @@ export async function shareDialog(bucket, key) {
         password: value("password") || undefined,
         upload: isDropBox ? { max_bytes, max_files: Number(value("files")) } : undefined,
       });
+      await refreshAddresses();
     },
   });
   if (share) await showLink(share);
@@ -114,7 +116,7 @@ export function showLink(share) {
       Anyone who has this link ${password ? "and its password" : ""} can ${effect}.
       ${expires ? `It expires on ${date(expires)}.` : "It does not expire."}
     </p>`,
-    copyField("Link", location.origin + path),
+    copyField("Link", linkOrigin() + path),
     loopbackNotice(),
   ]);
 }

@@ -1,0 +1,50 @@
+// The names and roles of the members in a status snapshot.
+
+import { visible } from "../../lib/format.js";
+
+/** @import { Peer, Status } from "../../api/types.js" */
+
+/** @param {Peer} peer */
+export function shortId(peer) {
+  return peer.peer_id.slice(-8);
+}
+
+/** @param {Peer} peer */
+export function peerName(peer) {
+  return visible(peer.name) || shortId(peer);
+}
+
+/**
+ * Adds the end of the peer's id if another member has the same name.
+ * @param {Peer} peer
+ * @param {Status} status
+ */
+export function distinctName(peer, { peers }) {
+  const isShared = peer.name && peers.filter(({ name }) => name === peer.name).length > 1;
+  return isShared ? `${peerName(peer)} (${shortId(peer)})` : peerName(peer);
+}
+
+/**
+ * @param {string} id
+ * @param {Status} status
+ */
+export function findPeer(id, { peers }) {
+  return peers.find(({ peer_id }) => peer_id === id);
+}
+
+/**
+ * Whether the peer is online and not draining.
+ * @param {Peer} peer
+ */
+export function isActive({ state, reachable }) {
+  return state === "alive" && reachable;
+}
+
+/**
+ * An offline peer reports no details, so its capacity decides.
+ * @param {Peer} peer
+ * @param {Status} status
+ */
+export function isWitness(peer, { peer_details }) {
+  return peer_details?.[peer.peer_id]?.witness ?? peer.capacity === 0;
+}

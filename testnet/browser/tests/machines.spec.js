@@ -1,0 +1,161 @@
+// Adding and replacing machines and disks, and what the console says about safety.
+
+import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
+import { seededBytes } from "../support/samples.js";
+import { controlFeed } from "../support/status.js";
+
+const twoPeers = testWithOwnCluster(2);
+const threePeers = testWithOwnCluster(3);
+
+/** Starts a daemon with the flags of the command on the page, without installing a service. */
+async function join({ page, cluster }, name) {
+  const command = await page.getByLabel("Join command").inputValue();
+  const flags = command.replace("sudo shoald setup ", "").replace(/ --port \d+/, "");
+  cluster.startDaemon("--name", name, ...flags.split(" "));
+}
+
+twoPeers(
+  "a witness joins, and uploads continue with one copy",
+  async ({ ui, page, cluster, expectedErrors }) => {
+    await cluster.api("PUT", "buckets/home");
+    await ui.signIn("cluster");
+    await expect(ui.health).toContainText("add a third machine or a witness");
+    await ui.click("Add a machine");
+    await ui.submit("Show the command");
+    await page.getByLabel("Add it as a witness").check();
+    await expect(page.getByLabel("Join command")).toHaveValue(/ --witness$/);
+    await ui.capture("add");
+    await join(ui, "small");
+    await expect(ui.dialog).toContainText("small has joined as a witness");
+    await ui.submit("Allow degraded writes");
+    await ui.submit("Allow");
+    await expect(ui.dialog).toContainText("Degraded writes are on");
+    await ui.complete("Done");
+    await expect(ui.region("Peer small")).toContainText("Witness");
+    await expect(ui.region("Totals")).toContainText("3 of 3 voters");
+
+    expectedErrors.push(/status of 50[34]/);
+    await ui.open("folder", { bucket: "home" });
+    await expect(ui.button("Upload files")).toBeVisible();
+    await cluster.kill("a1");
+    await ui.upload("small.bin", seededBytes("small", 200_000));
+    await ui.upload("parts.bin", seededBytes("parts", 9 * 2 ** 20));
+    await expect(ui.uploads).toContainText("2 files have one copy for now");
+    await page.reload();
+    await expect(page.getByRole("status", { name: "Cluster warning" })).toContainText(
+      "one copy for now",
+    );
+  },
+);
+
+threePeers(
+  "the machine that serves the console is replaced by one of the same name",
+  async ({ ui, page, cluster, expectedErrors }) => {
+    expectedErrors.push(/status of 50[34]/);
+    const content = seededBytes("kept", 200_000);
+    await cluster.put("home", "kept", content);
+    await ui.signIn("cluster");
+    await ui.click("Replace", ui.region("Peer a0"));
+    await ui.complete("Start");
+    await ui.click("Show the command");
+    await expect(page.getByLabel("Join command")).toHaveValue(/ --zone \S+$/);
+    await join(ui, "a0");
+    await page.reload();
+    await ui.click("Move the files");
+    await ui.complete("Drain");
+    await expect(page.getByRole("alert")).toContainText("The old machine serves this page");
+    await ui.capture("replace");
+    await page.getByRole("link", { name: /^a1 / }).click();
+    await ui.click("Remove the old machine");
+    await ui.complete("Remove");
+    await expect(page.getByText("Safe again.")).toBeVisible();
+
+    const survivor = ui.through(cluster.nodes[1]).cluster;
+    const { peers } = await survivor.api("GET", "cluster");
+    expect(peers.map(({ name }) => name).sort()).toEqual(["a0", "a1", "a2"]);
+    expect(peers.map(({ peer_id }) => peer_id)).not.toContain(cluster.nodes[0].peer_id);
+    expect(content.equals(await survivor.read("home", "kept"))).toBe(true);
+  },
+);
+
+test("removing an offline machine needs consent and other copies, and is never forced", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  expectedErrors.push(/status of 409/);
+  const status = await cluster.api("GET", "status");
+  const old = status.peers.find(({ name }) => name === "a1");
+  Object.assign(old, { state: "dead", reachable: false, stats: null });
+  const check = { problems: [{ state: "unavailable" }], checked: 1, unreachable_peers: ["a1"] };
+  await page.route("**/api/v1/fsck?*", (route) => route.fulfill({ json: check }));
+  const removals = [];
+  await page.route("**/api/v1/cluster/peers/*", (route, request) => {
+    removals.push(request.url());
+    return route.fulfill({ status: 409, json: { detail: "a1 holds the only copy" } });
+  });
+  const publish = await controlFeed(page);
+  await ui.signIn("replace", { peer: old.peer_id, successor: cluster.nodes[2].peer_id });
+  await publish(status);
+
+  await ui.click("Remove the old machine");
+  await ui.submit("Remove");
+  await expect(ui.dialog).toContainText("Confirm that the machine is gone");
+  await page.getByLabel("This machine is gone for good").check();
+  await ui.submit("Remove");
+  await expect(ui.dialog).toContainText("Nothing was removed");
+  check.problems = [];
+  await ui.submit("Remove");
+  await expect(ui.dialog).toContainText("a1 holds the only copy");
+  expect(removals).toEqual([`${cluster.url}/api/v1/cluster/peers/${old.peer_id}`]);
+});
+
+test("a disk is safe again only once it is swapped and repaired", async ({ ui, page, cluster }) => {
+  const status = await cluster.api("GET", "status");
+  const [disk] = status.peers.find(({ name }) => name === "a0").stats.disks;
+  disk.path = "/mnt/Ann's disk";
+  status.safety.settled = true;
+  const publish = await controlFeed(page);
+  await ui.signIn("cluster");
+  await publish(status);
+  await ui.click("Replace", ui.region("Peer a0"));
+  await page.getByLabel("What to replace").selectOption(disk.path);
+  await ui.complete("Start");
+  await page.getByLabel("Folder on the new disk").fill("/mnt/new");
+  await expect(page.getByLabel("Replace command")).toHaveValue(
+    String.raw`sudo shoald setup --replace-disk '/mnt/Ann'\''s disk' --with /mnt/new`,
+  );
+  await ui.link("Cluster").click();
+  await ui.link("Continue the replacement").click();
+  disk.path = "/mnt/new";
+  await publish({ ...status, safety: { ...status.safety, settled: false } });
+  await expect(ui.region("Restore all copies")).toBeVisible();
+  await publish(status);
+  await expect(page.getByText("Safe again.")).toBeVisible();
+});
+
+test("the cluster page reports overdue certificates and name problems", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const status = await cluster.api("GET", "status");
+  const expires_ms = status.time_ms + 1000;
+  Object.assign(status.peer_details[status.peer_id], {
+    certificates: [
+      { kind: "root", domain: "", expires_ms, overdue_ms: expires_ms },
+      { kind: "acme", domain: "files.example", expires_ms, overdue_ms: 1 },
+    ],
+    tls_problems: ["<b> is not covered"],
+    local_name_problem: "a.local is taken",
+  });
+  const publish = await controlFeed(page);
+  await ui.signIn("cluster");
+  await publish(status);
+  await expect(page.getByRole("alert")).toHaveText([
+    /files.example was not renewed/,
+    /<b> is not covered/,
+    /a.local is taken/,
+  ]);
+});
