@@ -8,6 +8,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use protocol_base::erasure::StorageClass;
 use protocol_base::limits::TOKEN_TTL_MS_MAX;
 use protocol_base::timeouts::TimeoutPreset;
+use protocol_metadata::metadata::address::parse_base_url;
 
 use super::access::AccountCommand;
 use super::bucket_settings::SettingCommand;
@@ -329,7 +330,7 @@ pub(crate) enum ClusterCommand {
     Peers,
     /// Create a single-use join ticket and print it
     #[command(after_help = "Example: shoal cluster invite --label attic --valid-for 1h\n\n\
-                      On the new machine: shoald --join TICKET")]
+                      On the new machine: sudo shoald setup --join TICKET")]
     Invite(Invite),
     /// List unused join tickets
     #[command(after_help = "Example: shoal cluster invites")]
@@ -363,6 +364,16 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Replace a machine or a disk, and wait until the files are safe again
+    #[command(
+        after_help = "Examples:\n  shoal cluster replace attic\n  shoal cluster replace attic --disk /mnt/hdd1/shoal\n\n\
+                      It shows what to run on the new machine, waits for that to join, and drains and removes the old one. \
+                      It removes an offline peer only if the others have every file. After Ctrl-C, run it again to continue."
+    )]
+    Replace(ReplaceArgs),
+    /// Print or replace the root certificate of the cluster's own CA
+    #[command(after_help = "Examples:\n  shoal cluster ca > shoal.crt\n  shoal cluster ca --link")]
+    Ca(CaArgs),
     /// Change the zone or the capacity of a peer
     #[command(after_help = "Example: shoal cluster set attic --zone house --capacity 2TB")]
     Set {
@@ -372,7 +383,7 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         change: PeerChange,
     },
-    /// Show or change the replication factor, the grace period, the timeout preset and whether encryption is required
+    /// Show or change the cluster's settings, such as its replication factor and its URL
     #[command(after_help = "Example: shoal cluster config --replicas 3 --grace 7d\n\n\
                       Existing data gains or loses replicas in the background; watch `shoal repair status`.")]
     Config {
@@ -388,6 +399,12 @@ pub(crate) enum ClusterCommand {
         /// Admit only peers that encrypt their data, and accept S3's encryption requests; every member must encrypt already
         #[arg(long, value_name = "BOOL")]
         require_encryption: Option<bool>,
+        /// Base URL of share links, public links and invitations, or `none` for the endpoint in use
+        #[arg(long, value_name = "URL", value_parser = cluster_url)]
+        url: Option<String>,
+        /// Accept uploads with one copy while one of two storage peers is offline
+        #[arg(long, value_name = "BOOL")]
+        degraded_writes: Option<bool>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\
@@ -409,6 +426,43 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "FILE")]
         encryption_key_file: Option<std::path::PathBuf>,
     },
+}
+
+/// Parses `none` as the empty string, with which the API removes the URL.
+fn cluster_url(text: &str) -> Result<String, String> {
+    if text == "none" { Ok(String::new()) } else { parse_base_url(text) }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReplaceArgs {
+    /// Name, ID or ID prefix of the old peer
+    #[arg(value_name = "PEER")]
+    pub(crate) peer: String,
+    /// The new peer, if it has joined already
+    #[arg(long, value_name = "PEER", conflicts_with = "disk")]
+    pub(crate) with: Option<String>,
+    /// Replace only this blocks directory of the peer
+    #[arg(long, value_name = "DIR")]
+    pub(crate) disk: Option<String>,
+    /// Remove an offline peer without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CaArgs {
+    /// Print only the root's SHA-256 fingerprint
+    #[arg(long, conflicts_with_all = ["link", "replace"])]
+    pub(crate) fingerprint: bool,
+    /// Print a link for `shoal login`, which holds no secret
+    #[arg(long, conflicts_with = "replace")]
+    pub(crate) link: bool,
+    /// Create a new CA, whose root every device must then trust
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// Replace the CA without asking
+    #[arg(long, requires = "replace")]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

@@ -25,8 +25,9 @@ pub(crate) use access::{
     AccountCommand, AuditArgs, GrantArgs, GroupCommand, Members, SessionCommand,
 };
 pub(crate) use admin::{
-    BucketCommand, BucketSettings, CatalogCommand, ClusterCommand, Invite, JobSelection,
-    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ScrubCommand, Top, UserCommand,
+    BucketCommand, BucketSettings, CaArgs, CatalogCommand, ClusterCommand, Invite, JobSelection,
+    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ReplaceArgs, ScrubCommand, Top,
+    UserCommand,
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
@@ -101,8 +102,10 @@ pub(crate) enum LocalCommand {
     /// Log in with a token or a password, and save a token and the endpoints as a profile
     #[command(
         after_help = "Examples:\n  shoal login https://a0.example:4780 https://a1.example:4780\n  \
-                      shoal login https://a0.example:4780 --user ann\n  \
+                      shoal login 'https://home.local:4780/#ca=FINGERPRINT' --user ann\n  \
                       shoal login https://lab.example:4780 --profile lab --ca-cert ca.pem < token.txt\n\n\
+                      With one URL, the profile also learns the other peers' endpoints, and uses them when that URL fails. \
+                      A link from `shoal cluster ca --link` makes the profile trust the cluster's own CA. \
                       Without --token or SHOAL_TOKEN, the token is read from a hidden prompt or from standard input. \
                       Profiles are stored in ~/.config/shoal/profiles.toml with mode 0600."
     )]
@@ -113,6 +116,9 @@ pub(crate) enum LocalCommand {
         /// Read this user's password instead of a token, and create a token with it
         #[arg(long, value_name = "NAME", value_parser = value::identifier)]
         user: Option<String>,
+        /// Save only the given URL, without the other peers' endpoints
+        #[arg(long)]
+        no_discover: bool,
     },
     /// Delete a saved profile
     #[command(after_help = "Example: shoal logout --profile lab\n\n\

@@ -97,7 +97,8 @@ impl<'a> Feed<'a> {
         if response.as_ref().is_err_and(FeedReset::is_peer_specific) {
             // Another peer's feed may reach further back, which saves a listing.
             let first = endpoints.last_used();
-            for peer in endpoints.all().iter().filter(|peer| !std::ptr::eq(*peer, first)) {
+            let others = endpoints.all().iter().filter(|peer| !std::ptr::eq(*peer, first));
+            for peer in others.filter(|peer| !peer.is_standby()) {
                 if let Ok(Ok(page)) = self.poll(peer, Duration::ZERO).await {
                     response = Ok(page);
                     break;

@@ -72,6 +72,11 @@ impl EndpointError {
         has_corrupt_replica || self.is_peer_fault()
     }
 
+    /// Returns whether the peer cannot serve the request, even after a short wait for its queues.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.can_fail_over() && !matches!(self, Self::Response(fault) if fault.kind == Kind::Busy)
+    }
+
     /// Returns the delay before a retry, or `None` if a retry would not help. An `Unavailable`
     /// error without a `Retry-After` is retried only if `retry_unavailable`.
     pub(crate) fn retry_delay(&self, retry_unavailable: bool) -> Option<Duration> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod changes;
+pub(crate) mod discovery;
 pub(crate) mod endpoint;
 pub(crate) mod error;
 pub(crate) mod listing;
@@ -14,5 +15,6 @@ pub(crate) mod sides;
 pub(crate) mod status;
 mod tls;
 pub(crate) mod token;
+pub(crate) mod trust;
 
 use reqwest::Url;

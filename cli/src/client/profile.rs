@@ -13,6 +13,7 @@ use crate::args::Common;
 use crate::client::address;
 use crate::client::endpoint::Endpoints;
 use crate::client::token::Token;
+use crate::client::trust::{ClusterRoot, Trust};
 use crate::failure::io_fault;
 use crate::output;
 use crate::platform::{self, FileFacts};
@@ -21,7 +22,7 @@ use crate::platform::{self, FileFacts};
 pub(crate) const DEFAULT: &str = "default";
 
 /// One saved login. Not `Debug`, to keep the token out of messages.
-#[derive(Clone, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(expecting = "a table with endpoints and token")]
 pub(crate) struct Profile {
@@ -29,6 +30,18 @@ pub(crate) struct Profile {
     pub(crate) token: String,
     #[serde(alias = "ca_cert")]
     pub(crate) ca_cert: Option<PathBuf>,
+    /// The peers' own endpoints, which may include one of `endpoints`. Empty if none are learned.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) learned_endpoints: Vec<String>,
+    pub(crate) cluster_ca: Option<ClusterRoot>,
+}
+
+impl Profile {
+    /// Returns the given endpoints, and then the other learned ones.
+    pub(crate) fn all_endpoints(&self) -> Vec<String> {
+        let others = self.learned_endpoints.iter().filter(|url| !self.endpoints.contains(url));
+        self.endpoints.iter().chain(others).cloned().collect()
+    }
 }
 
 /// The contents of `profiles.toml`: one table per profile.
@@ -105,8 +118,12 @@ impl Profiles {
         })
     }
 
+    pub(crate) fn trust(&self, profile: &Profile) -> Trust {
+        Trust { ca_cert: self.ca_cert(profile), cluster_ca: profile.cluster_ca.clone() }
+    }
+
     /// Resolves the profile's CA path against `~/` or the directory of the file.
-    pub(crate) fn ca_cert(&self, profile: &Profile) -> Option<PathBuf> {
+    fn ca_cert(&self, profile: &Profile) -> Option<PathBuf> {
         let path = profile.ca_cert.as_ref()?;
         Some(match (path.strip_prefix("~"), etcetera::home_dir()) {
             (Ok(rest), Ok(home)) => home.join(rest),
@@ -139,7 +156,9 @@ fn describe(error: &toml::de::Error, text: &str) -> String {
 pub(crate) fn endpoints(options: &Common) -> Result<Endpoints, Fault> {
     let mut urls = options.endpoints.clone();
     let mut token = Token::choose(options.token.as_deref())?;
-    let mut ca_cert = options.ca_cert.clone().map(PathBuf::from);
+    let mut trust = Trust { ca_cert: options.ca_cert.clone().map(PathBuf::from), cluster_ca: None };
+    let mut learned = Vec::new();
+    let mut used_profile = None;
     let is_named = options.profile.is_some();
     // A script that sets both endpoint and token must not depend on the user's saved logins.
     if is_named || urls.is_empty() || options.token.is_none() {
@@ -151,16 +170,20 @@ pub(crate) fn endpoints(options: &Common) -> Result<Endpoints, Fault> {
                 let detail = format!("profile {name:?} in {}: {reason}", profiles.path.display());
                 Fault::new(Kind::Invalid, detail)
             };
-            let saved =
-                address::parse_all(&profile.endpoints).map_err(|fault| invalid(&fault.detail))?;
-            if saved.is_empty() {
+            let saved = address::parse_all(&profile.all_endpoints())
+                .map_err(|fault| invalid(&fault.detail))?;
+            if saved.is_empty() || profile.endpoints.is_empty() {
                 return Err(invalid("`endpoints` is empty"));
             }
             if urls.is_empty() {
                 urls.clone_from(&profile.endpoints);
+                learned.clone_from(&profile.learned_endpoints);
             }
             if is_named || address::parse_all(&urls)?.iter().any(|url| saved.contains(url)) {
-                ca_cert = ca_cert.or_else(|| profiles.ca_cert(profile));
+                used_profile = Some(name.to_owned());
+                if trust.ca_cert.is_none() {
+                    trust = profiles.trust(profile);
+                }
                 if options.token.is_none() {
                     token = Token::saved(&profile.token, saved)
                         .map_err(|fault| invalid(&fault.detail))?;
@@ -171,5 +194,25 @@ pub(crate) fn endpoints(options: &Common) -> Result<Endpoints, Fault> {
     if urls.is_empty() {
         urls.push(address::DEFAULT.to_owned());
     }
-    Endpoints::with_ca_cert(&urls, &token, ca_cert.as_deref())
+    let mut endpoints = Endpoints::open(&urls, &learned, &token, &trust)?;
+    endpoints.profile = used_profile;
+    Ok(endpoints)
+}
+
+/// Changes the profile that is in use, if the last response came from one of its endpoints.
+/// A failure is only a warning, because the command's own work does not depend on it.
+pub(crate) fn update_used(endpoints: &Endpoints, change: impl FnOnce(&mut Profile)) {
+    let Some(name) = &endpoints.profile else { return };
+    let source = endpoints.last_used().url_of("");
+    let updated = Profiles::update(|profiles| {
+        if let Some(profile) = profiles.by_name.get_mut(name)
+            && address::parse_all(&profile.all_endpoints())?.contains(&source)
+        {
+            change(profile);
+        }
+        Ok(())
+    });
+    if let Err(fault) = updated {
+        output::warning(&format!("profile {name:?} needs a new `shoal login`: {}", fault.detail));
+    }
 }

@@ -68,6 +68,14 @@ pub(crate) async fn check_status(
             ));
         });
     }
+    if response.headers().contains_key(protocol_api::COPIES_HEADER) {
+        static WARNED: std::sync::Once = std::sync::Once::new();
+        WARNED.call_once(|| {
+            crate::output::warning(
+                "warning: a storage peer is offline, so new files have one copy; keep the originals until `shoal cluster status` says that they are safe",
+            );
+        });
+    }
     let status = response.status();
     if status.is_success() {
         return Ok(response);

@@ -98,7 +98,7 @@ fn check_other_side(options: &Common, name: &str, flag: &str) -> Result<(), Faul
         (Some(token), false) => {
             let profiles = Profiles::load()?;
             let profile = profiles.require(name)?;
-            let saved = address::parse_all(&profile.endpoints)?;
+            let saved = address::parse_all(&profile.all_endpoints())?;
             let given = address::parse_all(&options.endpoints)?;
             if token.trim() != profile.token.trim() || given.iter().all(|url| saved.contains(url)) {
                 return Ok(());

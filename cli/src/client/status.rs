@@ -1,8 +1,12 @@
 //! Fetches the cluster status, including from peers that predate `GET /api/v1/status`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use protocol_api::{ClassStatus, Cluster, Health, PeerStatus, RepairStatus, Status, StatusReport};
+use protocol_api::{
+    ClassStatus, Cluster, DetailedStatus, Health, PeerDetails, PeerStatus, RepairStatus, Safety,
+    Status, StatusReport,
+};
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -25,6 +29,16 @@ pub(crate) struct Snapshot {
     pub(crate) classes: ClassStatus,
     /// Whether the peer is too old to report statistics and its replication factor.
     pub(crate) is_legacy: bool,
+    /// The details of each member that responded, by peer id.
+    pub(crate) details: BTreeMap<String, PeerDetails>,
+    /// Absent if the peer is too old to report it.
+    pub(crate) safety: Option<Safety>,
+}
+
+impl Snapshot {
+    pub(crate) fn has_single_copies(&self) -> bool {
+        self.safety.as_ref().is_some_and(|safety| safety.single_copies)
+    }
 }
 
 /// Returns the snapshot of the first endpoint that responds.
@@ -41,14 +55,23 @@ pub(crate) async fn fetch_from(
     endpoints: &Endpoints,
     peer: &Endpoint,
 ) -> Result<Snapshot, EndpointError> {
-    let (StatusReport { status, classes }, is_legacy) = match get(endpoints, peer, "status").await {
+    let endpoint = peer.to_string();
+    let detailed: DetailedStatus = match get(endpoints, peer, "status").await {
         Err(EndpointError::Response(fault)) if fault.kind == Kind::NotFound => {
             let status = assemble(endpoints, peer).await?;
-            (StatusReport { status, classes: ClassStatus::default() }, true)
+            return Ok(Snapshot { endpoint, status, is_legacy: true, ..Snapshot::default() });
         }
-        report => (report?, false),
+        detailed => detailed?,
     };
-    Ok(Snapshot { endpoint: peer.to_string(), status, classes, is_legacy })
+    let StatusReport { status, classes } = detailed.report;
+    Ok(Snapshot {
+        endpoint,
+        status,
+        classes,
+        is_legacy: false,
+        details: detailed.peer_details,
+        safety: detailed.safety,
+    })
 }
 
 async fn get<T: DeserializeOwned>(

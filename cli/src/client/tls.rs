@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use protocol_base::{Fault, Kind};
@@ -15,23 +15,39 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
-/// Builds a configuration that trusts the certificates in `ca_cert`, or else the system roots.
-pub(super) fn config(ca_cert: Option<&Path>) -> Result<ClientConfig, Fault> {
-    let trusted = ca_cert.map_or_else(system_roots, file_roots)?;
-    let failed =
-        |error: &dyn Error| Fault::new(Kind::Invalid, format!("cannot set up TLS: {error}"));
+use crate::client::trust::{Trust, is_public_name};
+
+/// Builds a configuration that verifies servers against `trust`.
+pub(super) fn config(trust: &Trust) -> Result<ClientConfig, Fault> {
+    let mut trusted = match &trust.ca_cert {
+        Some(path) => file_roots(path)?,
+        None if trust.cluster_ca.is_some() => Vec::new(),
+        None => system_roots()?,
+    };
+    trusted.extend(trust.cluster_ca.iter().map(|root| root.0.clone()));
+    let public = (trust.ca_cert.is_none() && trust.cluster_ca.is_some()).then(OnceLock::new);
+    let verifier = Verifier { webpki: webpki_verifier(&trusted)?, trusted, public };
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    Ok(ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| setup_failed(&error))?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_no_client_auth())
+}
+
+fn webpki_verifier(
+    trusted: &[CertificateDer<'static>],
+) -> Result<Arc<WebPkiServerVerifier>, Fault> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let webpki = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider))
-        .build()
-        .map_err(|error| failed(&error))?;
-    Ok(ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| failed(&error))?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Verifier { webpki, trusted }))
-        .with_no_client_auth())
+    let builder = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
+    builder.build().map_err(|error| setup_failed(&error))
+}
+
+fn setup_failed(error: &dyn Error) -> Fault {
+    Fault::new(Kind::Invalid, format!("cannot set up TLS: {error}"))
 }
 
 fn file_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
@@ -69,6 +85,17 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>, Fault> {
 struct Verifier {
     webpki: Arc<WebPkiServerVerifier>,
     trusted: Vec<CertificateDer<'static>>,
+    /// The system's roots as a supplement to a cluster's root, loaded on first use.
+    public: Option<OnceLock<Option<Arc<WebPkiServerVerifier>>>>,
+}
+
+impl Verifier {
+    /// Returns the system's roots if they may vouch for `name`. They can include the root of another
+    /// cluster, which covers the same private addresses.
+    fn public_roots(&self, name: &ServerName<'_>) -> Option<&WebPkiServerVerifier> {
+        let public = self.public.as_ref().filter(|_| is_public_name(&name.to_str()))?;
+        public.get_or_init(|| webpki_verifier(&system_roots().ok()?).ok()).as_deref()
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -90,6 +117,10 @@ impl ServerCertVerifier for Verifier {
                 }
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
+            }
+            Err(error @ rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+                let public = self.public_roots(name).ok_or(error)?;
+                public.verify_server_cert(certificate, intermediates, name, ocsp, now)
             }
             verdict => verdict,
         }
@@ -139,7 +170,7 @@ fn explain(error: &rustls::Error) -> String {
     use rustls::Error::{InvalidCertificate, InvalidMessage};
     match error {
         InvalidCertificate(Cause::UnknownIssuer | Cause::BadSignature) => {
-            "the TLS certificate is not signed by a trusted authority; pass the CA certificate with --ca-cert or SSL_CERT_FILE".to_owned()
+            "the TLS certificate is not signed by a trusted authority; if the cluster has its own CA or has replaced it, run `shoal login` with the link from `shoal cluster ca --link` or its /trust page, or else pass the CA certificate with --ca-cert or SSL_CERT_FILE".to_owned()
         }
         InvalidCertificate(Cause::Expired | Cause::ExpiredContext { .. }) => {
             "the TLS certificate has expired; renew it, or check this machine's clock".to_owned()
@@ -151,7 +182,7 @@ fn explain(error: &rustls::Error) -> String {
             format!("TLS {cause}; use a host name listed in its subjectAltName, or reissue it")
         }
         InvalidMessage(_) => {
-            "the server does not use TLS; use http://, or start shoald with --tls-cert and --tls-key".to_owned()
+            "the server does not use TLS; use http://, or start shoald with --tls auto, or --tls-cert and --tls-key".to_owned()
         }
         _ => format!("the TLS handshake failed: {error}"),
     }

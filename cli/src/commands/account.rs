@@ -11,10 +11,11 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::access::role;
-use super::secret;
+use super::{ca, secret};
 use crate::args::target::segment;
 use crate::args::{AccountCommand, SessionCommand};
 use crate::client::address;
+use crate::client::discovery::{base_text, link_base};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::Pages;
 use crate::client::request::{ApiRequest, millis};
@@ -120,7 +121,11 @@ async fn invite(
     let body = NewInvitation { expires_in_ms: expires.map(millis) };
     let request = ApiRequest::write(Method::POST, path, format!("invite {name}"));
     let link: InvitationLink = request.json(&body).send(endpoints).await?;
-    let url = format!("{}{}", endpoints.last_used(), link.path.0);
+    let base = link_base(endpoints).await;
+    let url = format!("{}{}", base_text(&base), link.path.0);
+    if let Some(page) = Box::pin(ca::trust_page(endpoints, &base)).await {
+        output::warning(&format!("on a new device, {name} must first trust the cluster at {page}"));
+    }
     if json {
         let (user, expires) = (link.invitation.user, link.invitation.expires);
         return output::json(&json!({ "user": user, "expires": expires, "url": url }));

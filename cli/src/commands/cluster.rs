@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use protocol_api::{
-    Capacity, CapacityState, Cluster, CreateInvite, Invited, Invites, Peer, SetClusterSettings,
-    SetPeer, Status,
+    Capacity, CapacityState, Cluster, CreateInvite, DetailedStatus, Invited, Invites, Peer,
+    SetClusterOptions, SetClusterSettings, SetPeer,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, StatusCode};
@@ -20,7 +20,7 @@ use crate::args::{ClusterCommand, Invite, PeerChange};
 use crate::client::endpoint::{Endpoints, REQUEST_TIMEOUT};
 use crate::client::request::{ApiRequest, millis};
 use crate::client::status;
-use crate::commands::{backup, settings};
+use crate::commands::{backup, ca, replace, settings, setup_line};
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
@@ -43,13 +43,21 @@ pub(crate) async fn run(
     match subcommand {
         ClusterCommand::Status if !json && output::is_terminal() => {
             let snapshot = status::fetch(endpoints).await?;
-            output::status::print(&snapshot.status, &snapshot.classes)
+            output::status::print(
+                &snapshot.status,
+                &snapshot.classes,
+                &snapshot.details,
+                snapshot.safety.as_ref(),
+            )
         }
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
-            let status = space(endpoints).await;
-            let sizes = status.as_ref().and_then(output::status::block_sizes);
-            let capacity = status.and_then(|status| status.capacity);
+            let detailed = detailed_status(endpoints).await.unwrap_or_default();
+            let sizes = output::status::block_sizes(&detailed.report.status);
+            let capacity = detailed.report.status.capacity;
+            let details = detailed.peer_details;
+            let is_witness = |peer: &&Peer| details.get(&peer.peer_id).is_some_and(|it| it.witness);
+            let witnesses: Vec<&Peer> = cluster.peers.iter().filter(is_witness).collect();
             if json {
                 let mut document = settings::with_versions(endpoints, &cluster).await;
                 if let Some(capacity) = capacity {
@@ -59,11 +67,22 @@ pub(crate) async fn run(
                     document["logical_bytes"] = json!(logical);
                     document["stored_bytes"] = json!(stored);
                 }
+                if let Some(safety) = &detailed.safety {
+                    document["safety"] = json!(safety);
+                    document["witnesses"] =
+                        witnesses.iter().map(|it| it.peer_id.as_str()).collect();
+                }
                 return output::json(&document);
             }
             let mut space = capacity.as_ref().map(space_summary).unwrap_or_default();
             if let Some([logical, stored]) = sizes.map(|sizes| sizes.map(output::bytes_text)) {
                 space += &format!("  logical {logical}  stored {stored}");
+            }
+            for witness in witnesses {
+                space += &format!("  witness {}", output::status::name(witness));
+            }
+            if let Some(safety) = &detailed.safety {
+                space += &format!("  {}", safety.summary);
             }
             output::line(&output::plain(&format!("{}{space}", summary(&cluster))))?;
             table(cluster.peers)
@@ -104,14 +123,26 @@ pub(crate) async fn run(
             }
             output::line(&output::plain(&format!("removed {}  {}", peer.peer_id, peer.name)))
         }
+        ClusterCommand::Replace(args) => Box::pin(replace::run(endpoints, args, json)).await,
+        ClusterCommand::Ca(args) => Box::pin(ca::run(endpoints, args, json)).await,
         ClusterCommand::Set { peer, change } => set(endpoints, peer, change, json).await,
-        ClusterCommand::Config { replicas, grace, timeouts, require_encryption } => {
+        ClusterCommand::Config {
+            replicas,
+            grace,
+            timeouts,
+            require_encryption,
+            url,
+            degraded_writes,
+        } => {
             let change = SetClusterSettings {
                 replicas: *replicas,
                 grace_ms: grace.map(millis),
                 timeouts: *timeouts,
             };
-            settings::config(endpoints, &change, *require_encryption, json).await
+            let mut options = SetClusterOptions::default();
+            options.url.clone_from(url);
+            options.degraded_writes = *degraded_writes;
+            settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,
         ClusterCommand::Backup { file, force, encryption_key_file } => {
@@ -124,10 +155,10 @@ async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
     ApiRequest::get("cluster", "read the cluster status").send(endpoints).await
 }
 
-/// Returns the status for its figures on space, unless the endpoint is too old or too slow.
-async fn space(endpoints: &Endpoints) -> Option<Status> {
+/// Returns the status for its figures on space and safety, unless the endpoint is too old or too slow.
+async fn detailed_status(endpoints: &Endpoints) -> Option<DetailedStatus> {
     let request = ApiRequest::get("status", "read the usable space").timeout(CAPACITY_TIMEOUT);
-    request.no_unavailable_retries().send::<Status>(endpoints).await.ok()
+    request.no_unavailable_retries().send::<DetailedStatus>(endpoints).await.ok()
 }
 
 async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), Failure> {
@@ -138,7 +169,12 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
         return output::json(&invited);
     }
     // Print only the ticket, so that a script can capture it.
-    output::line(&output::plain(&invited.ticket))
+    output::line(&output::plain(&invited.ticket))?;
+    // A script that captures the ticket must not leak it to a log of standard error.
+    let ticket = if output::is_terminal() { invited.ticket.as_str() } else { "TICKET" };
+    let line = setup_line::join(ticket, &status::fetch(endpoints).await.unwrap_or_default());
+    output::warning(&format!("on the new machine, run: {line}"));
+    Ok(())
 }
 
 async fn set(
@@ -202,7 +238,13 @@ async fn drain(
     if json {
         return output::json(&drained);
     }
-    let line = format!("drained {}  {}: it can be switched off", drained.peer_id, drained.name);
+    let safety = detailed_status(endpoints).await.and_then(|status| status.safety);
+    let advice = if safety.is_some_and(|safety| safety.single_copies) {
+        "keep it running while `shoal doctor` reports files with one copy"
+    } else {
+        "it can be switched off"
+    };
+    let line = format!("drained {}  {}: {advice}", drained.peer_id, drained.name);
     output::line(&output::plain(&line))
 }
 
@@ -225,7 +267,7 @@ async fn find(endpoints: &Endpoints, name_or_id: &str) -> Result<Peer, Fault> {
     choose(read(endpoints).await?.peers, name_or_id)
 }
 
-fn choose(peers: Vec<Peer>, name_or_id: &str) -> Result<Peer, Fault> {
+pub(super) fn choose(peers: Vec<Peer>, name_or_id: &str) -> Result<Peer, Fault> {
     let matches: [fn(&Peer, &str) -> bool; 3] = [
         |peer, name_or_id| peer.peer_id == name_or_id,
         |peer, name_or_id| peer.name == name_or_id,

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::output::{self, JsonRows};
 
 /// Timeout for one page, which covers at least one object of any size.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);
+pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Default)]
 struct Totals {

@@ -1,6 +1,6 @@
 //! `shoal login`, `shoal logout` and `shoal profiles`: save, delete and list login profiles.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use protocol_api::{Login, SecretDetails, SecretText, User};
 use protocol_base::Fault;
@@ -10,32 +10,48 @@ use serde_json::json;
 use super::secret;
 use crate::args::Common;
 use crate::client::address;
-use crate::client::endpoint::Endpoints;
+use crate::client::discovery::{base_text, discover};
+use crate::client::endpoint::{Endpoints, linked_root};
 use crate::client::profile::{self, Profile, Profiles};
 use crate::client::request::ApiRequest;
 use crate::client::token::Token;
+use crate::client::trust::{Trust, link_fingerprint};
 use crate::failure::{Failure, io_fault};
 use crate::{output, platform};
 
 /// Verifies a token, or creates one with the password of `user`, and saves it. A failed login leaves
 /// the saved profiles unchanged.
-pub(crate) async fn login(options: &Common, user: Option<&str>) -> Result<(), Failure> {
+pub(crate) async fn login(
+    options: &Common,
+    user: Option<&str>,
+    mut discovers: bool,
+) -> Result<(), Failure> {
     let name = options.profile.as_deref().unwrap_or(profile::DEFAULT);
     let profiles = Profiles::load()?;
     let mut urls = address::parse_all(&options.endpoints)?;
-    let mut ca_cert = options.ca_cert.clone().map(PathBuf::from);
+    let fingerprint = link_fingerprint(&options.endpoints)?;
+    let mut trust = Trust { ca_cert: options.ca_cert.clone().map(PathBuf::from), cluster_ca: None };
+    let mut learned = Vec::new();
     if let Some(previous) = profiles.by_name.get(name) {
-        let saved = address::parse_all(&previous.endpoints);
         if options.endpoints.is_empty() {
-            urls = saved.clone()?;
+            urls = address::parse_all(&previous.endpoints)?;
+            discovers &= !previous.learned_endpoints.is_empty();
+            if discovers {
+                learned.clone_from(&previous.learned_endpoints);
+            }
         }
-        if saved.is_ok_and(|saved| urls.iter().any(|url| saved.contains(url))) {
-            ca_cert = ca_cert.or_else(|| profiles.ca_cert(previous));
+        let saved = address::parse_all(&previous.all_endpoints());
+        let is_known = saved.is_ok_and(|saved| urls.iter().any(|url| saved.contains(url)));
+        if is_known && fingerprint.is_none() && trust.ca_cert.is_none() {
+            trust = profiles.trust(previous);
         }
     } else if options.endpoints.is_empty() {
         urls = address::parse_all(&[address::DEFAULT.to_owned()])?;
     }
-    if let Some(path) = &mut ca_cert {
+    if let Some(fingerprint) = &fingerprint {
+        trust.cluster_ca = Some(linked_root(&urls, fingerprint).await?);
+    }
+    if let Some(path) = &mut trust.ca_cert {
         *path =
             std::path::absolute(&path).map_err(|error| io_fault("cannot resolve", path, &error))?;
     }
@@ -43,29 +59,40 @@ pub(crate) async fn login(options: &Common, user: Option<&str>) -> Result<(), Fa
         let secret = if user.is_some() { "password" } else { "token" };
         output::warning(&format!("the {secret} is sent to {url} unencrypted; prefer https://"));
     }
-    let urls: Vec<_> =
-        urls.iter().map(|url| url.as_str().trim_end_matches('/').to_owned()).collect();
+    let urls: Vec<_> = urls.iter().map(base_text).collect();
     let shown = urls.join(", ");
     if user.is_some() && options.token.is_some() {
         output::warning("--user logs in with a password, so --token and SHOAL_TOKEN are not used");
     }
     let token = match (user, &options.token) {
-        (Some(user), _) => exchange_password(&urls, ca_cert.as_deref(), user).await?,
+        (Some(user), _) => {
+            exchange_password(&Endpoints::open(&urls, &learned, &Token::None, &trust)?, user)
+                .await?
+        }
         (None, Some(token)) => token.trim().to_owned(),
         (None, None) => secret::read(&format!("API token for {shown}")).await?.trim().to_owned(),
     };
-    let endpoints = Endpoints::with_ca_cert(&urls, &Token::given(&token)?, ca_cert.as_deref())?;
+    let endpoints = Endpoints::open(&urls, &learned, &Token::given(&token)?, &trust)?;
     let user: User = ApiRequest::get("whoami", "log in").send(&endpoints).await?;
+    let given = urls.len();
+    let Trust { ca_cert, cluster_ca } = trust;
+    let mut saved =
+        Profile { endpoints: urls, token, ca_cert, learned_endpoints: learned, cluster_ca };
+    if discovers && given == 1 {
+        Box::pin(learn_endpoints(&endpoints, &mut saved)).await;
+    }
+    let urls = saved.all_endpoints();
     let path = Profiles::update(|profiles| {
-        profiles
-            .by_name
-            .insert(name.to_owned(), Profile { endpoints: urls.clone(), token, ca_cert });
+        profiles.by_name.insert(name.to_owned(), saved);
         Ok(())
     })?;
     if options.json {
         return output::json(&json!({ "profile": name, "endpoints": urls, "user": user.name }));
     }
     output::line(&output::plain(&format!("logged in to {shown} as {}", user.name)))?;
+    if urls.len() > given {
+        output::line(&output::plain(&format!("fails over to {}", urls[given..].join(", "))))?;
+    }
     output::line(&output::plain(&format!("saved profile {name:?} in {}", path.display())))?;
     if name != profile::DEFAULT {
         output::line("select it with --profile or SHOAL_PROFILE")?;
@@ -73,19 +100,35 @@ pub(crate) async fn login(options: &Common, user: Option<&str>) -> Result<(), Fa
     Ok(())
 }
 
+/// Adds the peers' endpoints and the cluster's root to a profile. A login succeeds without them.
+async fn learn_endpoints(endpoints: &Endpoints, profile: &mut Profile) {
+    let found = match discover(endpoints).await {
+        Ok(found) => found,
+        Err(fault) => {
+            output::warning(&format!("learned no other endpoints: {}", fault.detail));
+            return;
+        }
+    };
+    if profile.learned_endpoints.is_empty() {
+        profile.learned_endpoints.clone_from(&found.urls);
+    }
+    found.refresh(profile);
+    if !found.urls.is_empty() && !found.missing.is_empty() {
+        output::warning(&format!(
+            "learned no endpoint for {} (offline, or an older version); run `shoal login` again later",
+            found.missing.join(", ")
+        ));
+    }
+}
+
 /// Reads a user's password, and returns a new token for this machine.
-async fn exchange_password(
-    urls: &[String],
-    ca_cert: Option<&Path>,
-    user: &str,
-) -> Result<String, Fault> {
-    let endpoints = Endpoints::with_ca_cert(urls, &Token::None, ca_cert)?;
+async fn exchange_password(endpoints: &Endpoints, user: &str) -> Result<String, Fault> {
     let password = SecretText(secret::read(&format!("Password of {user}")).await?);
     let label = format!("shoal login on {}", platform::host_name());
     let body = Login { user: user.to_owned(), password, label, expires_in_ms: None };
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");
     let created: Result<SecretDetails, Fault> =
-        request.with_password().json(&body).send(&endpoints).await;
+        request.with_password().json(&body).send(endpoints).await;
     // The client's usual advice after a 401 response is about tokens.
     let advice = format!("; {}", Token::None.rejection(&endpoints.last_used().url_of("")));
     created
@@ -112,14 +155,15 @@ pub(crate) fn list(options: &Common) -> Result<(), Failure> {
     let selected = options.profile.as_deref().unwrap_or(profile::DEFAULT);
     let profiles = Profiles::load()?.by_name.into_iter();
     if options.json {
-        let rows = profiles.map(|(name, Profile { endpoints, ca_cert, .. })| {
-            json!({ "name": name, "selected": name == selected, "endpoints": endpoints, "ca_cert": ca_cert })
+        let rows = profiles.map(|(name, profile)| {
+let endpoints = profile.all_endpoints();
+            json!({ "name": name, "selected": name == selected, "endpoints": endpoints, "ca_cert": profile.ca_cert })
         });
         return output::json(&json!({ "profiles": rows.collect::<Vec<_>>() }));
     }
     let rows = profiles.map(|(name, profile)| {
         let mark = if name == selected { "yes" } else { "no" };
-        [name, mark.to_owned(), profile.endpoints.join(",")]
+        [name, mark.to_owned(), profile.all_endpoints().join(",")]
     });
     output::table(["PROFILE", "SELECTED", "ENDPOINTS"], &rows.collect::<Vec<_>>())
 }

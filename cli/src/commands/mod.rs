@@ -6,11 +6,13 @@ pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bucket;
 mod bucket_settings;
+mod ca;
 mod car;
 pub(crate) mod catalog;
 mod changes;
 mod class;
 pub(crate) mod cluster;
+mod confirm;
 pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
@@ -30,11 +32,13 @@ pub(crate) mod queue;
 mod quota;
 pub(crate) mod remove;
 pub(crate) mod repair;
+mod replace;
 mod restore;
 mod s3_key;
 pub(crate) mod search;
 pub(crate) mod secret;
 pub(crate) mod settings;
+mod setup_line;
 mod share;
 pub(crate) mod stat;
 pub(crate) mod sync;
@@ -63,8 +67,8 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Action::Local(LocalCommand::Folder(command)) => {
             Box::pin(folder::run(options, command)).await
         }
-        Action::Local(LocalCommand::Login { user, .. }) => {
-            login::login(options, user.as_deref()).await
+        Action::Local(LocalCommand::Login { user, no_discover, .. }) => {
+            Box::pin(login::login(options, user.as_deref(), !no_discover)).await
         }
         Action::Local(LocalCommand::Logout) => login::logout(options),
         Action::Local(LocalCommand::Profiles) => login::list(options),
@@ -114,7 +118,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Key(subcommand) => access::keys(endpoints, subcommand, json).await,
         Command::Grant(args) => grant::run(endpoints, args, json).await,
         Command::Audit(args) => audit::run(endpoints, args, json).await,
-        Command::Cluster(subcommand) => cluster::run(endpoints, subcommand, json).await,
+        Command::Cluster(subcommand) => Box::pin(cluster::run(endpoints, subcommand, json)).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
         Command::Fsck { bucket, delete_lost } => {

@@ -11,11 +11,12 @@ use protocol_api::{
 };
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
-use reqwest::Method;
+use reqwest::{Method, Url};
 use serde::Serialize;
 
 use crate::args::Publish;
 use crate::args::target::{BucketPrefix, Name, Target, segment};
+use crate::client::discovery::link_base;
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::{Pages, list_request, public_versions};
 use crate::client::metadata::read_bucket;
@@ -36,7 +37,8 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let report = &Report::new(false);
     let (rows, public_by_policy) = (json.then(Vec::new), BTreeMap::new());
-    let mut command = PublishCommand { endpoints, is_public, report, rows, public_by_policy };
+    let base = if is_public { Some(link_base(endpoints).await) } else { None };
+    let mut command = PublishCommand { endpoints, base, is_public, report, rows, public_by_policy };
     let result = match (args.bucket, args.recursive) {
         (true, _) => command.buckets(&args.names).await,
         (false, true) => command.folders(&args.names).await,
@@ -54,6 +56,8 @@ pub(crate) async fn run(
 
 struct PublishCommand<'a> {
     endpoints: &'a Endpoints,
+    /// The base of public links. Unpublishing prints none.
+    base: Option<Url>,
     is_public: bool,
     report: &'a Report,
     /// The results, with `--json`.
@@ -255,7 +259,10 @@ impl PublishCommand<'_> {
     }
 
     fn link(&self, path: &str) -> Option<String> {
-        self.is_public.then(|| self.endpoints.last_used().url_of(path).to_string())
+        let mut url = self.base.clone()?;
+        let path = format!("{}{path}", url.path());
+        url.set_path(&path);
+        Some(url.to_string())
     }
 
     fn line(&self, subject: &str, url: Option<&str>) -> String {

@@ -4,13 +4,15 @@
 use std::time::Duration;
 
 use protocol_api::{
-    Cluster, ClusterEncryption, ClusterSettings, SetClusterSettings, SetEncryption, SetGc,
+    Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, SetClusterOptions,
+    SetClusterSettings, SetEncryption, SetGc,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::client::discovery;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
 use crate::failure::Failure;
@@ -26,17 +28,21 @@ struct Config<'a> {
     settings: &'a ClusterSettings,
     #[serde(skip_serializing_if = "Option::is_none")]
     encryption: Option<&'a ClusterEncryption>,
+    #[serde(flatten)]
+    options: Option<&'a ClusterOptions>,
 }
 
 /// Applies a change, if there is one, and prints the settings.
 pub(crate) async fn config(
     endpoints: &Endpoints,
     change: &SetClusterSettings,
+    options_change: &SetClusterOptions,
     require_encryption: Option<bool>,
     json: bool,
 ) -> Result<(), Failure> {
     // First, because it is the part that the cluster is most likely to refuse.
     let encryption = encryption(endpoints, require_encryption).await?;
+    let options = options(endpoints, options_change).await?;
     let replicas_before = match change.replicas {
         Some(_) => Some(send(endpoints, &read()).await?.replicas),
         None => None,
@@ -60,7 +66,19 @@ pub(crate) async fn config(
             settings.members.len()
         ));
     }
-    print(&settings, encryption.as_ref(), json)
+    print(&settings, encryption.as_ref(), options.as_ref(), json)
+}
+
+/// Applies a change to the options. Returns `None` if it is empty and the peer predates them.
+async fn options(
+    endpoints: &Endpoints,
+    change: &SetClusterOptions,
+) -> Result<Option<ClusterOptions>, Fault> {
+    if *change == SetClusterOptions::default() {
+        return discovery::options(endpoints).await;
+    }
+    let request = ApiRequest::write(Method::PATCH, "cluster/options", "change the settings");
+    request.json(change).send(endpoints).await.map(Some).map_err(explain_missing_route)
 }
 
 /// Sets whether encryption is required, if `required` is given. Returns `None` if nothing was to be
@@ -154,10 +172,11 @@ const fn gc_state(settings: &ClusterSettings) -> &'static str {
 fn print(
     settings: &ClusterSettings,
     encryption: Option<&ClusterEncryption>,
+    options: Option<&ClusterOptions>,
     json: bool,
 ) -> Result<(), Failure> {
     if json {
-        return output::json(&Config { settings, encryption });
+        return output::json(&Config { settings, encryption, options });
     }
     let versions = settings.members.iter().map(|member| {
         format!("{} {}", member.name, member.version.as_deref().unwrap_or("offline"))
@@ -171,5 +190,9 @@ fn print(
         ("Versions", versions.collect::<Vec<_>>().join(", ")),
     ];
     fields.extend(encryption.map(|encryption| ("Encryption", encryption_text(encryption))));
+    if let Some(options) = options {
+        fields.push(("URL", options.url.as_deref().unwrap_or("none").to_owned()));
+        fields.push(("Degraded writes", options.degraded_writes.to_string()));
+    }
     output::fields(&fields)
 }

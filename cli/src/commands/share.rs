@@ -1,7 +1,7 @@
 //! `shoal share`: creates, lists and revokes share links.
 
 use protocol_api::{CreateShare, DropLimits, ShareInfo, ShareList};
-use reqwest::Method;
+use reqwest::{Method, Url};
 use serde::Serialize;
 use serde_json::json;
 
@@ -9,6 +9,7 @@ use super::secret::new_password;
 use crate::args::share::{NewShare, ShareCommand};
 use crate::args::target::{BucketPrefix, segment};
 use crate::client::address::is_loopback;
+use crate::client::discovery::{base_text, link_base};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::{Page, Pages};
 use crate::client::request::{ApiRequest, millis};
@@ -18,15 +19,15 @@ use crate::output;
 /// A link in the output.
 #[derive(Debug, Serialize)]
 struct Link {
-    /// At the endpoint that responded. Null for another user's link.
+    /// At the cluster's URL, or else the endpoint that responded. Null for another user's link.
     url: Option<String>,
     #[serde(flatten)]
     info: ShareInfo,
 }
 
 impl Link {
-    fn new(endpoints: &Endpoints, info: ShareInfo) -> Self {
-        let url = info.path.as_ref().map(|path| format!("{}{path}", endpoints.last_used()));
+    fn new(base: &Url, info: ShareInfo) -> Self {
+        let url = info.path.as_ref().map(|path| format!("{}{path}", base_text(base)));
         Self { url, info }
     }
 }
@@ -72,10 +73,12 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
         upload: args.upload.then_some(limits),
     };
     let request = ApiRequest::write(Method::POST, "shares", format!("share {}", args.target));
-    let link = Link::new(endpoints, request.json(&body).send(endpoints).await?);
-    if is_loopback(&endpoints.last_used().url_of("")) {
+    let info: ShareInfo = request.json(&body).send(endpoints).await?;
+    let base = link_base(endpoints).await;
+    let link = Link::new(&base, info);
+    if is_loopback(&base) {
         output::warning(
-            "this URL works only on this machine; for others, replace its host with a peer's address",
+            "this URL works only on this machine; for others, replace its host with a peer's address, or set `shoal cluster config --url`",
         );
     }
     if json {
@@ -93,10 +96,12 @@ async fn list(
     let request = ApiRequest::get("shares", "list links")
         .parameter_if("bucket", target.map(|it| &it.bucket))
         .parameter_if("key", target.map(|it| &it.prefix).filter(|key| !key.is_empty()));
-    let (mut pages, mut links) = (Pages::new(endpoints, request, None, None), Vec::new());
+    let (mut pages, mut shares) = (Pages::new(endpoints, request, None, None), Vec::new());
     while let Some(page) = pages.next::<ShareList>().await? {
-        links.extend(page.shares.into_iter().map(|info| Link::new(endpoints, info)));
+        shares.extend(page.shares);
     }
+    let base = link_base(endpoints).await;
+    let links: Vec<_> = shares.into_iter().map(|info| Link::new(&base, info)).collect();
     if json {
         return output::json(&json!({ "shares": links }));
     }

@@ -1,13 +1,22 @@
 //! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
 
-use protocol_api::{ClassStatus, DiskStatus, Peer, PeerStats, PeerStatus, Status};
+use std::collections::BTreeMap;
+
+use protocol_api::{
+    ClassStatus, DiskStatus, Peer, PeerDetails, PeerStats, PeerStatus, Safety, Status,
+};
 use protocol_base::byte_count;
 
 use super::layout::{elide, prose_width, wrap};
 use crate::failure::Failure;
 
-/// Prints the health sentence and tables of peers and disks, within 100 columns.
-pub(crate) fn print(status: &Status, classes: &ClassStatus) -> Result<(), Failure> {
+/// Prints the safety and health sentences and tables of peers and disks, within 100 columns.
+pub(crate) fn print(
+    status: &Status,
+    classes: &ClassStatus,
+    details: &BTreeMap<String, PeerDetails>,
+    safety: Option<&Safety>,
+) -> Result<(), Failure> {
     let mut cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
     if status.feature_level > 0 {
         cluster += &format!(", feature level {}", status.feature_level);
@@ -23,13 +32,20 @@ pub(crate) fn print(status: &Status, classes: &ClassStatus) -> Result<(), Failur
         format!("Blocks on the reachable peers: {logical} logical, {stored} stored.")
     });
     let conversion = conversion(classes);
-    let paragraphs =
-        [Some(&status.health.summary), space, sizes.as_ref(), conversion.as_ref(), Some(&cluster)];
+    let paragraphs = [
+        safety.map(|safety| &safety.summary),
+        Some(&status.health.summary),
+        space,
+        sizes.as_ref(),
+        conversion.as_ref(),
+        Some(&cluster),
+    ];
     for paragraph in paragraphs.into_iter().flatten() {
         super::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
     }
     let rows = status.peers.iter().map(|member| {
         let peer = &member.peer;
+        let is_witness = details.get(&peer.peer_id).is_some_and(|it| it.witness);
         [
             elide(name(peer), 18),
             // A prefix, so that commands accept it as PEER.
@@ -39,7 +55,7 @@ pub(crate) fn print(status: &Status, classes: &ClassStatus) -> Result<(), Failur
             elide(zone(peer), 10),
             elide(version(member), 7),
             byte_count::format(peer.used),
-            byte_count::format(peer.capacity),
+            if is_witness { "witness".to_owned() } else { byte_count::format(peer.capacity) },
         ]
     });
     super::table(

@@ -66,6 +66,8 @@ fn invite_prints_only_the_link() {
     let base = peer.url.trim_end_matches('/');
     assert_eq!(text(&run("1h")), format!("{base}/#/invitation?secret=s\n"));
     assert_eq!(last_body(&peer, post), json!({ "expires_in_ms": 3_600_000 }));
+    peer.script("GET /api/v1/cluster/options", &[(200, r#"{"url":"https://files.example"}"#)]);
+    assert_eq!(text(&run("1h")), "https://files.example/#/invitation?secret=s\n");
 }
 
 #[test]

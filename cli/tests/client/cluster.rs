@@ -106,7 +106,9 @@ fn peers_are_drained_removed_and_changed_by_name() {
         "POST /api/v1/cluster/invites",
         &[(201, r#"{"id":"i","ticket":"t","expires":"e"}"#)],
     );
-    assert_eq!(text(&run(&["cluster", "invite", "--valid-for", "1h"])), "t\n");
+    let invited = run(&["cluster", "invite", "--valid-for", "1h"]);
+    assert_eq!(text(&invited), "t\n");
+    assert_exit(&invited, 0, "sudo shoald setup --join TICKET");
     assert_eq!(
         peer.recorded("POST /api/v1/cluster/invites")[0].body,
         r#"{"valid_ms":3600000,"label":""}"#
@@ -166,4 +168,47 @@ fn a_quota_is_shown_and_changed_one_limit_at_a_time() {
     }
     assert_exit(&run(&["ann", "--buckets", "many"]), 2, "whole number");
     assert_exit(&run(&["--bytes", "1GB"]), 2, "NAME");
+}
+
+#[test]
+fn options_are_validated_changed_and_shown() {
+    let peer = FakePeer::start();
+    let home = home();
+    let run =
+        |args: &[&str]| shoal(&[&peer.url], &[&["cluster", "config"], args].concat(), home.path());
+    let settings = json!({
+        "replicas": 2, "grace_ms": 0, "gc_paused": false, "recoveries": 0,
+        "feature_level": 4, "latest_feature_level": 4, "members": [],
+    });
+    peer.script("GET /api/v1/cluster/settings", &[(200, &settings.to_string())]);
+    assert!(json_of(&run(&["--json"])).get("url").is_none());
+    assert_exit(&run(&["--url", "none"]), 3, "older version");
+    assert_exit(&run(&["--url", "https://files.example/path"]), 2, "--url");
+    let patch = "PATCH /api/v1/cluster/options";
+    peer.script(patch, &[(200, r#"{"url":null,"degraded_writes":true}"#)]);
+    let changed = json_of(&run(&["--url", "none", "--degraded-writes", "true", "--json"]));
+    assert_eq!(changed["degraded_writes"], true);
+    assert_eq!(peer.recorded(patch).pop().unwrap().body, r#"{"url":"","degraded_writes":true}"#);
+}
+
+#[test]
+fn single_copies_are_reported_by_uploads_status_and_drains() {
+    let peer = FakePeer::start();
+    let home = home();
+    let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
+    let mut status = json!(protocol_api::Status::default());
+    status["safety"] = json!({ "summary": "At risk.", "single_copies": true });
+    status["peer_details"] = json!({ "12D3KooX": { "witness": true } });
+    peer.script("GET /api/v1/status", &[(200, &status.to_string())]);
+    assert!(text(&run(&["cluster", "status"])).contains("  witness a0  At risk.\n"));
+    assert_eq!(json_of(&run(&["cluster", "status", "--json"]))["witnesses"][0], "12D3KooX");
+    assert!(text(&run(&["doctor"])).contains("WARNING  single-copies"));
+    peer.script("POST /api/v1/cluster/peers/12D3KooX/drain", &[(200, "")]);
+    assert!(text(&run(&["cluster", "drain", "a0"])).contains("keep it running"));
+
+    peer.state.lock().unwrap().is_degraded = true;
+    for name in ["a", "b"] {
+        fs::write(home.path().join(name), name).unwrap();
+    }
+    assert_exit(&run(&["upload", "a", "b"]), 0, "new files have one copy");
 }

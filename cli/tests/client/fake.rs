@@ -37,6 +37,8 @@ pub(crate) struct State {
     pub(crate) busy_count: usize,
     /// Whether responses say that they were served without a quorum.
     pub(crate) is_stale: bool,
+    /// Whether responses say that a write has one copy.
+    pub(crate) is_degraded: bool,
     /// The request line of every request.
     pub(crate) requests: Vec<String>,
     /// Scripted responses.
@@ -203,8 +205,12 @@ impl FakePeer {
             let mut output = stream;
             let stale =
                 if self.state.lock().unwrap().is_stale { "x-shoal-stale: true\r\n" } else { "" };
-            let head =
-                format!("HTTP/1.1 {status} X\r\n{stale}content-length: {}\r\n\r\n", body.len());
+            let copies =
+                if self.state.lock().unwrap().is_degraded { "x-shoal-copies: 1\r\n" } else { "" };
+            let head = format!(
+                "HTTP/1.1 {status} X\r\n{stale}{copies}content-length: {}\r\n\r\n",
+                body.len()
+            );
             output.write_all(head.as_bytes()).ok()?;
             output.write_all(&body).ok()?;
         }

@@ -5,6 +5,7 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use protocol_api::certificate_fingerprint;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, DnType, IsCa, KeyPair};
 use rustls::pki_types::PrivateKeyDer;
 use tokio::net::{TcpListener, TcpStream};
@@ -138,4 +139,46 @@ fn roots_are_loaded_only_for_https() {
     assert_exit(&run(&https, "SSL_CERT_FILE", "missing"), 2, "SSL_CERT_FILE");
     assert_exit(&run(&https, "SHOAL_CA_CERT", "missing"), 2, "--ca-cert missing");
     assert_exit(&run(&https, "SHOAL_CA_CERT", "junk"), 2, "no certificate found");
+}
+
+#[test]
+fn a_login_link_sends_credentials_only_to_a_server_under_its_root() {
+    let peer = login::peer();
+    let home = home();
+    let [own, other] = ["own", "other"].map(|name| self_signed(name, 4000));
+    peer.script("GET /ca.crt", &[(200, &(own.0.pem() + &other.0.pem()))]);
+    // The system trusts another cluster, whose root covers the same addresses.
+    fs::write(home.path().join("system.pem"), other.0.pem()).unwrap();
+    let log_in = |proxy: &TlsProxy, root: &Certificate| {
+        let link = format!("{}/#ca={}", proxy.url, certificate_fingerprint(root.der()));
+        let mut login = command(&[], &["login", &link, "--token", "t"], home.path());
+        login.env("SSL_CERT_FILE", "system.pem").output().unwrap()
+    };
+    let good = TlsProxy::start(&peer, &signed_by(&own));
+    assert_exit(&log_in(&good, &other.0), 5, "does not match the link");
+    let foreign = TlsProxy::start(&peer, &signed_by(&other));
+    assert_exit(&log_in(&foreign, &own.0), 5, "not signed by a trusted authority");
+    assert_exit(&log_in(&TlsProxy::start(&peer, &own), &own.0), 5, "not valid for name");
+    assert!(peer.recorded("").iter().all(|request| !request.headers.contains_key("authorization")));
+
+    assert_exit(&log_in(&good, &own.0), 0, "");
+    assert_eq!(text(&shoal(&[], &["cluster", "ca"], home.path())), own.0.pem());
+}
+
+#[test]
+fn the_clusters_root_is_learned_over_a_verified_connection() {
+    let peer = login::peer();
+    let home = home();
+    let [public, own] = ["public", "own"].map(|name| self_signed(name, 4000));
+    let front = TlsProxy::start(&peer, &signed_by(&public));
+    let direct = TlsProxy::start(&peer, &signed_by(&own));
+    peer.script("GET /ca.crt", &[(200, &own.0.pem())]);
+    let fingerprint = certificate_fingerprint(own.0.der());
+    login::list_endpoints(&peer, &[&peer.url, &direct.url], Some(&fingerprint));
+    fs::write(home.path().join("ca.pem"), public.0.pem()).unwrap();
+    let run = |args: &[&str]| shoal(&[], args, home.path());
+    let shown = text(&run(&["login", &front.url, "--token", "t", "--ca-cert", "ca.pem"]));
+    assert!(shown.contains(&format!("fails over to {}\n", direct.url)), "{shown}");
+    assert_exit(&run(&["cluster", "peers", "--endpoint", &front.url]), 0, "");
+    assert_exit(&run(&["cluster", "peers", "--endpoint", &direct.url]), 0, "");
 }

@@ -4,7 +4,7 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use crate::fake::FakePeer;
+use crate::fake::{CLUSTER, FakePeer, LOST};
 use crate::{assert_exit, command, home, json, shoal, text};
 
 const FILE: &str = "config-home/shoal/profiles.toml";
@@ -125,5 +125,54 @@ fn parses_edited_profiles_without_leaking_the_token() {
         assert_exit(&refused, 2, message);
         assert!(!String::from_utf8_lossy(&refused.stderr).contains("secret"));
         assert_exit(&run(&["cluster", "status", "--token", "given"]), 0, "");
+    }
+}
+
+/// Makes `peer` list these endpoints, and an offline member.
+pub(crate) fn list_endpoints(peer: &FakePeer, urls: &[&str], fingerprint: Option<&str>) {
+    let mut peers: Vec<_> = urls.iter().map(|url| serde_json::json!({ "url": url })).collect();
+    peers.push(serde_json::json!({ "name": "attic" }));
+    let listing = serde_json::json!({ "peers": peers, "ca_fingerprint": fingerprint });
+    peer.script("GET /api/v1/endpoints", &[(200, &listing.to_string())]);
+}
+
+#[test]
+fn learned_endpoints_are_used_only_during_an_outage() {
+    let [given, other] = [peer(), peer()];
+    let home = home();
+    let run = |args: &[&str]| shoal(&[], args, home.path());
+    list_endpoints(&given, &[&other.url, &given.url], None);
+    let login = run(&["login", &given.url, "--token", "secret", "--json"]);
+    assert_exit(&login, 0, "no endpoint for attic");
+    assert_eq!(json(&login)["endpoints"], serde_json::json!([given.url, other.url]));
+
+    let file = given.add_file(&crate::bytes_of(1, 3 * crate::MIB));
+    assert_exit(&run(&["cat", &file.cid.to_string()]), 0, "");
+    assert_exit(&run(&["user", "show", "nobody"]), 3, "");
+    given.script("GET /api/v1/cluster", &[(429, ""), (200, CLUSTER)]);
+    assert_exit(&run(&["cluster", "peers"]), 0, "");
+    assert_eq!(other.requests_with(""), 0);
+
+    given.script("GET", &[(LOST, "")]);
+    assert_exit(&run(&["cluster", "peers"]), 0, "");
+    assert_eq!(last_token(&other).unwrap(), "secret");
+}
+
+#[test]
+fn nothing_is_learned_on_request_from_several_urls_or_through_a_proxy() {
+    let [given, other, proxy] = [peer(), peer(), peer()];
+    let home = home();
+    list_endpoints(&given, &[&given.url, &other.url], None);
+    list_endpoints(&proxy, &[&given.url, &other.url], None);
+    for args in [
+        &[given.url.as_str(), "--no-discover"][..],
+        // A login without a URL keeps the previous choice.
+        &[],
+        &[&given.url, &proxy.url],
+        &[&proxy.url],
+    ] {
+        let args = [&["login", "--token", "t", "--json"], args].concat();
+        let saved = json(&shoal(&[], &args, home.path()));
+        assert!(saved["endpoints"].as_array().unwrap().iter().all(|url| *url != other.url));
     }
 }

@@ -99,6 +99,8 @@ fn publish_prints_links() {
     respond(&f, "PUT buckets/box/public", &bucket(&json!({ "public": true })));
     let published = text(&f.run("publish --bucket box"));
     assert_eq!(published, format!("published bucket box  {url}/public/box/\n"));
+    f.peer.script("GET /api/v1/cluster/options", &[(200, r#"{"url":"https://files.example"}"#)]);
+    assert!(text(&f.run("publish --bucket box")).ends_with(" https://files.example/public/box/\n"));
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //!
 //! [`Endpoints::with_failover`] tries the next endpoint if one is unreachable, drops the
 //! connection, is busy or returns corrupt data. An endpoint that failed is tried last until it
-//! succeeds again.
+//! succeeds again. Learned endpoints may be unreachable from this network, so they are tried only
+//! during an outage.
 #![expect(
     clippy::disallowed_methods,
     reason = "the client is not simulated: it waits in real time"
@@ -66,8 +67,17 @@ impl Endpoints {
         let (started, mut round) = (Instant::now(), 1);
         loop {
             let mut worst: Option<EndpointError> = None;
+            let mut tried = self.peers.len();
             for index in self.order(routing) {
                 let peer = &self.peers[index];
+                let is_outage = worst.as_ref().is_none_or(EndpointError::is_outage);
+                // A standby that did not respond in one round would delay each later one.
+                let is_silent =
+                    round > 1 && peer.is_standby() && peer.has_failed.load(Ordering::Relaxed);
+                if worst.is_some() && peer.is_learned && (!is_outage || is_silent) {
+                    tried -= 1;
+                    continue;
+                }
                 let outcome = match self.probe(peer).await {
                     Ok(()) => attempt(peer).await,
                     Err(failure) => Err(failure),
@@ -84,7 +94,13 @@ impl Endpoints {
                 if failure.is_peer_fault() {
                     peer.has_failed.store(true, Ordering::Relaxed);
                 }
-                if worst.as_ref().is_none_or(|worst| failure.specificity() > worst.specificity()) {
+                // On another network, an unrelated machine may have a learned endpoint's address.
+                let is_relevant =
+                    !(peer.is_learned && matches!(failure, EndpointError::Unreachable(_)));
+                if worst
+                    .as_ref()
+                    .is_none_or(|worst| is_relevant && failure.specificity() > worst.specificity())
+                {
                     worst = Some(failure);
                 }
             }
@@ -92,7 +108,7 @@ impl Endpoints {
             let retry_unavailable = started.elapsed() < unavailable_timeout;
             let Some(wait) = worst.retry_delay(retry_unavailable).filter(|_| round < ROUNDS_MAX)
             else {
-                return Err(self.with_remedy(worst));
+                return Err(Self::with_remedy(worst, tried));
             };
             sleep((wait * 2_u32.pow(round / 3)).min(RETRY_DELAY_MAX)).await;
             round += 1;
@@ -122,12 +138,15 @@ impl Endpoints {
         };
         let mut order: Vec<usize> = (0..count).map(|i| (start.wrapping_add(i)) % count).collect();
         // The sort is stable, so the working endpoints keep their order, as do the failed ones.
-        order.sort_by_key(|index| self.peers[*index].has_failed.load(Ordering::Relaxed));
+        order.sort_by_key(|index| {
+            let peer = &self.peers[*index];
+            (peer.is_standby(), peer.has_failed.load(Ordering::Relaxed), peer.is_learned)
+        });
         order
     }
 
     /// Converts the error that ended the retries to a fault with a remedy.
-    fn with_remedy(&self, failure: EndpointError) -> Fault {
+    fn with_remedy(failure: EndpointError, tried: usize) -> Fault {
         let advice = match &failure {
             EndpointError::Unreachable(fault) if fault.kind == Kind::Unavailable => {
                 "; check that shoald is running there, or name another peer with --endpoint"
@@ -144,8 +163,8 @@ impl Endpoints {
             | EndpointError::Final(_) => "",
         };
         let mut fault = failure.into_fault();
-        if self.peers.len() > 1 {
-            fault.detail.push_str(&format!(" ({} endpoints tried)", self.peers.len()));
+        if tried > 1 {
+            fault.detail.push_str(&format!(" ({tried} endpoints tried)"));
         }
         fault.detail.push_str(advice);
         fault

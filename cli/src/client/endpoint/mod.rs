@@ -4,10 +4,10 @@
 mod bandwidth;
 mod blocks;
 mod failover;
+mod root;
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -20,11 +20,13 @@ use self::bandwidth::Bandwidth;
 use crate::client::error::EndpointError;
 use crate::client::response::{root_cause, send_request};
 use crate::client::token::Token;
+use crate::client::trust::Trust;
 use crate::client::{address, tls};
 use crate::output;
 
 pub(crate) use blocks::BLOCK_REQUESTS_MAX;
 pub(crate) use failover::{Routing, UNAVAILABLE_TIMEOUT};
+pub(crate) use root::linked_root;
 
 /// Idle time before TCP keepalive probes start.
 const KEEPALIVE: Duration = Duration::from_secs(30);
@@ -58,6 +60,8 @@ pub(crate) struct Endpoint {
     token: Option<HeaderValue>,
     /// The message for a 401 response.
     pub(super) rejection: &'static str,
+    /// Whether the cluster listed it, and the user did not. It may be unreachable from here.
+    pub(crate) is_learned: bool,
     /// Whether it has responded to a probe, and so needs no further one.
     is_probed: AtomicBool,
     has_failed: AtomicBool,
@@ -75,21 +79,27 @@ pub(crate) struct Endpoints {
     last: AtomicUsize,
     block_requests: Semaphore,
     bandwidth: Bandwidth,
+    token: Token,
+    trust: Trust,
+    /// The name of the profile that supplied the endpoints or their credentials.
+    pub(super) profile: Option<String>,
 }
 
 impl Endpoints {
     #[cfg(test)]
     pub(crate) fn new(urls: &[String], token: &Token) -> Result<Self, Fault> {
-        Self::with_ca_cert(urls, token, None)
+        Self::open(urls, &[], token, &Trust::default())
     }
 
     /// Creates the client without connecting. Loads trust roots only if an endpoint uses HTTPS.
-    pub(crate) fn with_ca_cert(
+    /// The `learned` endpoints are used only when those in `urls` fail.
+    pub(crate) fn open(
         urls: &[String],
+        learned: &[String],
         token: &Token,
-        ca_cert: Option<&Path>,
+        trust: &Trust,
     ) -> Result<Self, Fault> {
-        let peers: Vec<_> =
+        let mut peers: Vec<_> =
             address::parse_all(urls)?.into_iter().map(|url| Endpoint::new(url, token)).collect();
         if peers.is_empty() || peers.len() > ENDPOINTS_MAX {
             let count = peers.len();
@@ -98,31 +108,55 @@ impl Endpoints {
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
+        for url in address::parse_all(learned)? {
+            if peers.len() < ENDPOINTS_MAX && peers.iter().all(|peer| peer.url != url) {
+                peers.push(Endpoint { is_learned: true, ..Endpoint::new(url, token) });
+            }
+        }
         let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT);
         if peers.iter().any(Endpoint::is_https) {
             builder = builder
-                .use_preconfigured_tls(tls::config(ca_cert)?)
+                .use_preconfigured_tls(tls::config(trust)?)
                 .connect_timeout(TLS_CONNECT_TIMEOUT);
-        } else if ca_cert.is_some() {
+        } else if trust.ca_cert.is_some() {
             output::warning("--ca-cert has no effect because no endpoint starts with https://");
         }
-        let http = builder
-            // Detects a dead machine during a long wait.
-            .tcp_keepalive(KEEPALIVE)
-            .tcp_nodelay(true)
-            // Proxy variables are meant for the web, not for cluster endpoints.
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            // `localhost` receives the local admin token, so DNS must not be able to redirect it.
-            .resolve_to_addrs("localhost", &LOOPBACK)
-            .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION")))
-            .build()
-            .map_err(|error| {
-                Fault::new(Kind::Internal, format!("cannot set up the HTTP client: {error}"))
-            })?;
+        let http = http_client(builder)?;
         let block_requests = Semaphore::new(BLOCK_REQUESTS_MAX);
         let (next_start, last) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Ok(Self { http, peers, next_start, last, block_requests, bandwidth: Bandwidth::default() })
+        Ok(Self {
+            http,
+            peers,
+            next_start,
+            last,
+            block_requests,
+            bandwidth: Bandwidth::default(),
+            token: token.clone(),
+            trust: trust.clone(),
+            profile: None,
+        })
+    }
+
+    /// Returns a client that also has the endpoints which the last used one has listed.
+    pub(crate) fn with_learned(&self, listed: &[String], trust: &Trust) -> Result<Self, Fault> {
+        let mut token = self.token.clone();
+        if let Token::Saved(_, allowed) = &mut token
+            && allowed.contains(&self.last_used().url)
+        {
+            allowed.extend(address::parse_all(listed)?);
+        }
+        let urls = |is_learned: bool| -> Vec<String> {
+            let peers = self.peers.iter().filter(|peer| peer.is_learned == is_learned);
+            peers.map(ToString::to_string).collect()
+        };
+        let learned = [listed.to_vec(), urls(true)].concat();
+        let mut extended = Self::open(&urls(false), &learned, &token, trust)?;
+        extended.profile.clone_from(&self.profile);
+        Ok(extended)
+    }
+
+    pub(crate) fn trust(&self) -> &Trust {
+        &self.trust
     }
 
     pub(crate) fn all(&self) -> &[Endpoint] {
@@ -162,12 +196,30 @@ impl Endpoints {
     }
 }
 
+fn http_client(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, Fault> {
+    builder
+        // Detects a dead machine during a long wait.
+        .tcp_keepalive(KEEPALIVE)
+        .tcp_nodelay(true)
+        // Proxy variables are meant for the web, not for cluster endpoints.
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        // `localhost` receives the local admin token, so DNS must not be able to redirect it.
+        .resolve_to_addrs("localhost", &LOOPBACK)
+        .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION")))
+        .build()
+        .map_err(|error| {
+            Fault::new(Kind::Internal, format!("cannot set up the HTTP client: {error}"))
+        })
+}
+
 impl Endpoint {
     fn new(url: Url, token: &Token) -> Self {
         Self {
             token: token.header_for(&url),
             rejection: token.rejection(&url),
             url,
+            is_learned: false,
             is_probed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             stale_reads: AtomicU64::new(0),
@@ -178,7 +230,12 @@ impl Endpoint {
         if self.is_https() { TLS_CONNECT_TIMEOUT } else { PROBE_TIMEOUT }
     }
 
-    fn is_https(&self) -> bool {
+    /// Returns whether it is a learned endpoint that has not responded to this process yet.
+    pub(crate) fn is_standby(&self) -> bool {
+        self.is_learned && !self.is_probed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_https(&self) -> bool {
         self.url.scheme() == "https"
     }
 

@@ -8,7 +8,7 @@ use protocol_base::byte_count::format as bytes;
 use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Check, Finding, capacity, classes, disks, links, timeouts};
+use super::{Check, Finding, capacity, classes, copies, disks, https, links, timeouts};
 use crate::client::status::Snapshot;
 use crate::output::status::name;
 
@@ -18,6 +18,8 @@ const DISK_PERCENT: [u64; 2] = [85, 95];
 const OPEN_FILES_PERCENT: [u64; 2] = [80, 95];
 /// Lower limits leave few descriptors for connections.
 const FILE_LIMIT_MIN: u64 = 4096;
+/// The checks whose remedies restart, upgrade or remove a peer.
+const DISRUPTIVE_CHECKS: [&str; 4] = ["reachability", "disks", "file-limits", "versions"];
 
 pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     let checks = [
@@ -35,7 +37,16 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     ];
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
     let findings = findings.chain(classes::check(snapshot));
-    findings.chain(versions(snapshot)).chain(paused_gc(&snapshot.status)).collect()
+    let detailed = [copies::single_copies, https::certificates, https::local_name, versions];
+    let findings = findings.chain(detailed.iter().flat_map(|check| check(snapshot)));
+    let mut findings: Vec<_> = findings.chain(paused_gc(&snapshot.status)).collect();
+    if snapshot.has_single_copies() {
+        let disruptive = findings.iter_mut().filter(|it| DISRUPTIVE_CHECKS.contains(&it.check));
+        for remedy in disruptive.filter_map(|finding| finding.remedy.as_mut()) {
+            remedy.push_str(" Some files may have one copy, so let repair finish before you stop or remove a peer.");
+        }
+    }
+    findings
 }
 
 fn paused_gc(status: &Status) -> Vec<Finding> {
@@ -74,7 +85,7 @@ fn quorum(status: &Status) -> Vec<Finding> {
 fn reachability(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("reachability");
     if let Some(offline) = names(status, |member| !member.reachable && !member.peer.drained) {
-        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster remove PEER`, which needs quorum and gives up the copies on that peer.";
+        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster replace PEER`, or `shoal cluster remove PEER`, which needs quorum and gives up the copies on that peer.";
         check.report(Failure, format!("no response from {offline}"), remedy);
     }
     if let Some(drained) = names(status, |member| !member.reachable && member.peer.drained) {
@@ -108,7 +119,11 @@ fn replication(status: &Status) -> Vec<Finding> {
     } else if storing < status.replicas {
         let message =
             format!("fewer storage peers ({storing}) than replicas ({})", status.replicas);
-        check.report(Warning, message, "Add peers; `shoal cluster invite` creates a join ticket.");
+        let mut remedy = "Add peers; `shoal cluster invite` creates a join ticket.".to_owned();
+        if storing == 2 {
+            remedy += " To stay with two, run `shoal cluster config --replicas 2`.";
+        }
+        check.report(Warning, message, &remedy);
     }
     if status.health.lost_objects > 0 {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
@@ -323,7 +338,7 @@ fn stores(peer: &Peer) -> bool {
     peer.capacity > 0 && !peer.drained && peer.state != "draining"
 }
 
-fn storage_peers(status: &Status) -> impl Iterator<Item = &Peer> {
+pub(super) fn storage_peers(status: &Status) -> impl Iterator<Item = &Peer> {
     status.peers.iter().map(|member| &member.peer).filter(|peer| stores(peer))
 }
 

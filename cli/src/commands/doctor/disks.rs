@@ -19,7 +19,7 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
                 0 => "Nothing is left to refill".to_owned(),
                 left => format!("{} is left to refill", bytes(left)),
             };
-            let remedy = "Mount or repair the disk and restart the peer. If it is lost for good, stop the peer and run `shoald remove-disk DIR --lost`, which gives up the copies on it.";
+            let remedy = "Mount or repair the disk and restart the peer. If it is lost for good, run `shoal cluster replace PEER --disk DIR`, or stop the peer and run `shoald remove-disk DIR --lost`, which gives up the copies on it.";
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy);
         } else if disk.state == DiskState::ReadOnly {
             let reason = disk.error.as_deref().unwrap_or("no reason is known");

@@ -3,7 +3,9 @@
 mod capacity;
 mod checks;
 mod classes;
+mod copies;
 mod disks;
+mod https;
 mod links;
 #[cfg(test)]
 mod tests;
@@ -75,7 +77,10 @@ impl Check {
 }
 
 pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Result<(), Failure> {
-    let requests = endpoints.all().iter().map(|peer| status::fetch_from(endpoints, peer));
+    // Learned endpoints are often out of reach, as from outside the house. That is no fault.
+    let (learned, given): (Vec<_>, Vec<_>) =
+        endpoints.all().iter().partition(|peer| peer.is_learned);
+    let requests = given.into_iter().map(|peer| status::fetch_from(endpoints, peer));
     let (mut snapshots, mut errors) = (Vec::new(), Vec::new());
     for outcome in join_all(requests).await {
         match outcome.map_err(EndpointError::into_fault) {
@@ -83,12 +88,19 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
             Err(fault) => errors.push(fault),
         }
     }
+    if !snapshots.iter().any(|snapshot| snapshot.status.health.quorum) {
+        let requests = learned.into_iter().map(|peer| status::fetch_from(endpoints, peer));
+        snapshots.extend(join_all(requests).await.into_iter().flatten());
+    }
     let mut findings = check_endpoints(&snapshots, &errors);
     // During a partition or an upgrade, use the best-informed peer.
     let best = snapshots
         .iter()
         .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
     findings.extend(best.into_iter().flat_map(checks::all));
+    if let Some(snapshot) = best {
+        findings.extend(copies::two_machines(endpoints, snapshot).await);
+    }
     if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
         findings.extend(webhooks::check(endpoints).await);
     }

@@ -1,12 +1,13 @@
 //! Tests each `shoal doctor` check on an otherwise healthy cluster with one defect.
 
 use protocol_api::{
-    Capacity, DiskState, DiskStatus, Health, HealthState, Link, Peer, PeerStats, PeerStatus, Status,
+    Capacity, CertificateStatus, DiskState, DiskStatus, Health, HealthState, Link, Peer,
+    PeerDetails, PeerStats, PeerStatus, Status,
 };
 use protocol_base::topology::ReplicaCount;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Finding, Snapshot, checks};
+use super::{Finding, Snapshot, checks, https};
 
 fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
     let member = |name: &str| PeerStatus {
@@ -200,4 +201,46 @@ fn each_link_is_listed_once_with_relayed_links_first() {
     let findings = super::links::check(&Status { peers, ..Status::default() });
     let messages: Vec<_> = findings.iter().map(|finding| finding.message.as_str()).collect();
     assert_eq!(messages, ["b to c: relayed by a, 40.0 ms", "a to b: direct, 80.0 ms"]);
+}
+
+#[test]
+fn certificates_warn_when_overdue_and_fail_when_expired() {
+    for (kind, count) in [("root", 1), ("acme", 1), ("peer", 2), ("file", 2)] {
+        let mut certificate = CertificateStatus::default();
+        certificate.kind = kind.into();
+        certificate.overdue_ms = 10;
+        certificate.expires_ms = 20;
+        let mut details = PeerDetails::default();
+        details.certificates.push(certificate);
+        let mut snapshot = two_peers_with(&details);
+        for (now, expected) in
+            [(9, vec![Severity::Ok]), (10, vec![Warning; count]), (20, vec![Failure; count])]
+        {
+            snapshot.status.time_ms = now;
+            let found: Vec<_> =
+                https::certificates(&snapshot).iter().map(|it| it.severity).collect();
+            assert_eq!(found, expected, "{kind} at {now}");
+        }
+    }
+}
+
+#[test]
+fn a_peers_own_problems_with_names_are_reported() {
+    let mut details = PeerDetails::default();
+    details.tls_problems.push("not covered".into());
+    details.local_name_problem = Some("taken".into());
+    let findings = checks::all(&two_peers_with(&details));
+    for message in ["a: not covered", "b: taken"] {
+        assert!(findings.iter().any(|it| it.severity == Warning && it.message == message));
+    }
+}
+
+fn two_peers_with(details: &PeerDetails) -> Snapshot {
+    let mut snapshot = Snapshot::default();
+    for id in ["a", "b"] {
+        let peer = Peer { peer_id: id.into(), ..Peer::default() };
+        snapshot.status.peers.push(PeerStatus { peer, ..PeerStatus::default() });
+        snapshot.details.insert(id.into(), details.clone());
+    }
+    snapshot
 }

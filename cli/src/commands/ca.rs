@@ -1,0 +1,83 @@
+//! `shoal cluster ca`: prints or replaces the root certificate of the cluster's own CA.
+
+use protocol_api::{PeerDetails, RootCertificate};
+use protocol_base::{Fault, Kind};
+use reqwest::{Method, Url};
+use serde_json::json;
+
+use super::confirm::confirm;
+use crate::args::CaArgs;
+use crate::client::discovery::link_base;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::ApiRequest;
+use crate::client::trust::{ClusterRoot, is_public_name};
+use crate::client::{profile, status};
+use crate::failure::Failure;
+use crate::output;
+
+pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Result<(), Failure> {
+    let mut root = endpoints.root().await?;
+    // After a replacement, this client no longer trusts the peers.
+    let base = https_base(endpoints).await;
+    if args.replace {
+        if !args.yes {
+            confirm("every device will have to trust the new root, and log in again").await?;
+        }
+        root = replace(endpoints).await?;
+    }
+    let fingerprint = root.fingerprint();
+    let link = base.map(|base| format!("{base}#ca={fingerprint}"));
+    if json {
+        output::json(&json!({ "pem": root.pem(), "fingerprint": fingerprint, "link": link }))
+    } else if args.replace {
+        output::line(&format!("replaced the CA; peers switch to {fingerprint} within seconds"))?;
+        link.map_or(Ok(()), |link| {
+            output::line(&format!("on other computers: shoal login '{link}'"))
+        })
+    } else if args.link {
+        let detail = "no peer reports an https:// endpoint; start one with --tls auto";
+        output::line(&link.ok_or_else(|| Fault::new(Kind::NotFound, detail))?)
+    } else if args.fingerprint {
+        output::line(&fingerprint)
+    } else {
+        output::text(&root.pem())
+    }
+}
+
+/// Returns the address for a login link. The endpoint in use may not have switched to HTTPS yet.
+async fn https_base(endpoints: &Endpoints) -> Option<Url> {
+    let is_https = |url: &Url| url.scheme() == "https";
+    let base = link_base(endpoints).await;
+    if is_https(&base) {
+        return Some(base);
+    }
+    let details = status::fetch(endpoints).await.ok()?.details;
+    details.into_values().filter_map(|peer| Url::parse(&peer.endpoint?).ok()).find(is_https)
+}
+
+/// Replaces the CA, and saves the new root in the profile that is in use.
+async fn replace(endpoints: &Endpoints) -> Result<ClusterRoot, Fault> {
+    let request = ApiRequest::write(Method::POST, "cluster/ca", "replace the cluster's CA");
+    let created: RootCertificate = request.send(endpoints).await?;
+    let root = ClusterRoot::from_pem(created.pem.as_bytes())
+        .ok_or_else(|| Fault::new(Kind::Internal, "the peer returned an invalid certificate"))?;
+    if endpoints.trust().cluster_ca.is_some() && endpoints.last_used().is_https() {
+        profile::update_used(endpoints, |saved| saved.cluster_ca = Some(root.clone()));
+    }
+    Ok(root)
+}
+
+/// Returns the page that installs the cluster's root, if a browser needs that root to open `base`.
+pub(super) async fn trust_page(endpoints: &Endpoints, base: &Url) -> Option<String> {
+    let host = base.host_str().filter(|_| base.scheme() == "https")?;
+    let port = base.port_or_known_default()?;
+    let covers =
+        |name: &String| name.strip_prefix('*').map_or(name == host, |it| host.ends_with(it));
+    let uses_own_ca = |peer: &PeerDetails| {
+        peer.certificates.iter().any(|certificate| certificate.kind == "peer")
+            && peer.acme_domain.as_deref() != Some(host)
+            && (!is_public_name(host) || peer.tls_names.iter().any(covers))
+    };
+    let details = status::fetch(endpoints).await.ok()?.details;
+    details.values().any(uses_own_ca).then(|| format!("http://{host}:{port}/trust"))
+}

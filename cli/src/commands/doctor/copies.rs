@@ -1,0 +1,37 @@
+//! Reports files with a single copy, and advises clusters that have two storage peers.
+
+use super::Severity::Warning;
+use super::checks::storage_peers;
+use super::{Check, Finding};
+use crate::client::discovery;
+use crate::client::endpoint::Endpoints;
+use crate::client::status::Snapshot;
+
+pub(super) fn single_copies(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("single-copies");
+    if snapshot.has_single_copies() {
+        let message = "files that were written while a storage peer was offline may have one copy";
+        let remedy = "Start any offline peer, or run `shoal cluster replace PEER`. Do not stop, upgrade or remove a storage peer until repair has finished.";
+        check.report(Warning, message, remedy);
+    }
+    check.findings
+}
+
+pub(super) async fn two_machines(endpoints: &Endpoints, snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("two-machines");
+    let status = &snapshot.status;
+    if storage_peers(status).count() != 2 {
+        return check.findings;
+    }
+    if status.peers.len() == 2 {
+        let remedy = "Add a small third machine with `sudo shoald setup --join TICKET --witness`, then run `shoal cluster config --degraded-writes true`.";
+        check.report(Warning, "two machines cannot take over from each other", remedy);
+    } else if status.replicas > 1
+        && snapshot.details.values().any(|peer| peer.witness)
+        && matches!(discovery::options(endpoints).await, Ok(Some(it)) if !it.degraded_writes)
+    {
+        let remedy = "Add a storage peer, or accept one copy during an outage with `shoal cluster config --degraded-writes true`.";
+        check.report(Warning, "uploads stop while either storage peer is offline", remedy);
+    }
+    check.findings
+}

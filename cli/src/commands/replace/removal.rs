@@ -1,0 +1,61 @@
+//! The requests that take the old machine out of the cluster. Each can be repeated.
+
+use protocol_api::{FsckPage, FsckState};
+use protocol_base::{Fault, Kind};
+use reqwest::Method;
+
+use super::step::Replacement;
+use crate::args::target::segment;
+use crate::client::endpoint::Endpoints;
+use crate::client::request::ApiRequest;
+use crate::commands::fsck::PAGE_TIMEOUT;
+
+pub(super) async fn drain(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
+    let path = format!("cluster/peers/{}/drain", segment(&plan.old_id));
+    send(endpoints, &ApiRequest::write(Method::POST, path, format!("drain {}", plan.old_name)))
+        .await
+}
+
+/// Never forces, so the cluster refuses if an undrained peer has come back.
+pub(super) async fn remove(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
+    let path = format!("cluster/peers/{}", segment(&plan.old_id));
+    send(endpoints, &ApiRequest::write(Method::DELETE, path, format!("remove {}", plan.old_name)))
+        .await
+}
+
+async fn send(endpoints: &Endpoints, request: &ApiRequest) -> Result<(), Fault> {
+    match request.execute(endpoints).await {
+        // The status can list a member for a moment after its removal.
+        Err(fault) if fault.kind == Kind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+/// Checks that every file is readable without the old machine. Returns false if that machine
+/// responded, because the check then counted its copies.
+///
+/// # Errors
+/// [`Kind::Conflict`] if a file is unreadable.
+pub(super) async fn is_redundant(endpoints: &Endpoints, plan: &Replacement) -> Result<bool, Fault> {
+    let mut after: Option<String> = None;
+    loop {
+        let request = ApiRequest::get("fsck", "check the stored objects")
+            .parameter_if("after", after)
+            .timeout(PAGE_TIMEOUT);
+        let page: FsckPage = request.send(endpoints).await?;
+        if page.problems.iter().any(|problem| problem.state == FsckState::Unavailable) {
+            let detail = format!(
+                "removing {} could lose files, which `shoal fsck` lists; start the offline peers and run this again, or give the files up with `shoal cluster remove {} --force`",
+                plan.old_name, plan.old_id
+            );
+            return Err(Fault::new(Kind::Conflict, detail));
+        }
+        if page.checked > 0 && !page.unreachable_peers.contains(&plan.old_name) {
+            return Ok(false);
+        }
+        after = page.next;
+        if after.is_none() {
+            return Ok(true);
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Builds the `shoald setup` command lines that an operator copies to a machine.
+
+use reqwest::Url;
+
+use crate::client::status::Snapshot;
+
+const DEFAULT_PORT: u16 = 4780;
+
+/// Returns the line that joins a new machine. The cluster's local name needs one port on all peers.
+pub(super) fn join(ticket: &str, snapshot: &Snapshot) -> String {
+    let urls = snapshot.details.values().filter_map(|it| Url::parse(it.endpoint.as_ref()?).ok());
+    // An endpoint with a domain was configured, and may have a proxy's port.
+    let port =
+        urls.filter(|url| url.domain().is_none()).find_map(|url| url.port_or_known_default());
+    let flag = port.filter(|port| *port != DEFAULT_PORT).map(|port| format!(" --port {port}"));
+    format!("sudo shoald setup --join {}{}", quote(ticket), flag.unwrap_or_default())
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+pub(super) fn quote(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
