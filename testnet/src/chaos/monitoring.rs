@@ -50,7 +50,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for rule in rules {
         let query = rule["query"].as_str().context("a rule has no query")?;
         let words = query.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        for metric in words.filter(|word| word.starts_with("shoal_")) {
+        // These peers have no certificate. The daemon's TLS tests check the two names.
+        let needs_tls = ["shoal_tls_expiry_time_seconds", "shoal_tls_overdue_time_seconds"];
+        for metric in words.filter(|word| word.starts_with("shoal_") && !needs_tls.contains(word)) {
             prometheus.expect_data(metric).await?;
         }
     }

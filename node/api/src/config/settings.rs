@@ -172,7 +172,8 @@ impl Config {
         if sources.contains_key("tls-cert") != sources.contains_key("tls-key") {
             reader.errors.push("tls-cert and tls-key must be set together".into());
         }
-        let memory = reader.take("memory", memory).unwrap_or_default();
+        let witness = reader.take("witness", value::boolean).unwrap_or(false);
+        let memory = reader.take("memory", memory).or_else(|| witness.then(MemoryBudget::smallest)).unwrap_or_default();
         let mut settings =
             Settings::parse(&mut reader, host, data_home.unwrap_or_default(), &memory);
         if settings.cache_bytes > memory.total_bytes {
@@ -186,7 +187,6 @@ impl Config {
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let https = HttpsSettings::parse(&mut reader, &settings);
-        let witness = reader.take("witness", value::boolean).unwrap_or(false);
         if witness {
             if settings.capacity_bytes > Some(0) || !blocks_dirs.is_empty() {
                 reader

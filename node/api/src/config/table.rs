@@ -213,7 +213,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "memory",
         value_name: "BYTES",
-        help: "Memory to divide among caches and buffers, such as 1GiB. At least 128MiB. This is a target for a busy daemon, not a hard limit. Default: 256MiB.",
+        help: "Memory to divide among caches and buffers, such as 1GiB. At least 128MiB. This is a target for a busy daemon, not a hard limit. Default: 256MiB, or 128MiB on a witness.",
     },
     SettingInfo {
         name: "blocks-dir",

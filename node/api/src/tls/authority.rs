@@ -81,7 +81,7 @@ pub(super) fn issue(
     names: Vec<String>,
     validity: Validity,
 ) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), Fault> {
-    let sign = || {
+    let sign = || -> Result<_, rcgen::Error> {
         let root_key = KeyPair::try_from(authority.key.0.as_slice())?;
         // Signing takes only the subject and the key identifier from this copy of the root.
         let root = root_params(&authority.subject).self_signed(&root_key)?;

@@ -38,8 +38,8 @@ pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
 }
 
 pub(super) async fn set_acme_record(mut client: Client) -> Result<(), Fault> {
-    let domain = client.pick(["a.example", "b.example"])?;
-    let read = move |state: &dyn Source| https::acme_record(state, domain);
+    let domain = client.pick(["a.example", "b.example"])?.to_owned();
+    let read = move |state: &dyn Source| https::acme_record(state, &domain);
     let mut record = client.node.meta().read(Freshness::Local, read).await?;
     record.revision += client.pick(REVISION_STEPS)?;
     record.error = Some(client.prng.next_u64().to_string());
