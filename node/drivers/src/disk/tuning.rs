@@ -66,6 +66,17 @@ fn table_bytes_max(device_bytes: u64) -> usize {
     usize::try_from(device_bytes / 100 / 24).unwrap_or(usize::MAX).max(1 << 20)
 }
 
+/// Returns the number of level-0 tables at which writes of small blocks wait for compaction.
+///
+/// RocksDB merges level 0 into the whole base level, and lets that level grow while level 0 has the
+/// higher score. A backlog of `n` tables thus leads to a compaction of about `n + n * (n + 4) / 4`
+/// tables, which must fit in the store's reserve of at most 1 GiB. The default is 36.
+fn level_zero_tables_max(device_bytes: u64, table_bytes: usize) -> u8 {
+    let reserve_tables = (device_bytes / 100).min(1 << 30) / (table_bytes as u64).max(1);
+    let fits = |n: u64| n + n * (n + 4) / 4 <= reserve_tables;
+    (6..=36).rev().find(|&n| fits(n.into())).unwrap_or(6)
+}
+
 /// Returns the options of one column family.
 pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     let mut table = BlockBasedOptions::default();
@@ -99,6 +110,9 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     options.set_max_bytes_for_level_base(buffer_bytes as u64 * if is_small { 4 } else { 2 });
     match map {
         Map::Small => {
+            let tables_max = i32::from(level_zero_tables_max(resources.device_bytes, buffer_bytes));
+            options.set_level_zero_stop_writes_trigger(tables_max);
+            options.set_level_zero_slowdown_writes_trigger((tables_max - 1).min(20));
             // Blocks are either already compressed or not worth compressing.
             options.set_compression_type(DBCompressionType::None);
             // Deleted blocks take space until their table is compacted, which otherwise only new

@@ -1,4 +1,6 @@
-//! Tests what tables cost in the shared cache.
+//! Tests what tables cost in the shared cache and on the device.
+
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Database, Map};
@@ -53,4 +55,37 @@ fn paging_through_a_snapshot_caches_nothing_and_a_lookup_does() {
     let value = index.get(Map::Small, &key(1)).unwrap();
     assert!(value.is_some());
     assert_eq!(index.get_cached(Map::Small, &[key(1)]).unwrap(), Some(vec![value]));
+}
+
+/// Returns the size of the files in `dir`. RocksDB may delete one at any moment.
+fn used_bytes(dir: &std::path::Path) -> u64 {
+    let files = std::fs::read_dir(dir).unwrap().filter_map(|it| it.ok()?.metadata().ok());
+    files.map(|it| it.len()).sum()
+}
+
+#[test]
+fn compactions_fit_in_the_reserve_when_writes_outpace_them() {
+    const BLOCK_BYTES: u32 = 60_000;
+    let dir = tempfile::tempdir().unwrap();
+    let mut resources = Resources::new(&DiskOptions::default());
+    resources.device_bytes = 320 << 20;
+    let index = Index::open(Database::Blocks, dir.path(), &resources, Health::default()).unwrap();
+    let written = AtomicU64::new(0);
+    let mut overhead = 0;
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for number in 0..2_500 {
+                let mut batch = Batch::default();
+                batch.put(Map::Small, key(number), vec![7; BLOCK_BYTES as usize]);
+                written.fetch_add(BLOCK_BYTES.into(), Ordering::Relaxed);
+                index.write([&batch].into_iter()).unwrap();
+            }
+        });
+        while !writer.is_finished() {
+            let used = used_bytes(dir.path());
+            overhead = overhead.max(used.saturating_sub(written.load(Ordering::Relaxed)));
+            std::thread::sleep(std::time::Duration::from_millis(2));
+        }
+    });
+    assert!((1..32 << 20).contains(&overhead), "{} MiB", overhead >> 20);
 }
