@@ -7,7 +7,20 @@ fn invalid_values_are_refused_by_name() {
     let too_many = ["nas"; 17].join(",");
     let cases: [(&str, &[&str]); 7] = [
         ("--tls", &["", "true", "off"]),
-        ("--tls-name", &["nas:4780", "https://nas", "*", "cloud", "*.com", "192.168.1.300", "a.*.net", "10.0.0.0/8", &too_many]),
+        (
+            "--tls-name",
+            &[
+                "nas:4780",
+                "https://nas",
+                "*",
+                "cloud",
+                "*.com",
+                "192.168.1.300",
+                "a.*.net",
+                "10.0.0.0/8",
+                &too_many,
+            ],
+        ),
         ("--tls-lifetime", &["9s", "366d", "90"]),
         ("--acme-domain", &["nas", "reef.local", "192.0.2.1", "*.example.net", "a.test,b.test"]),
         ("--acme-directory", &["http://acme.test/dir", "acme.test"]),

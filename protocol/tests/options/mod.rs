@@ -3,6 +3,7 @@
 mod address;
 mod certificates;
 mod golden;
+mod single_copies;
 
 use bytes::Bytes;
 use protocol_base::{Fault, Kind, WallTime};

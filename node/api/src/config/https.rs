@@ -144,7 +144,9 @@ fn names(value: &Value) -> Result<Vec<String>, String> {
     let parse = |text: &String| match (text.parse::<IpAddr>(), fold(text)) {
         (Ok(address), _) => Ok(address.to_string()),
         (Err(_), name) if is_qualified(name.strip_prefix("*.").unwrap_or(&name)) => Ok(name),
-        (Err(_), _) => Err(format!("{text:?} is not an IP address or a full host name, such as nas.example.net")),
+        (Err(_), _) => Err(format!(
+            "{text:?} is not an IP address or a full host name, such as nas.example.net"
+        )),
     };
     names.iter().map(parse).collect()
 }

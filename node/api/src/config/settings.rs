@@ -173,7 +173,10 @@ impl Config {
             reader.errors.push("tls-cert and tls-key must be set together".into());
         }
         let witness = reader.take("witness", value::boolean).unwrap_or(false);
-        let memory = reader.take("memory", memory).or_else(|| witness.then(MemoryBudget::smallest)).unwrap_or_default();
+        let memory = reader
+            .take("memory", memory)
+            .or_else(|| witness.then(MemoryBudget::smallest))
+            .unwrap_or_default();
         let mut settings =
             Settings::parse(&mut reader, host, data_home.unwrap_or_default(), &memory);
         if settings.cache_bytes > memory.total_bytes {

@@ -14,7 +14,7 @@ use protocol_api as api;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::{
-    FeatureLevel, Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
+    Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
 };
 
 use super::{PAGE_MAX, documents, id_of, named, proposed};
@@ -106,10 +106,11 @@ async fn check_may_store(api: &Api, member: &Member) -> Result<(), Fault> {
         let report = fetch_stats(&node.objects().rpc, member.peer, DETAILS_TIMEOUT).await;
         report.map(|report| report.is_some_and(|report| report.details.witness))
     };
-    let level = node.meta().read(Freshness::Local, query::level).await?;
+    // In other clusters, an offline member can be given capacity, as in released versions.
+    let expects_witness = node.meta().read(Freshness::Local, query::allows_degraded_writes).await?;
     let problem = match is_witness {
         Ok(true) => "is a witness and stores no blocks; restart it without --witness first",
-        Err(_) if level >= FeatureLevel::FILES => "is offline and may be a witness; start it first",
+        Err(_) if expects_witness => "is offline and may be a witness; start it first",
         Ok(false) | Err(_) => return Ok(()),
     };
     Err(Fault::new(Kind::Conflict, format!("peer {} {problem}", member.name)))

@@ -13,12 +13,13 @@ const BUCKETS_SECONDS: [f64; 15] =
     [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 120.0];
 
 /// Routes left out of the status rates, so that watching an idle peer shows it as idle.
-const MONITORING_ROUTES: [&str; 6] = [
+const MONITORING_ROUTES: [&str; 7] = [
     "/healthz",
     "/readyz",
     "/metrics",
     "/api/v1/status",
     "/api/v1/events",
+    "/api/v1/endpoints",
     "/api/v1/changes/{bucket}",
 ];
 

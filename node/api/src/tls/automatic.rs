@@ -59,7 +59,11 @@ impl AutomaticTls {
     ///
     /// # Errors
     /// The feature level is too low, or a file that the ACME settings name is unusable.
-    pub async fn start(node: &Node<RealEnv>, settings: &HttpsSettings, bound: IpAddr) -> Result<Self, Fault> {
+    pub async fn start(
+        node: &Node<RealEnv>,
+        settings: &HttpsSettings,
+        bound: IpAddr,
+    ) -> Result<Self, Fault> {
         let renewer = Renewer { node: node.clone(), settings: settings.clone(), bound };
         let orderer = settings.acme.as_ref().map(|it| acme::Orderer::new(node, it)).transpose()?;
         renewer.wait_for_authority().await?;

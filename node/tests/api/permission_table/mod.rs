@@ -108,7 +108,9 @@ async fn check_columns(world: &mut World, rows: &[Row], columns: Range<usize>) -
         differences.extend(cell.difference().await);
     }
     let after = world.state().await;
-    let changed = before.symmetric_difference(&after);
+    // The tombstones of earlier uploads (table `z`) go whenever the peer replaces its session.
+    let removed = before.difference(&after).filter(|row| !row.starts_with('z'));
+    let changed = removed.chain(after.difference(&before));
     differences.extend(changed.map(|row| format!("a read or a denied request changed {row:.200}")));
 
     for (row, column) in changing {

@@ -45,6 +45,19 @@ pub(super) fn add_members(world: &mut World, count: usize) {
     }
 }
 
+/// Marks every member as the holder of single copies.
+fn single_copies(world: &mut World) {
+    let mark = |holder| Op::Setting(SettingOp::MarkSingleCopies { holder });
+    world.run(Op::Setting(SettingOp::DegradedWrites(true)));
+    for member in candidates().take(SUPPORTED_PEERS_MAX - 1) {
+        world.run_as(Actor::System, mark(member.peer));
+    }
+    let holder = member(1).peer;
+    let index = world.measure_and_run(Actor::System, mark(holder));
+    let clear = SettingOp::ClearSingleCopies { holder, index };
+    world.measure_and_run(Actor::System, Op::Setting(clear));
+}
+
 pub(super) fn members(world: &mut World) {
     let mut empty = World { clock: world.clock, state: "no cluster", ..World::default() };
     empty.measure(Actor::System, [found()]);
@@ -75,6 +88,7 @@ pub(super) fn members(world: &mut World) {
         base.0 += 1;
     }
     world.measure_and_run(Actor::System, Op::Setting(SettingOp::Encrypts { raft_id }));
+    single_copies(world);
     world.measure_and_run(admin(), Op::Drain { raft_id });
     let last = candidates().nth(SUPPORTED_PEERS_MAX).expect("there are enough points");
     let session = world.session;

@@ -6,6 +6,7 @@ use super::Generator;
 use crate::metadata::https::{AcmeRecord, Authority, HttpsOp};
 use crate::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use crate::metadata::s3::Website;
+use crate::metadata::testing::member;
 use crate::metadata::{BucketName, BucketSetting, SettingOp};
 
 impl Generator {
@@ -43,13 +44,16 @@ impl Generator {
     fn cluster_option(&mut self, is_set: bool) -> SettingOp {
         let revision = self.pick(&[1, 1, 2]);
         let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
-        match self.below(4) {
+        let holder = member(self.below(3)).peer;
+        match self.below(6) {
             0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
             1 => SettingOp::DegradedWrites(is_set),
             2 => {
                 let authority = Authority { revision, ..Authority::default() };
                 SettingOp::Https(HttpsOp::SetAuthority(Box::new(authority)))
             }
+            3 => SettingOp::MarkSingleCopies { holder },
+            4 => SettingOp::ClearSingleCopies { holder, index: self.below(100) },
             _ => {
                 let record = AcmeRecord { revision, domain, ..AcmeRecord::default() };
                 SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))
