@@ -10,6 +10,7 @@ use node_peer::{Node, UploadOptions};
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind};
+use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, query};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings;
@@ -24,7 +25,11 @@ const SETTLE: Duration = Duration::from_secs(30);
 
 /// Runs `test` with degraded writes on. Host 2 is the witness.
 fn on_pair(test: impl AsyncFnOnce(&Arc<Cluster>)) {
-    let two_copies = |plan: &mut Plan| plan.replicas = ReplicaCount::new(2).unwrap();
+    let two_copies = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(2).unwrap();
+        // A replica must not relay these small uploads around a broken link.
+        plan.spread = ForwardPolicy::default();
+    };
     on_cluster(1, 2, two_copies, async |cluster| {
         let witness = cluster.add(cluster.plan.zones[0].clone());
         witness.set_witness();

@@ -6,6 +6,7 @@ mod reject;
 
 use std::io;
 use std::net::IpAddr;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -79,6 +80,10 @@ pub struct ServerOptions {
     /// The proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are believed.
     pub trusted_proxies: Vec<Network>,
 }
+
+// The released type has these traits, which `Router` lacks. The options only carry the router.
+impl UnwindSafe for ServerOptions {}
+impl RefUnwindSafe for ServerOptions {}
 
 impl Default for ServerOptions {
     fn default() -> Self {
