@@ -1,11 +1,14 @@
 //! `shoald setup --user`: creating and joining a cluster, repeated and interrupted runs, and bad input.
 
+#[path = "../../src/daemon/setup/disk_answer.rs"]
+mod disk_answer;
 mod home;
 mod replace_disk;
 
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 
 use protocol_api::certificate_fingerprint;
 use protocol_base::WallTime;
@@ -99,15 +102,62 @@ fn a_refused_join_is_retried_with_a_fresh_ticket_and_never_creates_a_cluster() {
     // The daemon's own error is the indented line.
     home.assert_fails(&["--join", &unknown], "\n  shoald: ");
     home.assert_fails(&["--no-service"], "\n  shoald: ");
+    let error = String::from_utf8(home.command(&[]).output().unwrap().stderr).unwrap();
+    assert!(error.contains("\n  shoald: ") && !error.contains(" INFO "), "{error}");
     home.assert_refused(FOUND, "cannot create one");
     assert!(!home.path(CLUSTER_ID).exists());
 
-    let output = home.set_up(&["--join", &text]);
+    let output = home.set_up(&["--join", &text, "--witness"]);
+    assert!(home.read(CONFIG).contains("witness = true"));
+    let fingerprint = certificate_fingerprint(&founder.root());
+    let login = format!("shoal login 'https://{}/#ca={fingerprint}'", home.http);
+    assert!(output.contains(&login), "{output}");
     assert!(!output.contains(&text) && secret(&output).is_none(), "{output}");
     assert_eq!(home.read(CLUSTER_ID), founder.read(CLUSTER_ID));
     let pid = home.pid().unwrap();
-    home.set_up(&["--join", &expired]);
+    assert!(home.set_up(&["--join", &expired]).contains(&login));
     assert_eq!(home.pid(), Some(pid));
+}
+
+#[test]
+fn a_second_ticket_is_refused_with_the_steps_to_join_afresh() {
+    let founder = founder();
+    let home = Home::new();
+    home.set_up(&["--join", &founder.ticket(), "--blocks-dir=disk"]);
+    home.kill();
+    let ticket = founder.ticket();
+    let flags = ["--join", &ticket, "--blocks-dir=disk", "--name=second"];
+    home.assert_refused(&flags, "the ticket was not used");
+    let names = [CONFIG, "data/shoal", "disk"];
+    for name in names {
+        home.assert_refused(&flags, &format!(" {}\n", home.path(name).display()));
+    }
+    for name in names {
+        fs::rename(home.path(name), home.path(&format!("{name}.old"))).unwrap();
+    }
+    home.set_up(&flags);
+    assert_eq!(home.read(CLUSTER_ID), founder.read(CLUSTER_ID));
+}
+
+#[test]
+fn an_invalid_answer_repeats_the_question() {
+    let output = Home::new().answer(&["--dry-run", "--blocks-dir=disk"], "Our House\n\nhouse\n");
+    assert_eq!(output.matches("Name of a new cluster").count(), 3, "{output}");
+    assert!(output.contains("not a valid cluster name"), "{output}");
+    assert!(output.contains(r#"cluster = "house""#), "{output}");
+}
+
+#[test]
+fn an_invalid_choice_of_disks_is_explained() {
+    let disks = ["/mnt/a", "/mnt/b"].map(PathBuf::from);
+    assert_eq!(disk_answer::parse("1, 2", &disks).unwrap(), disks);
+    assert!(disk_answer::parse("0", &disks).unwrap().is_empty());
+    for (answer, reason) in
+        [("3", "0 to 2"), ("a", "0 to 2"), ("0 1", "combined"), ("1 1", "twice")]
+    {
+        let error = disk_answer::parse(answer, &disks).unwrap_err().to_string();
+        assert!(error.contains(reason), "{answer}: {error}");
+    }
 }
 
 #[test]
@@ -166,7 +216,7 @@ fn existing_data_keeps_its_cluster() {
     home.assert_fails(&["--no-service"], "another daemon uses");
     home.kill();
     fs::remove_file(home.path(CONFIG)).unwrap();
-    home.assert_refused(&["--join", &other.ticket()], "belongs to cluster");
+    home.assert_refused(&["--join", &other.ticket()], "the ticket was not used");
     home.assert_refused(&["--cluster=work"], "already holds a peer");
     home.assert_refused(&["--blocks-dir=disk"], "keeps its segments in");
     home.set_up(&[]);

@@ -1,5 +1,7 @@
 //! Plans the set-up of a peer that creates a cluster, joins one or is a member already.
 
+use std::path::{Path, PathBuf};
+
 use anyhow::{bail, ensure};
 use node_api::config::Config;
 use toml::Table;
@@ -22,7 +24,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     let is_new_peer = !blocks_dir::holds_a_peer(&given.settings.data_dir);
     let mut has_asked = false;
     if request.is_interactive && is_new_peer {
-        has_asked = questions::ask_missing(&given, is_new_file, &mut flags)?;
+        has_asked = questions::ask_missing(machine, &given, is_new_file, &mut flags)?;
     }
     settings::normalise(machine, &file, &mut flags)?;
     let membership = take_membership(machine, &file, &mut flags)?;
@@ -68,7 +70,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     Ok(plan)
 }
 
-/// Validates `--cluster` and `--join`. Moves those that the file needs from `flags` to the result.
+/// Moves `--cluster`, `--join` and `--witness` from `flags` to the result, if the file needs them.
 fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow::Result<Table> {
     let config = config_file::parse(machine, file, flags)?;
     let data_dir = &config.settings.data_dir;
@@ -85,6 +87,12 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
                 machine.config_file.display()
             );
         }
+        if is_member {
+            let original = config_file::parse(machine, file, &Table::new())?;
+            if original.settings.join.as_ref().is_none_or(|it| it.secret != ticket.secret) {
+                bail!("{}", unused_ticket_advice(machine, data_dir, &original.blocks_dirs));
+            }
+        }
         format::check_cluster(data_dir, "ticket", ticket.cluster)?;
         if is_member {
             return Ok(changes);
@@ -100,6 +108,10 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
         );
         let fresh = given.filter(|it| file.get("join") != Some(it));
         changes.extend(fresh.map(|it| ("join".to_owned(), it)));
+        // The daemon refuses to start as a witness if it was admitted as a storage peer after all.
+        if config.witness && !file.contains_key("witness") {
+            changes.extend(flags.remove("witness").map(|it| ("witness".to_owned(), it)));
+        }
         return Ok(changes);
     }
     if !has_started {
@@ -120,6 +132,21 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
         changes.insert("cluster".into(), name);
     }
     Ok(changes)
+}
+
+/// `--rejoin` does not help a removed peer, because it keeps the key that the cluster has removed.
+fn unused_ticket_advice(machine: &Machine, data_dir: &Path, blocks_dirs: &[PathBuf]) -> String {
+    let mut paths = vec![machine.config_file.display().to_string(), data_dir.display().to_string()];
+    paths.extend(blocks_dirs.iter().map(|path| path.display().to_string()));
+    format!(
+        "the ticket was not used, because this machine has already joined or created a cluster. Nothing was changed.\n\
+         If it is still a member, omit --join. If it was removed, join as a new peer:\n  \
+         1. Stop the peer if it is running: {}\n  \
+         2. Rename each of these, for example by adding .old:\n       {}\n  \
+         3. Run setup again with this ticket, and choose the disks and other settings again.",
+        service::stop_command(machine),
+        paths.join("\n       ")
+    )
 }
 
 fn notes(machine: &Machine, config: &Config, is_new_file: bool, is_new_peer: bool) -> Vec<String> {

@@ -13,9 +13,12 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use node_api::config::Config;
+use protocol_api::certificate_fingerprint;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use rustix::fs::{Mode, OFlags};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -73,6 +76,15 @@ impl LocalApi {
         let response = self.send(request.timeout(PROBE_TIMEOUT))?;
         // `private-metrics` hides the answer, but only a member serves HTTP at all.
         if response.status == StatusCode::UNAUTHORIZED { Ok(()) } else { response.check() }
+    }
+
+    /// Returns the fingerprint of the cluster's root certificate. This needs no token.
+    pub(super) fn root_fingerprint(&self) -> anyhow::Result<String> {
+        let request = self.client.get(format!("{}/ca.crt", self.base_url));
+        let response = self.send(request.timeout(REQUEST_TIMEOUT))?;
+        response.check()?;
+        let root = CertificateDer::from_pem_slice(&response.body).ok();
+        Ok(certificate_fingerprint(&root.context("the peer's root certificate is invalid")?))
     }
 
     pub(super) fn has_token(&self) -> bool {

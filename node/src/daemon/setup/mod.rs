@@ -8,6 +8,7 @@ mod checks;
 mod config_file;
 mod detached;
 mod directories;
+mod disk_answer;
 mod files;
 mod install;
 mod local_api;

@@ -1,14 +1,14 @@
 //! The questions that setup asks on a terminal: the cluster, the disks and a confirmation.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use node_api::config::{Config, redact};
 use protocol_base::byte_count;
 use toml::Table;
 
-use super::{config_file, mounts};
+use super::machine::Machine;
+use super::{config_file, disk_answer, mounts};
 use crate::daemon::print_line;
 
 /// What the operator must agree to after seeing the plan.
@@ -27,6 +27,18 @@ fn ask(question: &str) -> anyhow::Result<String> {
     Ok(answer.trim().to_owned())
 }
 
+fn ask_until_valid<T>(
+    question: &str,
+    parse: impl Fn(&str) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    loop {
+        match parse(&ask(question)?) {
+            Ok(value) => return Ok(value),
+            Err(error) => print_line(&redact(&error.to_string()))?,
+        }
+    }
+}
+
 pub(super) fn confirm(confirmation: Confirmation) -> anyhow::Result<bool> {
     Ok(match confirmation {
         Confirmation::Continue => {
@@ -40,17 +52,15 @@ pub(super) fn confirm(confirmation: Confirmation) -> anyhow::Result<bool> {
 
 /// Adds the answers to `flags`, and returns whether there was anything to ask.
 pub(super) fn ask_missing(
+    machine: &Machine,
     given: &Config,
     offers_disks: bool,
     flags: &mut Table,
 ) -> anyhow::Result<bool> {
     let lacks_cluster = given.settings.cluster.is_none() && given.settings.join.is_none();
     if lacks_cluster {
-        let answer = ask("Name of a new cluster (such as home), or a ticket to join one:")?;
-        // Even a truncated ticket must not become the name of a cluster.
-        let is_ticket =
-            redact(&answer) != answer || (answer.starts_with("shoal1") && answer.len() > 12);
-        flags.insert(if is_ticket { "join" } else { "cluster" }.to_owned(), answer.into());
+        let question = "Name of a new cluster (such as home), or a ticket to join one:";
+        flags.extend(ask_until_valid(question, |answer| parse_cluster(machine, answer))?);
     }
     let data_dir = &given.settings.data_dir;
     let lacks_disks = offers_disks && !given.witness && given.blocks_dirs.is_empty();
@@ -63,18 +73,21 @@ pub(super) fn ask_missing(
         let free = byte_count::format(mounts::free_bytes(path));
         print_line(&format!("  {number}  {} ({free} free)", path.display()))?;
     }
-    let answer = ask("Enter 0, or the numbers of one or more other disks [0]:")?;
-    if !matches!(answer.as_str(), "" | "0") {
-        flags.insert("blocks-dir".into(), config_file::paths_value(&select(&answer, &disks)?));
+    let question = "Enter 0, or the numbers of one or more other disks [0]:";
+    let chosen = ask_until_valid(question, |answer| disk_answer::parse(answer, &disks))?;
+    if !chosen.is_empty() {
+        flags.insert("blocks-dir".into(), config_file::paths_value(&chosen));
     }
     Ok(true)
 }
 
-fn select(answer: &str, disks: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
-    let find = |word: &str| {
-        let index = word.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-        let disk = index.and_then(|index| disks.get(index)).cloned();
-        disk.with_context(|| format!("{word:?} is not a number from 1 to {}", disks.len()))
-    };
-    answer.split([' ', ',']).filter(|word| !word.is_empty()).map(find).collect()
+/// Returns the `cluster` or `join` setting that an answer stands for.
+fn parse_cluster(machine: &Machine, answer: &str) -> anyhow::Result<Table> {
+    ensure!(!answer.is_empty(), "Type a name or paste a ticket. Ctrl-C cancels.");
+    // Even a truncated ticket must not become the name of a cluster.
+    let is_ticket = redact(answer) != answer || (answer.starts_with("shoal1") && answer.len() > 12);
+    let mut setting = Table::new();
+    setting.insert(if is_ticket { "join" } else { "cluster" }.to_owned(), answer.into());
+    config_file::parse(machine, &config_file::template(machine), &setting)?;
+    Ok(setting)
 }

@@ -61,6 +61,25 @@ pub(super) fn enable(machine: &Machine) -> anyhow::Result<()> {
     systemctl(machine, &["enable", UNIT])
 }
 
+/// Returns the shell command with which the operator stops the daemon.
+pub(super) fn stop_command(machine: &Machine) -> String {
+    let sudo = if machine.is_system { "sudo " } else { "" };
+    if machine.uses_systemd {
+        let scope = if machine.is_system { "" } else { " --user" };
+        return format!("{sudo}systemctl{scope} stop {UNIT}");
+    }
+    let pid_file = machine.pid_file.to_string_lossy().replace('\'', r"'\''");
+    format!("{sudo}pkill --pidfile '{pid_file}' shoald")
+}
+
+/// Whether a line of the daemon's log, as text or JSON, has one of these levels.
+fn has_level(line: &str, levels: &[&str]) -> bool {
+    levels.iter().any(|level| {
+        line.split_whitespace().take(2).any(|word| word == *level)
+            || line.contains(&format!("\"level\":\"{level}\""))
+    })
+}
+
 /// Whether any process uses a data directory. A starting daemon outlasts this brief lock.
 pub(super) fn is_locked(data_dir: &Path) -> bool {
     let lock = File::open(data_dir.join("lock"));
@@ -152,7 +171,11 @@ impl<'a> Service<'a> {
             detached::read_log(self.machine, self.log_offset).map_err(anyhow::Error::from)
         };
         let log = log.unwrap_or_else(|error| format!("(unavailable: {error:#})"));
-        let lines: Vec<&str> = log.lines().collect();
+        let mut lines: Vec<&str> = log.lines().collect();
+        if lines.iter().any(|it| it.starts_with("shoald: ") || has_level(it, &["WARN", "ERROR"])) {
+            // A line without a level may be the rest of an error.
+            lines.retain(|it| !has_level(it, &["INFO", "DEBUG", "TRACE"]));
+        }
         format!(
             "Its log ends with:\n  {}",
             lines[lines.len().saturating_sub(LOG_LINES)..].join("\n  ")

@@ -42,7 +42,11 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
         .unwrap_or_else(|| format!("{}://{http}", scheme(config)));
     print_line(&format!("This machine is a member of the cluster, at {peer}\n"))?;
     let api = LocalApi::new(machine, config)?;
-    let Some(admin) = administrator(&api, config)? else { return Ok(()) };
+    let Some(admin) = administrator(&api, config)? else {
+        // Reading the cluster's URL needs a token, so this link leads to the peer itself.
+        let root = config.https.is_automatic.then(|| api.root_fingerprint()).transpose()?;
+        return print_login(&peer, root.as_deref());
+    };
     let addresses = settle_addresses(&api, config, peer)?;
     if admin.password_changed.is_some() {
         print_line(&format!("Sign in at {}", addresses.cluster))?;
@@ -53,13 +57,14 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
         let link: InvitationLink = response.json().context("cannot invite the administrator")?;
         print_invitation(&addresses, &link.path.0)?;
     }
-    let root = addresses.fingerprint.as_ref().filter(|_| !addresses.is_public);
-    let fragment = root.map(|fingerprint| format!("/#ca={fingerprint}")).unwrap_or_default();
-    print_line(&format!(
-        "On the command line: shoal login '{}{fragment}' --user admin\n\
-         For the next machine, choose \"Add a machine\" on the console's cluster page.",
-        addresses.cluster
-    ))
+    let root = addresses.fingerprint.as_deref().filter(|_| !addresses.is_public);
+    print_login(&addresses.cluster, root)?;
+    print_line("For the next machine, choose \"Add a machine\" on the console's cluster page.")
+}
+
+fn print_login(url: &str, fingerprint: Option<&str>) -> anyhow::Result<()> {
+    let fragment = fingerprint.map(|it| format!("/#ca={it}")).unwrap_or_default();
+    print_line(&format!("On the command line: shoal login '{url}{fragment}' --user admin"))
 }
 
 /// Returns `None` unless this peer has a working token, and the cluster can give `admin` a password.

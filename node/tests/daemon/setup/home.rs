@@ -84,6 +84,23 @@ impl Home {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    /// Runs setup on a terminal from script(1), and returns what the terminal shows.
+    pub(super) fn answer(&self, flags: &[&str], answers: &str) -> String {
+        let setup = self.command(flags);
+        let words: Vec<String> = std::iter::once(setup.get_program())
+            .chain(setup.get_args())
+            .map(|word| format!("'{}'", word.to_str().unwrap().replace('\'', r"'\''")))
+            .collect();
+        self.write("answers", answers);
+        let mut command = Command::new("script");
+        command.arg("-qec").arg(words.join(" ")).arg("/dev/null").current_dir(self.dir.path());
+        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+        command.envs(setup.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let output = command.stdin(fs::File::open(self.path("answers")).unwrap()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     pub(super) fn assert_fails(&self, flags: &[&str], reason: &str) {
         let output = self.run(flags);
         assert!(!output.status.success(), "{flags:?}: {output:?}");
