@@ -75,8 +75,23 @@ export function linkOrigin() {
 export function otherAddresses(exceptPeerId = status?.peer_id) {
   if (!endpoints) return [];
   const peers = endpoints.peers.filter(({ peer_id }) => peer_id !== exceptPeerId);
+  return usable([{ name: "Cluster address", url: endpoints.url }, ...peers]);
+}
+
+/** Returns the other peers, except witnesses. The cluster's URL may lead to a witness. */
+export function storageAddresses() {
+  const peers = endpoints?.peers ?? [];
+  return usable(
+    peers.filter(
+      ({ peer_id }) => peer_id !== status?.peer_id && !status?.peer_details?.[peer_id]?.witness,
+    ),
+  );
+}
+
+/** @param {{ name: string, url: string | null }[]} addresses */
+function usable(addresses) {
   const seen = new Set([location.origin]);
-  return [{ name: "Cluster address", url: endpoints.url }, ...peers].flatMap(({ name, url }) => {
+  return addresses.flatMap(({ name, url }) => {
     if (!url || seen.has(url)) return [];
     if (isLoopback(new URL(url).hostname) && !isLoopback(location.hostname)) return [];
     seen.add(url);

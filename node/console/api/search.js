@@ -1,6 +1,6 @@
 // Search and the catalogs of other clusters.
 
-import { apiUrl, request } from "./client.js";
+import { ApiError, apiUrl, request } from "./client.js";
 
 /** @import { Catalogs, SearchResults } from "./types.js" */
 
@@ -17,6 +17,16 @@ export async function search(query, signal) {
   const results = await request("GET", apiUrl(["search"], query), { signal });
   if (results.total || !ENDS_IN_PLAIN_WORD.test(query.q)) return results;
   return search({ ...query, q: `${query.q}*` }, signal);
+}
+
+/**
+ * Whether a request failed because the peer, usually a witness, has no search index.
+ * @param {unknown} error
+ */
+export function isMissingIndex(error) {
+  return (
+    error instanceof ApiError && error.status === 503 && error.message.includes("no search index")
+  );
 }
 
 /**

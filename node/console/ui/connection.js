@@ -48,10 +48,9 @@ async function probe() {
 
 /**
  * Links to the current page at the cluster's other addresses.
- * @param {string} [exceptPeerId]
+ * @param {{ name: string, url: string }[]} addresses
  */
-export function addressLinks(exceptPeerId) {
-  const addresses = otherAddresses(exceptPeerId);
+export function addressLinks(addresses = otherAddresses()) {
   if (!addresses.length) return nothing;
   // A remembered address may have a new owner, who must not receive an invitation's secret.
   const hasSecret = currentRoute().params.has("secret");

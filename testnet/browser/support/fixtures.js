@@ -33,12 +33,11 @@ function collectErrors(context, expectedErrors) {
 /** With `CONSOLE_FROM_DISK`, replaces the scripts and styles that are embedded in every peer. */
 async function serveFromDisk(context, cluster) {
   if (!process.env.CONSOLE_FROM_DISK) return;
-  for (const node of cluster.nodes) {
-    await context.route(`${node.http}/console/**`, (route, request) => {
-      const path = new URL(request.url()).pathname.replace("/console", "");
-      return route.fulfill({ path: join(SOURCE_DIR, path) });
-    });
-  }
+  // Any port matches, because a test may add peers.
+  await context.route(`${cluster.url.replace(/\d+$/, "*")}/console/**`, (route, request) => {
+    const path = new URL(request.url()).pathname.replace("/console", "");
+    return route.fulfill({ path: join(SOURCE_DIR, path) });
+  });
 }
 
 export const test = base.extend({

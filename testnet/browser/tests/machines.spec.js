@@ -35,6 +35,14 @@ twoPeers(
     await expect(ui.region("Totals")).toContainText("3 of 3 voters");
 
     expectedErrors.push(/status of 50[34]/);
+    const { peers } = await cluster.api("GET", "endpoints");
+    const witness = ui.through({ http: peers.find(({ name }) => name === "small").url });
+    await witness.open("search", { q: "holiday" });
+    await expect(ui.region("Results").getByRole("link")).toHaveText([/^a0 /, /^a1 /]);
+    await page.getByRole("link", { name: /^a0 / }).click();
+    await expect(ui.region("Results")).toContainText("No matching files");
+    await expect(page.getByLabel("Search terms")).toHaveValue("holiday");
+
     await ui.open("folder", { bucket: "home" });
     await expect(ui.button("Upload files")).toBeVisible();
     await cluster.kill("a1");
@@ -62,7 +70,8 @@ threePeers(
     await join(ui, "a0");
     await page.reload();
     await ui.click("Move the files");
-    await ui.complete("Drain");
+    await expect(ui.dialog).toContainText("Move the files off a0");
+    await ui.complete("Move the files");
     await expect(page.getByRole("alert")).toContainText("The old machine serves this page");
     await ui.capture("replace");
     await page.getByRole("link", { name: /^a1 / }).click();
@@ -97,7 +106,14 @@ test("removing an offline machine needs consent and other copies, and is never f
   });
   const publish = await controlFeed(page);
   await ui.signIn("replace", { peer: old.peer_id, successor: cluster.nodes[2].peer_id });
-  await publish(status);
+  const step = ui.region("Remove the old machine");
+  for (const risk of [{ single_copies: true }, { state: "unavailable" }]) {
+    await publish({ ...status, safety: { ...status.safety, ...risk } });
+    await expect(step).toContainText("Turn it on, because it may have the only copies");
+    await expect(step).not.toContainText("Shoal rebuilds");
+    await publish(status);
+    await expect(step).toContainText("Shoal rebuilds");
+  }
 
   await ui.click("Remove the old machine");
   await ui.submit("Remove");
@@ -134,6 +150,29 @@ test("a disk is safe again only once it is swapped and repaired", async ({ ui, p
   await publish(status);
   await expect(page.getByText("Safe again.")).toBeVisible();
 });
+
+for (const state of ["failed", "missing"]) {
+  test(`a ${state} disk is preselected, and stays if it returns`, async ({ ui, page, cluster }) => {
+    const status = await cluster.api("GET", "status");
+    const { disks } = status.peers.find(({ name }) => name === "a0").stats;
+    const disk = { ...disks[0], path: "/mnt/usb", state };
+    disks.push(disk);
+    const publish = await controlFeed(page);
+    await ui.signIn("cluster");
+    await publish(status);
+    await expect(ui.region("Peer a0")).toContainText(disk.path);
+    await ui.click("Replace", ui.region("Peer a0"));
+    await expect(ui.dialog.locator("option:checked")).toHaveText(`The disk at /mnt/usb (${state})`);
+    await ui.complete("Start");
+    await expect(ui.region("Swap the disk").locator("p").first()).toContainText(
+      state === "missing" ? "Reconnect it, mount it and restart Shoal" : "mount the new disk",
+    );
+    disk.state = "online";
+    status.safety.settled = true;
+    await publish(status);
+    await expect(ui.region("Finished")).toContainText("Leave the disk at /mnt/usb connected");
+  });
+}
 
 test("the cluster page reports overdue certificates and name problems", async ({
   ui,

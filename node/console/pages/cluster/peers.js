@@ -127,7 +127,7 @@ function control(peer, name, hasQuorum) {
  * @param {Peer} peer
  * @param {string} name
  */
-export function drainDialog(peer, name) {
+function drainDialog(peer, name) {
   return formDialog({
     title: `Drain ${name}`,
     action: "Drain",

@@ -1,11 +1,13 @@
 // Search as you type, across this cluster and the catalogs of others.
 
-import { listCatalogs, search } from "../../api/search.js";
+import { storageAddresses } from "../../api/addresses.js";
+import { isMissingIndex, listCatalogs, search } from "../../api/search.js";
 import { count, visible } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { saveQuery } from "../../lib/routes.js";
 import { debounce, every, withInput } from "../../lib/view.js";
+import { addressLinks } from "../../ui/connection.js";
 import { card, emptyState, loaded, pageHeader } from "../../ui/elements.js";
 import { pager } from "../../ui/table.js";
 import { catalogTable, incompleteNotice } from "./catalogs.js";
@@ -76,10 +78,18 @@ export function searchPage(params, signal) {
       </select>
     </form>
     <section class="card" aria-label="Results">
-      ${loaded(pages, "results", resultsView)} ${pager(pages)}
+      ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsView)}
+      ${pager(pages)}
     </section>
     ${card("Known clusters", loaded(catalogs, "clusters", catalogTable))}
   `;
+}
+
+function searchElsewhere() {
+  return html`<div class="padded stack" role="alert">
+    <p><b>This machine cannot search.</b> Use a machine that stores files.</p>
+    ${addressLinks(storageAddresses())}
+  </div>`;
 }
 
 /** @param {import("../../api/types.js").SearchResults} results */

@@ -1,7 +1,7 @@
 // The questions of a replacement: what to replace, with which machine, and whether to give up an
 // offline one.
 
-import { checkFiles, removePeer } from "../../../api/cluster.js";
+import { checkFiles, drainPeer, removePeer } from "../../../api/cluster.js";
 import { count, visible } from "../../../lib/format.js";
 import { html, nothing } from "../../../lib/lit.js";
 import { redraw } from "../../../lib/view.js";
@@ -9,7 +9,7 @@ import { formDialog } from "../../../ui/dialog.js";
 import { waiting } from "../../../ui/elements.js";
 import { checkbox, field, select } from "../../../ui/forms.js";
 import { distinctName, isWitness } from "../members.js";
-import { candidates, planLink, rememberedPlan } from "./plan.js";
+import { DISK_FAULTS, candidates, planLink, rememberedPlan } from "./plan.js";
 
 /** @import { Peer, Status } from "../../../api/types.js" */
 
@@ -19,11 +19,16 @@ import { candidates, planLink, rememberedPlan } from "./plan.js";
  * @param {Status} status
  */
 export function replaceDialog(peer, status) {
+  const reported = peer.stats?.disks ?? [];
+  const faulty = reported.find(({ state }) => DISK_FAULTS.has(state));
   /** @type {[path: string, label: string][]} */
-  const disks = (peer.stats?.disks ?? []).map(({ path }) => [path, `The disk at ${visible(path)}`]);
+  const disks = reported.map(({ path, state }) => {
+    const mark = DISK_FAULTS.has(state) ? ` (${DISK_FAULTS.get(state)})` : "";
+    return [path, `The disk at ${visible(path)}${mark}`];
+  });
   // A peer whose only disk has failed is offline, and reports none.
   const choice = disks.length
-    ? select("What to replace", "disk", [["", "The whole machine"], ...disks])
+    ? select("What to replace", "disk", [["", "The whole machine"], ...disks], faulty?.path)
     : field("Folder of the failed disk", "disk", {
         optional: true,
         hint: "Leave this empty to replace the whole machine.",
@@ -70,6 +75,24 @@ export function successorDialog(old, status, choose) {
       if (!value("peer")) throw new Error("Choose a machine.");
       choose(value("peer"));
     },
+  });
+}
+
+/**
+ * @param {Peer} old
+ * @param {string} name
+ */
+export function moveFilesDialog(old, name) {
+  return formDialog({
+    title: `Move the files off ${name}`,
+    action: "Move the files",
+    danger: true,
+    body: () =>
+      html`<p>
+        The old machine moves its files to the other machines and takes no new ones. You can remove
+        it afterwards. The move cannot be cancelled.
+      </p>`,
+    submit: () => drainPeer(old),
   });
 }
 

@@ -1,13 +1,23 @@
 // The page that guides the replacement of a machine or a disk until the files are safe again.
 
+import { otherAddresses } from "../../../api/addresses.js";
 import { html, nothing } from "../../../lib/lit.js";
 import { currentRoute, saveQuery } from "../../../lib/routes.js";
 import { addressLinks } from "../../../ui/connection.js";
-import { button, card, notice, pageHeader, spinner, success } from "../../../ui/elements.js";
+import {
+  button,
+  card,
+  notice,
+  pageHeader,
+  spinner,
+  success,
+  userText,
+} from "../../../ui/elements.js";
 import { StatusFeed } from "../feed.js";
 import { findPeer } from "../members.js";
 import { safetyBanner } from "../safety.js";
 import {
+  diskState,
   forgetPlan,
   parsePlan,
   planLink,
@@ -73,7 +83,15 @@ export function replacePage(params, signal) {
    * @param {Status} status
    */
   function instructions(step, status) {
+    const old = findPeer(plan.peer, status);
     if (step === "done") {
+      // The disk at the old path may be the old disk, reconnected.
+      if (old && diskState(plan, old)) {
+        return success(
+          html`<b>Safe again.</b> Every file has all its copies. Leave the disk at
+            ${userText(plan.disk)} connected.`,
+        );
+      }
       const next = plan.disk
         ? "take out the old disk, unless it also holds the system or Shoal's data directory"
         : "turn off the old machine";
@@ -83,7 +101,6 @@ export function replacePage(params, signal) {
     if (!status.health.quorum && step !== "swap") {
       return html`<p>The replacement continues when most of the machines can be reached.</p>`;
     }
-    const old = findPeer(plan.peer, status);
     return step === "repair" || !old ? repairStep(status) : views[step]({ plan, old, status });
   }
 
@@ -133,7 +150,7 @@ function handOver(plan, consequence) {
   return notice(
     "warn",
     html`<p><b>The old machine serves this page.</b> ${consequence}</p>
-      ${addressLinks(plan.peer)}`,
+      ${addressLinks(otherAddresses(plan.peer))}`,
   );
 }
 

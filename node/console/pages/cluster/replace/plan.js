@@ -21,6 +21,13 @@ import { findPeer, isActive, shortId } from "../members.js";
 
 const STORAGE_KEY = "shoal-replacement-v1";
 
+/** The states of a disk that is out of service, and the word for each. */
+export const DISK_FAULTS = new Map([
+  ["failed", "failed"],
+  ["missing", "missing"],
+  ["read_only", "read-only"],
+]);
+
 /**
  * @param {URLSearchParams} params
  * @returns {Plan}
@@ -80,7 +87,7 @@ export function isNewcomer(plan, peer) {
  * @param {Plan} plan
  * @param {Peer} peer
  */
-function diskState(plan, peer) {
+export function diskState(plan, peer) {
   return peer.stats?.disks.find(({ path }) => path === plan.disk)?.state;
 }
 
@@ -94,7 +101,7 @@ export function updatedPlan(plan, status) {
   const old = findPeer(plan.peer, status);
   if (!old) return plan;
   if (plan.disk) {
-    const isFailed = ["failed", "missing", "read_only"].includes(diskState(plan, old) ?? "");
+    const isFailed = DISK_FAULTS.has(diskState(plan, old) ?? "");
     return { ...plan, failed: plan.failed || isFailed };
   }
   if (!plan.known) return { ...plan, known: status.peers.map(shortId).join(".") };

@@ -11,9 +11,9 @@ import { copyCommand } from "../../../ui/forms.js";
 import { toastError } from "../../../ui/toast.js";
 import { joinInstructions } from "../add.js";
 import { distinctName, findPeer, isActive, isWitness } from "../members.js";
-import { drainDialog, removeDialog } from "../peers.js";
-import { removeOfflineDialog, successorDialog } from "./dialogs.js";
-import { isNewcomer } from "./plan.js";
+import { removeDialog } from "../peers.js";
+import { moveFilesDialog, removeOfflineDialog, successorDialog } from "./dialogs.js";
+import { diskState, isNewcomer } from "./plan.js";
 
 /** @import { JoinTicket, Peer, Status } from "../../../api/types.js" */
 /** @typedef {(context: { plan: import("./plan.js").Plan, old: Peer, status: Status }) => unknown} StepView */
@@ -76,19 +76,23 @@ export const drainStep = ({ plan, old, status }) => {
   if (!isActive(old)) return waiting(`${name} is not responding. Checking whether it is offline…`);
   const successor = findPeer(plan.successor, status);
   return html`<p>
-      <b>${successor && distinctName(successor, status)}</b> has joined. Now drain <b>${name}</b>,
-      which moves its files to the other machines. You can keep using them meanwhile.
+      <b>${successor && distinctName(successor, status)}</b> has joined. Now move the files from
+      <b>${name}</b> to the other machines. You can keep using them meanwhile.
     </p>
-    ${mainAction("Move the files", () => drainDialog(old, name))}`;
+    ${mainAction("Move the files", () => moveFilesDialog(old, name))}`;
 };
 
 /** @type {StepView} */
 export const removeStep = ({ old, status }) => {
   const name = distinctName(old, status);
   const dialog = old.drained ? removeDialog : removeOfflineDialog;
+  const mayHaveOnlyCopies = status.safety?.single_copies || status.safety?.state === "unavailable";
+  const advice = mayHaveOnlyCopies
+    ? "Turn it on, because it may have the only copies of some files. Do not erase its disks."
+    : "If it still works, turn it on. Otherwise remove it, and Shoal rebuilds its files from their other copies.";
   const state = old.drained
     ? "has moved all its files to the other machines."
-    : "is offline. If it still works, turn it on. Otherwise remove it, and Shoal rebuilds its files from their other copies.";
+    : `is offline. ${advice}`;
   return html`<p><b>${name}</b> ${state}</p>
     ${mainAction("Remove the old machine", () => dialog(old, name))}`;
 };
@@ -102,7 +106,14 @@ export function createSwapStep() {
       return waiting("Some files have only one copy. Leave the disk in place until they have two.");
     }
     const words = ["sudo", "shoald", "setup", "--replace-disk", plan.disk, "--with", folder];
-    return html`<p>
+    const reconnect = html`<p>
+      <b>First try to bring the missing disk back,</b> because it may have the only copies of some
+      files. Reconnect it, mount it and restart Shoal. Replace it only if that fails.
+    </p>`;
+    // A peer whose only disk is missing is offline, and reports no disks.
+    const isMissing = old.stats ? diskState(plan, old) === "missing" : plan.failed;
+    return html`${isMissing ? reconnect : nothing}
+      <p>
         Connect and mount the new disk on <b>${distinctName(old, status)}</b>, and run this in a
         terminal there. Keep the disk at ${userText(plan.disk)} until your files are safe again.
       </p>
