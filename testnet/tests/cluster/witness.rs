@@ -10,6 +10,7 @@ use node_peer::{Node, UploadOptions};
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind};
+use protocol_blocks::repair::ScrubSettings;
 use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, query};
 use shoal_testnet::sim::scenario::cluster::Cluster;
@@ -29,6 +30,8 @@ fn on_pair(test: impl AsyncFnOnce(&Arc<Cluster>)) {
         plan.replicas = ReplicaCount::new(2).unwrap();
         // A replica must not relay these small uploads around a broken link.
         plan.spread = ForwardPolicy::default();
+        // The simulator's continuous scrub would retry every failed repair.
+        plan.scrub = ScrubSettings::default();
     };
     on_cluster(1, 2, two_copies, async |cluster| {
         let witness = cluster.add(cluster.plan.zones[0].clone());
@@ -156,5 +159,32 @@ fn a_storage_peer_does_not_start_as_a_witness() {
         hosts[1].set_witness();
         hosts[1].boot();
         wait_until(cluster, "the start fails", || hosts[1].is_down()).await;
+    });
+}
+
+#[test]
+fn repairs_that_failed_without_a_disk_are_retried_when_it_returns() {
+    on_pair(async |cluster| {
+        let hosts = cluster.hosts();
+        let device = hosts[0].machine.device();
+        let restart = async || {
+            hosts[0].crash(CrashKind::Process);
+            hosts[0].boot();
+            cluster.world.clock().sleep(SETTLE * 4).await;
+        };
+        let failed_jobs =
+            async || node(cluster, 0).repair_status_of_all().await.unwrap().copies_given_up;
+        hosts[1].crash(CrashKind::Process);
+        store(&node(cluster, 0), 200_000).await;
+        device.regular_volumes().into_iter().for_each(|volume| device.unplug_volume(volume));
+        device.add_volume();
+        hosts[1].boot();
+        restart().await;
+        assert!(failed_jobs().await > 0);
+
+        device.repair_volumes();
+        restart().await;
+        assert_eq!(failed_jobs().await, 0);
+        assert!(!has_marks(&node(cluster, 0)).await);
     });
 }

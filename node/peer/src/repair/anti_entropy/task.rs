@@ -19,7 +19,7 @@ use protocol_blocks::repair::{
     Meter, Plan, PlanUpdate, Repair, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd,
     Rounds, Scope, SurveyPosition, status_without,
 };
-use protocol_blocks::work::{JobKind, Subject};
+use protocol_blocks::work::JobKind;
 use tracing::{debug, info};
 
 use super::evict::EvictionContext;
@@ -71,6 +71,8 @@ struct AntiEntropyTask<E: Env> {
     stamp: Option<u64>,
     /// The stamp when the current round began, unless an event has since called for another round.
     round_stamp: Option<u64>,
+    /// The stamp under which the dead letters were last retried.
+    retried_stamp: Option<u64>,
 }
 
 /// Runs anti-entropy for one class until its handle is dropped.
@@ -110,6 +112,7 @@ pub(super) async fn run<E: Env>(
         restart_survey: false,
         stamp: None,
         round_stamp: None,
+        retried_stamp: None,
         unreadable: 0,
         context,
     };
@@ -261,12 +264,14 @@ impl<E: Env> AntiEntropyTask<E> {
         self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
         self.needs_verification |= is_cut;
         if is_complete {
-            self.discard_dead_letters(assignment);
+            self.review_dead_letters(assignment, verified);
         }
     }
 
-    /// Discards dead-letter copy jobs that another peer now coordinates.
-    fn discard_dead_letters(&self, assignment: Arc<ReplicaAssignment>) {
+    /// Discards dead-letter copy jobs that another peer now coordinates. Retries the others once per
+    /// `verified` stamp, because a peer that restarted may have brought back a disk.
+    fn review_dead_letters(&mut self, assignment: Arc<ReplicaAssignment>, verified: Option<u64>) {
+        let retries = verified.is_some_and(|stamp| self.retried_stamp.replace(stamp) != verified);
         let work = self.context.work.clone();
         let own = self.context.peers.view().own();
         let class = self.eviction.inventory.class();
@@ -274,12 +279,16 @@ impl<E: Env> AntiEntropyTask<E> {
             // The peer may be shutting down.
             let Ok((_, failed_jobs)) = work.inspect().await else { return };
             for job in failed_jobs.iter().map(|failed| &failed.job) {
-                if matches!(job.spec.subject, Subject::Block(cid) if cid.class() == class)
-                    && Restore::is_left_to_another(&job.spec, &assignment, own)
-                {
-                    // The job may already have been retried or discarded.
-                    work.resolve_failed_job(job.id.number, FailedJobAction::Forget).await.ok();
+                if Restore::of(&job.spec).is_none_or(|(cid, _)| cid.class() != class) {
+                    continue;
                 }
+                let action = match Restore::is_left_to_another(&job.spec, &assignment, own) {
+                    true => FailedJobAction::Forget,
+                    false if retries => FailedJobAction::Retry,
+                    false => continue,
+                };
+                // The job may already have been retried or discarded.
+                work.resolve_failed_job(job.id.number, action).await.ok();
             }
         });
     }
