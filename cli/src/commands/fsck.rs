@@ -7,8 +7,10 @@ use protocol_api::{FsckPage, FsckProblem, FsckState};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
+use super::lost;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
+use crate::client::status;
 use crate::failure::Failure;
 use crate::output::{self, JsonRows};
 
@@ -64,7 +66,15 @@ pub(crate) async fn run(
     match check(endpoints, bucket, delete_lost, json).await {
         // A check that was cut short must not exit as if it had passed.
         Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
-        totals => Ok(totals?.verdict()?),
+        Err(failure) => Err(failure),
+        Ok(totals) => {
+            if totals.lost > 0
+                && let Ok(snapshot) = status::fetch(endpoints).await
+            {
+                lost::check_disks(&snapshot.status)?;
+            }
+            Ok(totals.verdict()?)
+        }
     }
 }
 
@@ -87,8 +97,11 @@ async fn check(
         } else {
             page.problems.iter().try_for_each(|problem| output::line(&describe(problem)))?;
         }
-        if delete_lost {
-            totals.removed.extend(super::lost::remove(endpoints, &page.problems).await?);
+        if delete_lost
+            && page.problems.iter().any(|problem| problem.state == FsckState::Lost)
+            && lost::check_disks(&status::fetch(endpoints).await?.status).is_ok()
+        {
+            totals.removed.extend(lost::remove(endpoints, &page.problems).await?);
         }
         after = page.next;
         if after.is_none() {

@@ -3,7 +3,7 @@
 //! `shoal rm` is not enough for that, because a trash period or versioning keeps the lost version.
 #![expect(clippy::disallowed_methods, reason = "the client runs outside Env")]
 
-use protocol_api::{FsckProblem, FsckState, Object};
+use protocol_api::{FsckProblem, FsckState, Object, Status};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::timeout;
@@ -12,6 +12,23 @@ use crate::args::target::Name;
 use crate::client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
 use crate::client::request::ApiRequest;
 use crate::output;
+
+/// Fails while a disk is absent, because the objects that appear lost may be on it.
+pub(super) fn check_disks(status: &Status) -> Result<(), Fault> {
+    for member in &status.peers {
+        let mut disks = member.stats.iter().flat_map(|stats| &stats.disks);
+        if let Some(disk) = disks.find(|disk| disk.state.is_absent()) {
+            let detail = format!(
+                "possible data loss: the lost objects may be on the disk {} of {}; reconnect it and \
+                 restart that peer, or give it up with `shoal cluster replace PEER --disk DIR`",
+                disk.path,
+                output::status::name(&member.peer),
+            );
+            return Err(Fault::new(Kind::Corrupt, detail));
+        }
+    }
+    Ok(())
+}
 
 /// Removes the lost ones among `problems`, and returns them. A refusal, such as for an object
 /// lock, is printed and does not stop the others.

@@ -87,7 +87,7 @@ impl Safety {
         let single_copies = !facts.sole_holders.is_empty();
         let is_copying = single_copies || refilling > 0 || status.repair.blocks_missing_copies > 0;
         let is_working = |member: &PeerStatus| {
-            member.peer.state == "alive" && member.reachable && !has_bad_disk(member)
+            member.peer.state == "alive" && member.reachable && !has_disk(member, is_bad)
         };
         let settled = facts.is_verified
             && !is_copying
@@ -111,9 +111,12 @@ fn is_refilling(member: &PeerStatus) -> bool {
     member.stats.as_ref().is_some_and(|stats| stats.missing_bytes > 0)
 }
 
-fn has_bad_disk(member: &PeerStatus) -> bool {
-    let mut disks = member.stats.iter().flat_map(|stats| &stats.disks);
-    disks.any(|disk| disk.state.is_absent() || disk.state == DiskState::ReadOnly)
+fn is_bad(state: DiskState) -> bool {
+    state.is_absent() || state == DiskState::ReadOnly
+}
+
+fn has_disk(member: &PeerStatus, matches: fn(DiskState) -> bool) -> bool {
+    member.stats.iter().flat_map(|stats| &stats.disks).any(|disk| matches(disk.state))
 }
 
 /// The findings from which the sentence is built.
@@ -132,6 +135,12 @@ impl Assessment<'_> {
     fn describe(&self) -> (&'static str, String) {
         let health = &self.report.status.health;
         if health.lost_objects > 0 {
+            if let Some(machines) = self.with_disk(DiskState::is_absent) {
+                let summary = format!(
+                    "Some files may be only on a failed or missing disk in {machines}; reconnect it and restart that machine."
+                );
+                return ("unavailable", summary);
+            }
             let summary = "Some files are lost; run `shoal fsck` to list them, then restore them from a backup.";
             return ("data_lost", summary.to_owned());
         }
@@ -159,6 +168,13 @@ impl Assessment<'_> {
         (state, format!("{margin}; {}.", self.improvement()))
     }
 
+    /// Names the machines that have a disk in a matching state.
+    fn with_disk(&self, matches: fn(DiskState) -> bool) -> Option<String> {
+        let members = self.report.status.peers.iter().filter(|member| has_disk(member, matches));
+        let machines: Vec<String> = members.map(|member| member.peer.name.clone()).collect();
+        (!machines.is_empty()).then(|| list(machines, "and"))
+    }
+
     fn outage(&self) -> Option<&'static str> {
         let health = &self.report.status.health;
         let spare =
@@ -177,6 +193,8 @@ impl Assessment<'_> {
 
     fn margin(&self) -> String {
         let more = if self.peers.iter().all(Peer::is_online) { "" } else { " more" };
+        let may_stop = !more.is_empty() && self.report.status.health.failures_tolerated == 0;
+        let caveat = if may_stop { ", but the next failure would interrupt service" } else { "" };
         match self.tolerated {
             0 if !self.facts.sole_holders.is_empty() => {
                 "Recent files have only one copy, so one failure could lose them".to_owned()
@@ -185,9 +203,11 @@ impl Assessment<'_> {
                 "Your files have only one copy, so one failure could lose them".to_owned()
             }
             0 => "One more failure could lose files".to_owned(),
-            1 => format!("Your files are safe and can survive the loss of 1{more} machine"),
+            1 => format!("Your files are safe and can survive the loss of 1{more} machine{caveat}"),
             count => {
-                format!("Your files are safe and can survive the loss of {count}{more} machines")
+                format!(
+                    "Your files are safe and can survive the loss of {count}{more} machines{caveat}"
+                )
             }
         }
     }
@@ -209,16 +229,14 @@ impl Assessment<'_> {
         if !status.health.quorum {
             return None;
         }
-        let damaged = status.peers.iter().filter(|member| has_bad_disk(member));
-        let damaged: Vec<String> = damaged.map(|member| member.peer.name.clone()).collect();
-        if !damaged.is_empty() {
-            return Some(format!("check or replace the failed disk in {}", list(damaged, "and")));
+        if let Some(machines) = self.with_disk(is_bad) {
+            return Some(format!("check or replace the failed disk in {machines}"));
         }
         if status.capacity.as_ref().is_some_and(|it| it.state != CapacityState::Available) {
             return Some("space has run out, so add a disk or delete files".to_owned());
         }
         if status.repair.copies_given_up > 0 {
-            return Some("some copies could not be repaired, so run `shoal fsck`".to_owned());
+            return Some("some copies could not be repaired, so run `shoal doctor`".to_owned());
         }
         if let Some(coded) = self.report.classes.coded.iter().find(|it| it.unmet.is_some()) {
             return Some(format!("add a machine or zone for storage class {}", coded.class));

@@ -56,7 +56,7 @@ fn each_layout_gets_its_margin_and_advice() {
         ("SS", "safe", 1, "third machine or a witness"),
         ("Ss", "unavailable", 0, "uploads have stopped; turn on a1"),
         ("SSW", "safe", 1, "--degraded-writes true"),
-        ("SSw", "safe", 1, "turn on or replace a2"),
+        ("SSw", "safe", 1, "would interrupt service; turn on or replace a2"),
         ("SSS", "safe", 2, "nothing to do"),
         ("SSs", "safe", 1, "1 more machine"),
         ("Sss", "unavailable", 0, "turn on a1 and a2"),
@@ -106,6 +106,9 @@ fn a_failed_disk_counts_until_its_blocks_are_refilled() {
     let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
     pair.report.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
     assert!(!pair.check("at_risk", 0, "failed disk in a1").settled);
+    pair.report.status.health.lost_objects = 1;
+    pair.check("unavailable", 0, "missing disk in a1; reconnect it");
+    pair.report.status.health.lost_objects = 0;
     pair.report.status.peers[1].stats = Some(refilling);
     assert!(!pair.check("repairing", 0, "copying").settled);
 }

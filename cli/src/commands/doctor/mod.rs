@@ -127,7 +127,10 @@ fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault]) -> Vec<Finding> {
         let fallback = "Check the URL, that shoald is running with that --http address, and the firewall. \
              If the peer was removed, run `shoal login` with the current endpoints.";
         // Token and TLS errors end with their own remedy.
-        let own = fault.detail.rsplit_once("; ").filter(|_| fault.kind == Kind::Denied);
+        let own = fault
+            .detail
+            .rsplit_once("; ")
+            .filter(|(problem, _)| fault.kind == Kind::Denied || problem.ends_with("serves HTTPS"));
         let (message, remedy) = own.unwrap_or((&fault.detail, fallback));
         check.report(Severity::Failure, message, remedy);
     }

@@ -221,6 +221,8 @@ pub(super) fn member<'a>(snapshot: &'a Snapshot, id: &str) -> Option<&'a PeerSta
     snapshot.status.peers.iter().find(|member| member.peer.peer_id == id)
 }
 
+/// Like `shoald setup`, this also accepts the mount point above a directory named `shoal`.
 fn find_disk<'a>(disks: &'a [DiskStatus], path: &str) -> Option<&'a DiskStatus> {
-    disks.iter().find(|disk| Path::new(&disk.path) == Path::new(path))
+    let at = |path: &Path| disks.iter().find(|disk| Path::new(&disk.path) == path);
+    at(Path::new(path)).or_else(|| at(&Path::new(path).join("shoal")))
 }

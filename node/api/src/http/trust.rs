@@ -29,7 +29,11 @@ pub(super) fn router() -> Router<Arc<Api>> {
 
 /// Returns what the HTTPS port serves without TLS, to a device that does not trust the root yet.
 pub fn plain_router(api: Arc<Api>) -> Router {
-    let refuse = async || Failure::invalid("this port serves HTTPS; use an https:// URL");
+    let refuse = async || {
+        Failure::invalid(
+            "this port serves HTTPS; use an https:// URL, or the `shoal login` line on the page /trust",
+        )
+    };
     let protect = async |mut response: Response| {
         headers::add_defaults(&mut response);
         response
