@@ -189,7 +189,7 @@ impl ReplaceCommand {
                     "  sudo shoald setup --replace-disk {} --with NEW_DIR",
                     quote(path)
                 ));
-                self.say("If the old disk has failed, unmount it first.");
+                self.say("If the old disk has failed, unmount it first. If it is only disconnected, reconnect it and restart the peer instead.");
             }
             Step::Wait(condition) => self.say(&format!("Waiting until {condition}.")),
             Step::Drain => self.say(&format!("Moving the data off {old}. Keep it running.")),
@@ -200,7 +200,13 @@ impl ReplaceCommand {
                 ));
             }
             Step::Repair => self.say("Waiting for repair. Keep every member running."),
-            Step::Done => {}
+            Step::Done => {
+                if let Some(path) = self.plan.disk_in_use(snapshot) {
+                    self.say(&format!(
+                        "Leave the disk at {path} connected, because {old} uses it."
+                    ));
+                }
+            }
             Step::Choose(joined) => {
                 let detail = format!(
                     "cannot tell whether {} replaces {old}; name the new machine with --with PEER",

@@ -131,6 +131,11 @@ impl Replacement {
         stats.map(|stats| stats.disks.as_slice()).unwrap_or_default()
     }
 
+    /// Returns the old disk's path if a disk is still there, which may be the old one, reconnected.
+    pub(super) fn disk_in_use(&self, snapshot: &Snapshot) -> Option<&str> {
+        self.disk.as_deref().filter(|path| find_disk(self.disks(snapshot), path).is_some())
+    }
+
     /// Notes what `snapshot` reveals and returns the next step. Save `self` before taking it.
     pub(super) fn step(&mut self, snapshot: &Snapshot) -> Step {
         if !snapshot.status.health.quorum {

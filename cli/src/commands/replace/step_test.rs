@@ -109,6 +109,9 @@ fn a_disk_is_replaced_once_it_is_gone_or_works_again() {
     assert_eq!(plan.step(&with_disk("/b", DiskState::Online)), Step::Done);
     assert_eq!(plan.step(&with_disk("/a", DiskState::Failed)), Step::SwapDisk("/a/".into()));
     assert_eq!(plan.step(&working), Step::Done);
+    assert_eq!(plan.disk_in_use(&working), Some("/a/"));
+    assert_eq!(plan.disk_in_use(&with_disk("/a/shoal", DiskState::Online)), Some("/a/"));
+    assert_eq!(plan.disk_in_use(&with_disk("/b", DiskState::Online)), None);
 }
 
 /// Draws each member's liveness and the cluster's health. In calm times, only the old peer fails.
