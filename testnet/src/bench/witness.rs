@@ -23,6 +23,8 @@ const TARGET_BYTES: u64 = 80 << 20;
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Witness {
     resident_bytes: u64,
+    /// The resident memory without the program's code and other mapped files.
+    anonymous_bytes: u64,
 }
 
 impl Witness {
@@ -32,8 +34,8 @@ impl Witness {
 
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!("witness: idle after {FILES} uploads through a storage peer");
-        let mut table = Table::new(title, &["resident MiB"]);
-        table.row([(self.resident_bytes >> 20).to_string()]);
+        let mut table = Table::new(title, &["resident MiB", "without mapped files"]);
+        table.row([self.resident_bytes, self.anonymous_bytes].map(|it| (it >> 20).to_string()));
         let verdict = if self.holds() { "met" } else { "MISSED" };
         table.remark(format!("target of {} MiB: {verdict}", TARGET_BYTES >> 20));
         vec![table]
@@ -55,6 +57,8 @@ async fn measure(net: &mut Testnet) -> anyhow::Result<Witness> {
         http.upload(&net.state().node("a0")?.http, Content { seed, size: 4096 }).await?;
     }
     pause(IDLE_TIME).await;
-    let resident = process::resident_bytes(net.state().node(&name)?.pid);
-    Ok(Witness { resident_bytes: resident.context("the witness has stopped")? })
+    let pid = net.state().node(&name)?.pid;
+    let measured = process::resident_bytes(pid).zip(process::anonymous_bytes(pid));
+    let (resident_bytes, anonymous_bytes) = measured.context("the witness has stopped")?;
+    Ok(Witness { resident_bytes, anonymous_bytes })
 }
