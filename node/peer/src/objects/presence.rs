@@ -64,7 +64,8 @@ impl Holders {
 /// Queries every member for up to [`protocol_base::limits::HAS_CIDS_MAX`] blocks.
 ///
 /// # Errors
-/// Fails if the local metadata cannot be read or lists no members yet.
+/// Fails if the local metadata cannot be read or lists no members yet, or if a block looks lost and
+/// this peer cannot catch up with the leader.
 pub(crate) async fn probe<E: Env>(
     context: &ObjectContext<E>,
     cids: &[Cid],
@@ -73,9 +74,14 @@ pub(crate) async fn probe<E: Env>(
     let absent = |(_, holders): &(&Cid, &mut Holders)| !holders.can_read();
     let (cids, slots): (Vec<Cid>, Vec<_>) =
         cids.iter().zip(&mut presence.holders).filter(absent).unzip();
+    let looks_lost = !cids.is_empty() && presence.unreachable.is_empty();
+    if looks_lost {
+        // A lagging peer may not know the member or the coding that now has a block.
+        context.meta.read(Freshness::Latest, query::codings).await?;
+    }
     let has_unlisted = !cids.is_empty() && coded::may_have_unlisted(context).await?;
     // Members respond at different times, so one round can miss a block that is being moved or converted.
-    if has_unlisted || (!cids.is_empty() && presence.unreachable.is_empty()) {
+    if has_unlisted || looks_lost {
         let again = query_members(context, &cids, has_unlisted).await?;
         slots.into_iter().zip(again.holders).for_each(|(slot, holders)| *slot = holders);
         presence.unreachable.extend(again.unreachable);

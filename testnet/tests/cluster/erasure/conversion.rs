@@ -6,7 +6,7 @@ use node_peer::objects::{EditAt, s3};
 use node_peer::{Root, UploadOptions};
 use node_services::meta::Freshness;
 use protocol_base::dag::ByteRange;
-use protocol_base::{Cid, WallTime};
+use protocol_base::{Cid, Kind, WallTime};
 use protocol_metadata::metadata::s3::{
     Assembly, Condition, NewObject, Origin, Part, PutObject, S3Op, S3Outcome,
 };
@@ -17,8 +17,8 @@ use shoal_testnet::sim::scenario::requests::actor;
 
 use super::{
     BUCKET, File, ONE_LEAF, THREE_LEAVES, assert_readable, body, change, class, coded_files,
-    gateway, name, on_peers, propose, put, put_as, random, read, restart, running, set_class,
-    settle, stop,
+    gateway, is_leader, name, on_peers, propose, put, put_as, random, read, restart, running,
+    set_class, settle, stop, wait_until,
 };
 
 #[test]
@@ -193,5 +193,28 @@ fn block_in_three_classes_is_stored_and_freed_in_each() {
         }
         settle(cluster).await;
         assert_eq!(classes.map(held), [0; 3]);
+    });
+}
+
+#[test]
+fn a_peer_that_missed_a_conversion_reports_no_loss() {
+    on_peers(5, async |cluster| {
+        let hosts = cluster.hosts();
+        let lagging = hosts.iter().rfind(|host| !is_leader(host)).unwrap();
+        let mut files = Vec::new();
+        for number in 0..8 {
+            files.push(put(cluster, &number.to_string(), ONE_LEAF).await);
+        }
+        settle(cluster).await;
+        // The peer keeps responding, but cannot append to its Raft log.
+        lagging.machine.device().set_capacity(0);
+        set_class(cluster, BUCKET, "2+1").await;
+        let converted = || files.iter().find(|file| holders(cluster, &file.root).is_empty());
+        wait_until(cluster, "a file is converted", || converted().is_some()).await;
+        let node = lagging.node().unwrap();
+        assert_eq!(node.meta().read(Freshness::Local, query::codings).await, Ok(Vec::new()));
+        let root = Root::Named(converted().unwrap().root);
+        let fault = read(&node, root, ByteRange::default()).await.unwrap_err();
+        assert_eq!((fault.kind, node.lost_objects()), (Kind::Unavailable, 0), "{fault}");
     });
 }
