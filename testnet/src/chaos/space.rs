@@ -10,6 +10,7 @@ use reqwest::Method;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::fsck::all_replicated;
 use super::outcome::send;
 use super::requests::{get, object_url, put};
 use super::scale::scaled;
@@ -56,6 +57,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     // With live objects present, less than half of each segment becomes garbage.
     let kept = ObjectSet { seed: 0x30000, objects: 3 * large.objects / 2, name: "kept", ..large };
     fill(ctx, &cluster, kept).await?;
+    // An upload is acknowledged before its last replica, which must count towards the baseline.
+    let url = cluster.url("a0")?;
+    until(TIMEOUT, async || all_replicated(&cluster, &url).await).await?;
     store_and_delete(ctx, &cluster, large).await.context("large objects beside others")?;
     for number in 0..kept.objects {
         let read = get(&ctx.http, &cluster.url("a1")?, &kept.name_of(number)).await?.expect(200)?;
