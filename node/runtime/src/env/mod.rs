@@ -7,6 +7,7 @@
 //! The module also holds [`MemoryBudget`] and the log limiter, which drivers and services share.
 
 mod disk;
+mod extractor;
 mod log_limiter;
 mod memory;
 mod net;
@@ -25,6 +26,7 @@ pub use disk::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
     Space, Volume,
 };
+pub use extractor::Extractor;
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
@@ -116,6 +118,12 @@ pub trait Env: Clone + Send + Sync + 'static {
 
     /// Returns the client that posts events to webhooks. Without one, this peer delivers none.
     fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
+        None
+    }
+
+    /// Returns the parser of documents. Without one, this peer takes no extraction jobs.
+    #[doc(hidden)]
+    fn extractor(&self) -> Option<Arc<dyn Extractor>> {
         None
     }
 

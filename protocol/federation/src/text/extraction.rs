@@ -1,0 +1,135 @@
+//! The result of parsing one file.
+
+use serde::{Deserialize, Serialize};
+
+/// Part of the key of a cached text. Raising it makes a cluster extract every file again.
+pub const EXTRACTOR_VERSION: u8 = 1;
+
+/// Ends each page of a PDF, including the last. The texts of other formats do not contain it.
+pub const PAGE_BREAK: char = '\x0c';
+
+/// A set of the optional system programs that extraction uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tools(u8);
+
+impl Tools {
+    pub const NONE: Self = Self(0);
+    /// `pdftotext`, which reads more PDFs than the built-in parser.
+    pub const PDFTOTEXT: Self = Self(1);
+    /// `tesseract`, if the operator has enabled it.
+    pub const OCR: Self = Self(2);
+
+    #[must_use]
+    pub const fn from_bits(bits: u8) -> Self {
+        Self(bits)
+    }
+
+    #[must_use]
+    pub const fn bits(self) -> u8 {
+        self.0
+    }
+
+    #[must_use]
+    pub const fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    #[must_use]
+    pub const fn intersection(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
+    #[must_use]
+    pub const fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+}
+
+/// Why a file has no text. Variants are only appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum SkipReason {
+    #[error("Shoal cannot read text from this type of file")]
+    Unsupported,
+    #[error("the file is damaged")]
+    Damaged,
+    #[error("the file needs a password to open")]
+    Password,
+    #[error("the file is too large, or expands to too much data")]
+    TooLarge,
+    #[error("the file contains no text")]
+    NoText,
+    #[error("the file is a scan or a picture, and text recognition (OCR) is off")]
+    NeedsOcr,
+    #[error("reading the file took too long")]
+    Timeout,
+    #[error("reading the file needed too much memory")]
+    OutOfMemory,
+    #[error("the parser crashed on this file")]
+    Crashed,
+    #[error("the file is encrypted with a customer key (SSE-C)")]
+    CustomerKey,
+}
+
+impl SkipReason {
+    /// Returns the reason's name in the API and in metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Unsupported => "unsupported",
+            Self::Damaged => "damaged",
+            Self::Password => "password",
+            Self::TooLarge => "too_large",
+            Self::NoText => "no_text",
+            Self::NeedsOcr => "needs_ocr",
+            Self::Timeout => "timeout",
+            Self::OutOfMemory => "out_of_memory",
+            Self::Crashed => "crashed",
+            Self::CustomerKey => "customer_key",
+        }
+    }
+}
+
+/// The text of a document.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Text {
+    /// Its only control characters are line feeds, tabs and [`PAGE_BREAK`].
+    pub body: String,
+    /// Whether the document has more text than was kept.
+    pub is_truncated: bool,
+}
+
+/// What a parser made of a file. A failure to read the file or to start the parser is not an
+/// extraction, and is retried.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extraction {
+    pub outcome: Result<Text, SkipReason>,
+    /// The tools that the peer did not have, and that could give a better result for this file.
+    pub lacked: Tools,
+}
+
+impl Extraction {
+    #[must_use]
+    pub fn state(&self) -> TextState {
+        TextState {
+            skipped: self.outcome.as_ref().err().copied(),
+            is_truncated: self.outcome.as_ref().is_ok_and(|text| text.is_truncated),
+            lacked: self.lacked,
+        }
+    }
+}
+
+/// An [`Extraction`] without its text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TextState {
+    pub skipped: Option<SkipReason>,
+    pub is_truncated: bool,
+    pub lacked: Tools,
+}
+
+impl TextState {
+    /// Returns whether a cluster that has `tools` should extract the file again.
+    #[must_use]
+    pub fn can_improve(self, tools: Tools) -> bool {
+        self.lacked.intersection(tools) != Tools::NONE
+    }
+}
