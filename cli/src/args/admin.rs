@@ -103,7 +103,8 @@ pub(crate) enum BucketCommand {
     #[command(after_help = "Example: shoal bucket ls\n\n\
                       PUBLIC is `yes` if anyone can download every object, `listing` if anyone can list the \
                       bucket over S3, and `access` if its policy or ACL gives everyone or all users other access. It appears if any bucket is public or has an S3 VERSIONING mode. \
-                      CLASS and TO-CONVERT appear if any bucket is erasure-coded or being converted.")]
+                      CLASS and TO-CONVERT appear if any bucket is erasure-coded or being converted. \
+                      CONTENTS appears if any bucket has --index-contents.")]
     Ls,
     /// Show a bucket's usage, storage class and visibility, and summarise its settings
     #[command(after_help = "Example: shoal bucket show photos")]
@@ -121,7 +122,8 @@ pub(crate) enum BucketCommand {
     },
     /// Change the given settings of a bucket; 0 removes a limit
     #[command(
-        after_help = "Examples:\n  shoal bucket set photos --owner ann --quota 0\n  shoal bucket set photos --class 2+1\n\n\
+        after_help = "Examples:\n  shoal bucket set photos --owner ann --quota 0\n  shoal bucket set photos --class 2+1\n  \
+                      shoal bucket set papers --index-contents true\n\n\
                       A new class converts the existing data in the background; follow it with `shoal bucket wait`. \
                       A coded class may tolerate fewer losses than replicas do, so see `shoal bucket classes` first."
     )]
@@ -176,6 +178,9 @@ pub(crate) struct BucketSettings {
     /// Storage class: `replicated`, or K+M to store K+M fragments of which any M may be lost, such as 2+1
     #[arg(long, value_name = "CLASS")]
     pub(crate) class: Option<StorageClass>,
+    /// Let search find words inside the bucket's documents, including the existing ones
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) index_contents: Option<bool>,
 }
 
 #[derive(Debug, Subcommand)]

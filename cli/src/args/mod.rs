@@ -184,10 +184,10 @@ pub(crate) enum Command {
     Sync(sync::SyncArgs),
     /// Write a file to standard output, verifying every block
     #[command(
-        after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199"
+        after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text papers/lease.pdf"
     )]
     Cat(Cat),
-    /// Show the size, visibility, object lock, tags and blocks of an object or CID
+    /// Show the size, visibility, object lock, tags, indexing state and blocks of an object or CID
     #[command(after_help = "Example: shoal stat photos/oslo.jpg --json\n\n\
                       Duplicate blocks are counted once. `new blocks` are those that the previous version lacks.")]
     Stat(Stat),
@@ -209,12 +209,15 @@ pub(crate) enum Command {
                       A `reset` line means that changes may have been missed."
     )]
     Watch(changes::ChangesArgs),
-    /// Search object names and tags, tolerating typos
+    /// Search object names, tags and the text of documents
     #[command(
         after_help = "Examples:\n  shoal search holiday oslo\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
                       shoal search 'tag:place=Oslo' --json\n\n\
                       Every term must match. `word*` matches a prefix, double quotes match a phrase, and `-word` \
-                      excludes a term. Quote the query in the shell if it contains `>`, `*` or `-word`."
+                      excludes a term. Quote the query in the shell if it contains `>`, `*` or `-word`. \
+                      Names and tags tolerate typos, and their matches come first.\n\n\
+                      Text is searched in buckets that have --index-contents. Piped output has one line per result, \
+                      and includes the matching text only with --contents or --json."
     )]
     Search(Search),
     /// Remove objects, object versions or unnamed content

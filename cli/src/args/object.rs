@@ -134,6 +134,9 @@ pub(crate) struct Cat {
     /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
+    /// Write the text of a PDF, Office file or other document; its bucket needs --index-contents
+    #[arg(long, conflicts_with_all = ["range", "version"])]
+    pub(crate) text: bool,
 }
 
 #[derive(Debug, Args)]
@@ -186,6 +189,12 @@ pub(crate) struct Search {
     /// Search only the local cluster, so that no other cluster sees the query
     #[arg(long)]
     pub(crate) local: bool,
+    /// Also search inside the published documents of other clusters, which then see the query
+    #[arg(long, conflicts_with = "names_only")]
+    pub(crate) contents: bool,
+    /// Search only names and tags, and not the text of documents
+    #[arg(long)]
+    pub(crate) names_only: bool,
     /// Require this tag (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,

@@ -1,7 +1,7 @@
 //! Fetches paginated listings, one page at a time.
 
 use protocol_api::{
-    AccountList, AuditLog, BrowserSessions, BucketInfoList, Listing, ObjectInfoList, TokenList,
+    AccountList, AuditLog, BrowserSessions, BucketReportList, Listing, ObjectInfoList, TokenList,
     VersionInfoList, Versions as VersionsPage,
 };
 use protocol_base::{Fault, Kind};
@@ -69,7 +69,7 @@ impl_page! {
     AccountList => users;
     AuditLog => entries;
     BrowserSessions => sessions;
-    BucketInfoList => buckets;
+    BucketReportList => buckets;
     Listing => objects, prefixes;
     ObjectInfoList => objects, prefixes;
     TokenList => tokens;

@@ -1,6 +1,6 @@
 //! Reads the metadata of an object or a bucket.
 
-use protocol_api::{BucketInfo, Object, ObjectInfo};
+use protocol_api::{BucketInfo, BucketReport, Object, ObjectInfo};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::Match;
@@ -90,6 +90,14 @@ pub(crate) fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
 
 /// Fetches the settings and usage of a bucket.
 pub(crate) async fn read_bucket(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
+    Ok(read_bucket_report(endpoints, name).await?.info)
+}
+
+/// Like [`read_bucket`], and includes whether the bucket's contents are indexed.
+pub(crate) async fn read_bucket_report(
+    endpoints: &Endpoints,
+    name: &str,
+) -> Result<BucketReport, Fault> {
     let path = format!("buckets/{}", segment(name));
     ApiRequest::get(path, format!("read bucket {name}")).send(endpoints).await
 }

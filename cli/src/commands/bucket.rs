@@ -1,16 +1,17 @@
 //! `shoal bucket`: creates, describes, changes and removes buckets.
 
-use protocol_api::{BucketInfo, BucketRequest, LifecycleRuleInfo};
+use protocol_api::{BucketInfo, BucketReport, BucketUpdate, Indexing, LifecycleRuleInfo};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
+use serde::Serialize;
 use serde_json::json;
 
 use crate::args::target::segment;
 use crate::args::{BucketCommand, BucketSettings};
 use crate::client::endpoint::Endpoints;
-use crate::client::metadata::read_bucket;
+use crate::client::metadata::read_bucket_report;
 use crate::client::request::ApiRequest;
-use crate::commands::{bucket_settings, class, list};
+use crate::commands::{bucket_settings, class, contents, list};
 use crate::failure::Failure;
 use crate::output;
 
@@ -24,9 +25,9 @@ pub(crate) async fn run(
             apply(endpoints, request(Method::PUT, name, "create"), settings, json).await
         }
         BucketCommand::Set { name, settings } => {
-            if body_of(settings) == BucketRequest::default() {
+            if body_of(settings) == BucketUpdate::default() {
                 let detail = format!(
-                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --quota or --quota-objects"
+                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --quota, --quota-objects or --index-contents"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
@@ -35,13 +36,7 @@ pub(crate) async fn run(
         BucketCommand::Classes { class } => class::list(endpoints, *class, json).await,
         BucketCommand::Wait { name, timeout } => class::wait(endpoints, name, *timeout, json).await,
         BucketCommand::Ls => list::buckets(endpoints, None, None, json).await,
-        BucketCommand::Show { name } => {
-            let info = read_bucket(endpoints, name).await?;
-            if json {
-                return output::json(&info);
-            }
-            describe(&info, bucket_settings::summary(endpoints, name).await?)
-        }
+        BucketCommand::Show { name } => Box::pin(show_details(endpoints, name, json)).await,
         BucketCommand::Setting(command) => {
             Box::pin(bucket_settings::run(endpoints, command, json)).await
         }
@@ -71,8 +66,11 @@ async fn apply(
         Some(class) => Some(class::preview(endpoints, class).await?),
         None => None,
     };
-    let info: BucketInfo = request.json(&body_of(settings)).send(endpoints).await?;
-    show(&info, json)?;
+    let sent = request.json(&body_of(settings)).send::<BucketReport>(endpoints).await;
+    let report =
+        sent.map_err(|fault| contents::explain_old_peer(fault, "unknown field `index_contents`"))?;
+    show(&report, settings, json)?;
+    let info = &report.info;
     let Some(preview) = preview else { return Ok(()) };
     if json {
         output::warning(&preview.summary);
@@ -87,21 +85,23 @@ async fn apply(
     )))
 }
 
-fn body_of(settings: &BucketSettings) -> BucketRequest {
-    BucketRequest {
+fn body_of(settings: &BucketSettings) -> BucketUpdate {
+    BucketUpdate {
         class: settings.class.map(|class| class.to_string()),
         owner: settings.owner.clone(),
         keep_versions: settings.keep_versions,
         keep_deleted_ms: settings.keep_deleted,
         quota_bytes: settings.quota,
         quota_objects: settings.quota_objects,
+        index_contents: settings.index_contents,
     }
 }
 
-fn show(info: &BucketInfo, json: bool) -> Result<(), Failure> {
+fn show(report: &BucketReport, changed: &BucketSettings, json: bool) -> Result<(), Failure> {
     if json {
-        return output::json(info);
+        return output::json(report);
     }
+    let info = &report.info;
     let bucket = &info.details.bucket;
     let mut line = format!(
         "bucket {}  owner {}  keep-versions {}  quota {}  quota-objects {}",
@@ -112,10 +112,40 @@ fn show(info: &BucketInfo, json: bool) -> Result<(), Failure> {
         or_none(bucket.quota_objects.map(|count| count.to_string())),
     );
     line.extend(info.keep_deleted_ms.map(|millis| format!("  keep-deleted {}", period(millis))));
+    if changed.index_contents.is_some() {
+        line += &format!("  index-contents {}", report.index_contents);
+    }
     output::line(&output::plain(&line))
 }
 
-fn describe(info: &BucketInfo, settings: Vec<(&'static str, String)>) -> Result<(), Failure> {
+async fn show_details(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct Details {
+        #[serde(flatten)]
+        report: BucketReport,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        indexing: Option<Indexing>,
+    }
+
+    let report = read_bucket_report(endpoints, name).await?;
+    let indexing = match report.index_contents {
+        true => contents::indexing(endpoints, Some(name)).await,
+        false => None,
+    };
+    if json {
+        return output::json(&Details { report, indexing });
+    }
+    let state = if report.index_contents { "indexed" } else { "not indexed" };
+    let indexing = indexing.map_or_else(|| state.to_owned(), contents::describe_indexing);
+    let settings = bucket_settings::summary(endpoints, &name.to_owned()).await?;
+    describe(&report.info, settings, indexing)
+}
+
+fn describe(
+    info: &BucketInfo,
+    settings: Vec<(&'static str, String)>,
+    indexing: String,
+) -> Result<(), Failure> {
     let bucket = &info.details.bucket;
     let mode = match info.versioning.as_str() {
         "native" => "native: a write keeps older versions; a delete moves all of them to the trash",
@@ -164,6 +194,7 @@ fn describe(info: &BucketInfo, settings: Vec<(&'static str, String)>) -> Result<
     fields.extend((!info.class.is_empty()).then(|| ("class", info.class.clone())));
     fields.extend(info.conversion.as_ref().map(|it| ("conversion", class::describe(it))));
     fields.extend(info.lifecycle.iter().map(|rule| ("lifecycle rule", rule_text(rule))));
+    fields.push(("contents", indexing));
     output::fields(&fields)
 }
 

@@ -4,11 +4,12 @@
     reason = "the client is not simulated: it waits in real time for a peer to be drained"
 )]
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol_api::{
-    Capacity, CapacityState, Cluster, CreateInvite, DetailedStatus, Invited, Invites, Peer,
-    SetClusterOptions, SetClusterSettings, SetPeer,
+    Capacity, CapacityState, Cluster, CreateInvite, DetailedStatus, Indexing, Invited, Invites,
+    Peer, PeerDetails, SetClusterOptions, SetClusterSettings, SetPeer, Status,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, StatusCode};
@@ -20,7 +21,7 @@ use crate::args::{ClusterCommand, Invite, PeerChange};
 use crate::client::endpoint::{Endpoints, REQUEST_TIMEOUT};
 use crate::client::request::{ApiRequest, millis};
 use crate::client::status;
-use crate::commands::{backup, ca, replace, settings, setup_line};
+use crate::commands::{backup, ca, contents, replace, settings, setup_line};
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
@@ -48,12 +49,19 @@ pub(crate) async fn run(
                 &snapshot.classes,
                 &snapshot.details,
                 snapshot.safety.as_ref(),
-            )
+            )?;
+            let Some(backlog) = indexing(endpoints, &snapshot.status, &snapshot.details).await
+            else {
+                return Ok(());
+            };
+            output::line(&format!("\nContents of files: {}.", contents::describe_indexing(backlog)))
         }
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
             let detailed = detailed_status(endpoints).await.unwrap_or_default();
             let sizes = output::status::block_sizes(&detailed.report.status);
+            let backlog =
+                indexing(endpoints, &detailed.report.status, &detailed.peer_details).await;
             let capacity = detailed.report.status.capacity;
             let details = detailed.peer_details;
             let is_witness = |peer: &&Peer| details.get(&peer.peer_id).is_some_and(|it| it.witness);
@@ -72,6 +80,9 @@ pub(crate) async fn run(
                     document["witnesses"] =
                         witnesses.iter().map(|it| it.peer_id.as_str()).collect();
                 }
+                if let Some(backlog) = backlog {
+                    document["indexing"] = json!(backlog);
+                }
                 return output::json(&document);
             }
             let mut space = capacity.as_ref().map(space_summary).unwrap_or_default();
@@ -83,6 +94,9 @@ pub(crate) async fn run(
             }
             if let Some(safety) = &detailed.safety {
                 space += &format!("  {}", safety.summary);
+            }
+            if let Some(backlog) = backlog {
+                space += &format!("  contents {}", contents::describe_indexing(backlog));
             }
             output::line(&output::plain(&format!("{}{space}", summary(&cluster))))?;
             table(cluster.peers)
@@ -159,6 +173,21 @@ async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
 async fn detailed_status(endpoints: &Endpoints) -> Option<DetailedStatus> {
     let request = ApiRequest::get("status", "read the usable space").timeout(CAPACITY_TIMEOUT);
     request.no_unavailable_retries().send::<DetailedStatus>(endpoints).await.ok()
+}
+
+/// Returns the progress of content indexing, if there is anything to index.
+async fn indexing(
+    endpoints: &Endpoints,
+    status: &Status,
+    details: &BTreeMap<String, PeerDetails>,
+) -> Option<Indexing> {
+    let is_witness = details.get(&status.peer_id).is_some_and(|it| it.witness);
+    // A witness has no index, and checking the caller's rights needs a quorum.
+    if is_witness || !status.health.quorum {
+        return None;
+    }
+    let progress = contents::indexing(endpoints, None).await;
+    progress.filter(|it| it.indexed > 0 || it.pending > 0 || it.skipped > 0)
 }
 
 async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), Failure> {

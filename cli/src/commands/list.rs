@@ -3,7 +3,7 @@
 //! Each page is printed before the next is requested, so a large bucket needs little memory.
 
 use protocol_api::{
-    Bucket, BucketInfo, BucketInfoList, ObjectInfo, ObjectInfoList, VersionInfoList,
+    Bucket, BucketInfo, BucketReport, BucketReportList, ObjectInfo, ObjectInfoList, VersionInfoList,
 };
 use protocol_base::{Fault, Kind};
 
@@ -84,7 +84,7 @@ pub(crate) async fn buckets(
     let mut pages = Pages::new(endpoints, request, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
-    while let Some(page) = pages.next::<BucketInfoList>().await? {
+    while let Some(page) = pages.next::<BucketReportList>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.buckets)?,
             None => table.extend(page.buckets),
@@ -99,8 +99,8 @@ pub(crate) async fn buckets(
     }
 }
 
-/// The last four columns appear only when needed, so that other output keeps its columns.
-fn bucket_table(buckets: &[BucketInfo]) -> Result<(), Failure> {
+/// The columns after `CREATED` appear only when needed, so that other output keeps its columns.
+fn bucket_table(buckets: &[BucketReport]) -> Result<(), Failure> {
     const HEADINGS: [&str; 10] = [
         "BUCKET",
         "OWNER",
@@ -113,27 +113,27 @@ fn bucket_table(buckets: &[BucketInfo]) -> Result<(), Failure> {
         "CLASS",
         "TO-CONVERT",
     ];
-    fn print<const N: usize>(buckets: &[BucketInfo]) -> Result<(), Failure> {
-        let row = |info: &BucketInfo| {
-            let cells = bucket_row(info);
-            std::array::from_fn(|column| cells[column].clone())
-        };
-        let rows: Vec<[String; N]> = buckets.iter().map(row).collect();
-        output::table(std::array::from_fn(|column| HEADINGS[column]), &rows)
-    }
-    let is_coded = |info: &BucketInfo| !matches!(info.class.as_str(), "" | "replicated");
-    if buckets.iter().any(|info| is_coded(info) || info.conversion.is_some()) {
-        print::<10>(buckets)
-    } else if buckets.iter().any(|info| !matches!(info.versioning.as_str(), "" | "native")) {
-        print::<8>(buckets)
-    } else if buckets
-        .iter()
-        .any(|info| info.details.public || info.public_read || info.public_access)
-    {
-        print::<7>(buckets)
+    let any = |test: fn(&BucketInfo) -> bool| buckets.iter().any(|bucket| test(&bucket.info));
+    let is_coded = any(|info| !matches!(info.class.as_str(), "" | "replicated"));
+    let columns = if is_coded || any(|info| info.conversion.is_some()) {
+        10
+    } else if any(|info| !matches!(info.versioning.as_str(), "" | "native")) {
+        8
+    } else if any(|info| info.details.public || info.public_read || info.public_access) {
+        7
     } else {
-        print::<6>(buckets)
-    }
+        6
+    };
+    let shows_contents = buckets.iter().any(|bucket| bucket.index_contents);
+    let mut headings = HEADINGS[..columns].to_vec();
+    headings.extend(shows_contents.then_some("CONTENTS"));
+    let row = |bucket: &BucketReport| {
+        let contents = if bucket.index_contents { "indexed" } else { "-" };
+        let mut cells = bucket_row(&bucket.info)[..columns].to_vec();
+        cells.extend(shows_contents.then(|| contents.to_owned()));
+        cells
+    };
+    output::variable_table(&headings, &buckets.iter().map(row).collect::<Vec<_>>())
 }
 
 fn bucket_row(info: &BucketInfo) -> [String; 10] {

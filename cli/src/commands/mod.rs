@@ -13,6 +13,7 @@ mod changes;
 mod class;
 pub(crate) mod cluster;
 mod confirm;
+mod contents;
 pub(crate) mod copy;
 pub(crate) mod doctor;
 pub(crate) mod download;
@@ -90,6 +91,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
         Command::Sync(_) => unreachable!("a sync chooses the endpoints of each side"),
+        Command::Cat(args) if args.text => contents::cat(endpoints, &args.target, json).await,
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,

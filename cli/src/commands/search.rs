@@ -1,6 +1,8 @@
-//! `shoal search`: searches names and tags, and prints the hits and any gaps in the results.
+//! `shoal search`: searches names, tags and contents, and prints the hits and any gaps in them.
 
-use protocol_api::{Found, Hit, Marked, SearchState, Searched};
+use protocol_api::{
+    ContentCoverage, Hit, Marked, SearchHit, SearchPage, SearchState, Searched, Snippet,
+};
 use protocol_base::limits::SEARCH_HITS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
@@ -8,6 +10,7 @@ use protocol_federation::catalog::refresh_period;
 use crate::args::Search;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
+use crate::commands::contents::PEER_TOO_OLD;
 use crate::failure::Failure;
 use crate::output::{self, Highlighter};
 
@@ -20,28 +23,42 @@ const ID_PREFIX_LENGTH: usize = 8;
 /// The most clusters in one state that get their own warning.
 const WARNINGS_PER_STATE_MAX: usize = 3;
 
+/// Aligns a snippet with the second column of its hit.
+const SNIPPET_INDENT: usize = 13;
+
 /// Runs the search on the first peer that responds.
 ///
 /// # Errors
 /// A syntax error in the query, or the most specific error from the endpoints.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
     let query = query(args)?;
-    let mut all = Found::default();
+    let mut all = SearchPage::default();
     let mut after = args.after.clone();
+    let mut contents = (args.contents || args.names_only).then_some(args.contents);
     loop {
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
         let request = ApiRequest::get("search", format!("search {query:?}"))
             .parameter("q", &query)
             .parameter("limit", left)
+            .parameter_if("contents", contents)
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
         let request = if args.local { request.flag("local") } else { request };
-        let page: Found = request.send(endpoints).await?;
+        let page = match request.send::<SearchPage>(endpoints).await {
+            Err(fault) if contents.is_some() && rejects_contents(&fault) => {
+                if args.contents {
+                    output::warning(&format!("{PEER_TOO_OLD}; searching only names and tags"));
+                }
+                contents = None;
+                continue;
+            }
+            page => page?,
+        };
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
         hits.extend(page.hits);
-        all = Found { hits, took_ms, ..page };
+        all = SearchPage { hits, took_ms, ..page };
         if after.is_none() || all.hits.len() as u64 >= args.limit {
             break;
         }
@@ -50,11 +67,23 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
         return output::json(&all);
     }
     let highlighter = Highlighter::for_stdout(args.no_color.as_deref());
-    all.hits
-        .iter()
-        .try_for_each(|hit| output::line(&row(hit, &cluster(hit, &all), highlighter)))?;
-    warnings(&all).iter().for_each(|cluster_warning| output::warning(cluster_warning));
+    // Scripts expect one line per hit.
+    let shows_snippets = args.contents || output::is_terminal();
+    for SearchHit { hit, snippet } in &all.hits {
+        output::line(&row(hit, &cluster(hit, &all), highlighter))?;
+        if shows_snippets && let Some(snippet) = snippet {
+            output::line(&snippet_line(snippet, highlighter))?;
+        }
+    }
+    let gaps = content_warnings(all.contents.unwrap_or_default(), args, all.hits.is_empty());
+    warnings(&all).iter().chain(&gaps).for_each(|warning| output::warning(warning));
     Ok(())
+}
+
+/// Returns whether the peer is too old to know the `contents` parameter. The wording of the error
+/// depends on its version.
+fn rejects_contents(fault: &Fault) -> bool {
+    fault.kind == Kind::Invalid && fault.detail.contains("contents")
 }
 
 /// Joins the words and `--tag` options into one query.
@@ -74,10 +103,10 @@ fn query(args: &Search) -> Result<String, Fault> {
 
 /// Returns the name of a hit's cluster. Names are not unique, so an ambiguous one gets an id
 /// prefix.
-fn cluster(hit: &Hit, found: &Found) -> String {
+fn cluster(hit: &Hit, found: &SearchPage) -> String {
     let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
     let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
-        || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
+        || found.hits.iter().any(|other| is_other(&other.hit.cluster_id, &other.hit.cluster));
     let id = hit.cluster_id.get(..ID_PREFIX_LENGTH).unwrap_or(&hit.cluster_id);
     if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
 }
@@ -105,8 +134,43 @@ fn row(hit: &Hit, cluster: &str, highlighter: Highlighter) -> String {
     )
 }
 
+/// Formats a snippet as one line. Its only control characters are the highlighting.
+fn snippet_line(snippet: &Snippet, highlighter: Highlighter) -> String {
+    let marks: Vec<_> = snippet.marks.iter().map(|mark| (mark.start, mark.end)).collect();
+    let page = snippet.page.map(|page| format!("page {page}: ")).unwrap_or_default();
+    format!("{}{page}{}", " ".repeat(SNIPPET_INDENT), highlighter.text(&snippet.text, &marks))
+}
+
+/// Returns warnings about contents that were not searched. A search with hits reports only the gaps
+/// that are temporary.
+fn content_warnings(coverage: ContentCoverage, args: &Search, is_empty: bool) -> Vec<String> {
+    let count =
+        |number: u64, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
+    let mut warnings = Vec::new();
+    if coverage.pending > 0 {
+        warnings.push(format!(
+            "the contents of {} are not indexed yet; `shoal cluster status` shows the progress",
+            count(coverage.pending, "file")
+        ));
+    } else if coverage.building && coverage.indexed_buckets > 0 {
+        warnings.push("contents are still being indexed; try again later".to_owned());
+    }
+    if is_empty && coverage.unindexed_buckets > 0 {
+        warnings.push(format!(
+            "the contents of {} are not indexed; run `shoal bucket set BUCKET --index-contents true`",
+            count(coverage.unindexed_buckets, "bucket")
+        ));
+    }
+    if coverage.unasked_clusters > 0 && (is_empty || args.contents) {
+        let clusters = count(coverage.unasked_clusters, "other cluster");
+        let remedy = if args.contents { "" } else { "; add --contents to send the query there" };
+        warnings.push(format!("the contents of {clusters} were not searched{remedy}"));
+    }
+    warnings
+}
+
 /// Returns warnings about further results, and about clusters whose results are missing or old.
-fn warnings(found: &Found) -> Vec<String> {
+fn warnings(found: &SearchPage) -> Vec<String> {
     let mut warnings = Vec::new();
     if found.hits.is_empty() {
         warnings.push(no_results_message(found));
@@ -141,7 +205,7 @@ fn warnings(found: &Found) -> Vec<String> {
 }
 
 /// Returns the age from which a catalog is reported as old. Refreshes are rarer with more clusters.
-fn stale_ms(found: &Found) -> u64 {
+fn stale_ms(found: &SearchPage) -> u64 {
     let clusters = usize::try_from(found.clusters_total).unwrap_or(usize::MAX);
     u64::try_from((refresh_period(clusters) * STALE_REFRESH_PERIODS).as_millis())
         .unwrap_or(u64::MAX)
@@ -181,7 +245,7 @@ fn cluster_warning(part: &Searched, shown: usize, stale_ms: u64) -> Option<Strin
 }
 
 /// Returns the message for no results, which mentions that recent writes may not be indexed yet.
-fn no_results_message(found: &Found) -> String {
+fn no_results_message(found: &SearchPage) -> String {
     let searched = found.clusters.iter().filter(|part| part.state == SearchState::Searched);
     // Older catalogs get their own warning.
     let ages =
@@ -197,7 +261,7 @@ fn no_results_message(found: &Found) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol_api::{Found, Hit, Mark, Marked, SearchState, Searched};
+    use protocol_api::{Hit, Mark, Marked, SearchHit, SearchPage, SearchState, Searched};
 
     use super::{cluster, query, row, warnings};
     use crate::args::Search;
@@ -208,6 +272,8 @@ mod tests {
             query: words.iter().map(|word| (*word).to_owned()).collect(),
             cluster: None,
             local: false,
+            contents: false,
+            names_only: false,
             tags: tags.iter().map(|tag| tag.parse().expect("a tag")).collect(),
             limit: 20,
             after: None,
@@ -253,8 +319,8 @@ mod tests {
         assert!(shown.ends_with("home        photos/oslo.jpg  bafy  place=Oslo"), "{shown}");
         let of =
             |age_ms, state| Searched { id: String::new(), name: "home".to_owned(), age_ms, state };
-        let found = Found {
-            hits: vec![hit],
+        let found = SearchPage {
+            hits: vec![SearchHit { hit, snippet: None }],
             clusters: vec![
                 of(Some(70_000), SearchState::Searched),
                 of(None, SearchState::Building),
@@ -264,6 +330,7 @@ mod tests {
             total: 2,
             next: Some("1".to_owned()),
             took_ms: 1,
+            contents: None,
         };
         let messages = warnings(&found).join("; ");
         for part in [
@@ -275,10 +342,10 @@ mod tests {
         ] {
             assert!(messages.contains(part), "{messages}");
         }
-        assert_eq!(warnings(&Found::default()), ["no results"]);
+        assert_eq!(warnings(&SearchPage::default()), ["no results"]);
         // Anyone can create many clusters and give them any name.
         let clusters = vec![of(None, SearchState::Unreachable); 5];
-        let many = Found { clusters, clusters_total: 90, ..found.clone() };
+        let many = SearchPage { clusters, clusters_total: 90, ..found.clone() };
         let messages = warnings(&many);
         assert_eq!(
             messages.iter().filter(|messages| messages.contains("is unreachable")).count(),
@@ -289,15 +356,15 @@ mod tests {
             "{messages:?}"
         );
         let [own, other] = ["00", "5d1f01f354c2"]
-            .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].clone() });
-        assert_eq!(cluster(&own, &Found { clusters: Vec::new(), ..found.clone() }), "home");
+            .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].hit.clone() });
+        assert_eq!(cluster(&own, &SearchPage { clusters: Vec::new(), ..found.clone() }), "home");
         assert_eq!(cluster(&other, &found), "home (5d1f01f3)");
         let clusters = vec![
             of(Some(0), SearchState::Searched),
             of(Some(1_001), SearchState::Searched),
             of(Some(9_000), SearchState::Asked),
         ];
-        let messages = warnings(&Found { clusters, ..Found::default() });
+        let messages = warnings(&SearchPage { clusters, ..SearchPage::default() });
         assert_eq!(
             messages,
             ["no results; objects written in the last 2 s may not be indexed yet"]

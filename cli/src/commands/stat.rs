@@ -16,7 +16,7 @@ use crate::client::listing::Pages;
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
 use crate::client::request::ApiRequest;
-use crate::commands::object;
+use crate::commands::{contents, object};
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 use crate::transfer::dag::{dag_fault, links_of};
@@ -44,7 +44,11 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
             // Older peers report this only for the bucket.
             status.public_bucket |=
                 details.object.current && is_bucket_public(endpoints, &name.bucket).await?;
-            ObjectRow { status, ..describe_object(endpoints, name, details.object).await? }
+            let text = match details.object.current && details.object.cid.is_some() {
+                true => contents::text_info(endpoints, name).await.map(Box::new),
+                false => None,
+            };
+            ObjectRow { status, text, ..describe_object(endpoints, name, details.object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
@@ -145,6 +149,8 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
     // An older version keeps its `public` field, but is no longer served.
     let is_published = row.public == Some(true) && row.current == Some(true);
     let is_public_elsewhere = status.public_cid && !is_published && !status.public_bucket;
+    // Piped output has this line only for a bucket that is indexed.
+    let text_info = row.text.as_deref().filter(|info| info.state != "off" || output::is_terminal());
     let rows = [
         ("kind", row.kind.map(str::to_owned)),
         ("size", Some(size(row.size))),
@@ -165,6 +171,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         ("links", row.links.map(|links| links.to_string())),
         ("blocks", blocks(row.blocks, row.block_bytes)),
         ("new blocks", blocks(row.new_blocks, row.new_block_bytes)),
+        ("text", text_info.map(contents::describe_text)),
     ];
     for (label, text) in rows {
         if let Some(text) = text {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::builder::styling::Style;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use protocol_api::{Object, ObjectStatus};
+use protocol_api::{Object, ObjectStatus, TextInfo};
 use protocol_base::{Cid, Fault};
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr;
@@ -38,6 +38,9 @@ pub(crate) struct ObjectRow {
     /// Visibility and object lock. Only `stat` sets it.
     #[serde(flatten)]
     pub(crate) status: ObjectStatus,
+    /// Whether the object's text is indexed. Only `stat` sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) text: Option<Box<TextInfo>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) current: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,17 +213,25 @@ pub(crate) fn table<const N: usize>(
     headings: [&str; N],
     rows: &[[String; N]],
 ) -> Result<(), Failure> {
-    let rendered = |row: &[String; N]| row.clone().map(|cell| plain(&cell));
-    let rows: Vec<[String; N]> = rows.iter().map(rendered).collect();
+    variable_table(&headings, rows)
+}
+
+/// Like [`table`], for columns that are chosen at run time. Each row has one cell per heading.
+pub(crate) fn variable_table(
+    headings: &[&str],
+    rows: &[impl AsRef<[String]>],
+) -> Result<(), Failure> {
+    let mut lines: Vec<Vec<String>> = vec![headings.iter().copied().map(str::to_owned).collect()];
+    for row in rows {
+        lines.push(row.as_ref().iter().map(|cell| plain(cell)).collect());
+    }
     // Wide characters take two columns on a terminal.
     let is_terminal = is_terminal();
     let width_of = |cell: &str| if is_terminal { cell.width() } else { cell.chars().count() };
-    let widths: [usize; N] = std::array::from_fn(|column| {
-        let cells = rows.iter().map(|row| width_of(&row[column]));
-        cells.chain([headings[column].len()]).max().unwrap_or(0)
-    });
-    for row in std::iter::once(&headings.map(str::to_owned)).chain(&rows) {
-        let cells = row.iter().zip(widths);
+    let widest = |column: usize| lines.iter().map(|row| width_of(&row[column])).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..headings.len()).map(widest).collect();
+    for row in &lines {
+        let cells = row.iter().zip(widths.iter().copied());
         let cells = cells.map(|(cell, width)| cell.clone() + &" ".repeat(width - width_of(cell)));
         line(cells.collect::<Vec<_>>().join("  ").trim_end())?;
     }
@@ -262,6 +273,17 @@ pub(crate) fn warning(text: &str) {
 /// Replaces with spaces the characters that could control a terminal or disguise a name.
 pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|c| if is_terminal_control(c) { ' ' } else { c }).collect()
+}
+
+/// Like [`plain`], but keeps lines and tabs, and turns a page break into a new line.
+pub(crate) fn plain_lines(text: &str) -> String {
+    let shown = |c: char| match c {
+        '\n' | '\t' => c,
+        '\x0c' => '\n',
+        _ if is_terminal_control(c) => ' ',
+        _ => c,
+    };
+    text.chars().map(shown).collect()
 }
 
 /// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional

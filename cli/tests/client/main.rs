@@ -11,6 +11,7 @@ mod classes;
 mod cluster;
 mod conditions;
 mod content;
+mod content_search;
 mod customer_key;
 mod delta;
 mod fake;

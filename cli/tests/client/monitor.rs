@@ -61,13 +61,13 @@ fn maintenance_commands_confirm_the_start() {
 }
 
 /// The client on a pseudo-terminal, provided by `script` from util-linux.
-struct Terminal {
+pub(crate) struct Terminal {
     child: Child,
     shown: Vec<u8>,
 }
 
 impl Terminal {
-    fn start(peers: &[&str], args: &str, directory: &Path) -> Self {
+    pub(crate) fn start(peers: &[&str], args: &str, directory: &Path) -> Self {
         let client = command(peers, &[], directory);
         let line = format!("stty cols 120 rows 30; timeout --foreground 60 \"$CLIENT\" {args}");
         let mut script = Command::new("script");
@@ -97,7 +97,7 @@ impl Terminal {
     }
 
     /// Types `keys`, waits for a successful exit, and returns everything that was shown.
-    fn finish(mut self, keys: &str) -> String {
+    pub(crate) fn finish(mut self, keys: &str) -> String {
         self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
         self.child.stdout.as_mut().unwrap().read_to_end(&mut self.shown).unwrap();
         let shown = String::from_utf8(self.shown).unwrap();

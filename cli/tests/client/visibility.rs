@@ -12,12 +12,12 @@ fn with(mut document: Value, fields: &Value) -> Value {
     document
 }
 
-fn version(f: &Fixture, key: &str, fields: &Value) -> Value {
+pub(crate) fn version(f: &Fixture, key: &str, fields: &Value) -> Value {
     let stored = json!({ "cid": f.peer.add_file(b"x").cid.to_string(), "size": 1 });
     with(serde_json::from_str(&object("b", key, &stored, "text/plain")).unwrap(), fields)
 }
 
-fn bucket(fields: &Value) -> Value {
+pub(crate) fn bucket(fields: &Value) -> Value {
     let native = json!({
         "name": "b", "owner": "ann", "created": "2026", "objects": 0, "versions": 0, "bytes": 0,
         "versioning": "native",
@@ -25,7 +25,7 @@ fn bucket(fields: &Value) -> Value {
     with(native, fields)
 }
 
-fn respond(f: &Fixture, request: &str, body: &Value) {
+pub(crate) fn respond(f: &Fixture, request: &str, body: &Value) {
     let (method, path) = request.split_once(' ').unwrap();
     f.peer.script(&format!("{method} /api/v1/{path}"), &[(200, &body.to_string())]);
 }

@@ -11,6 +11,7 @@ use reqwest::RequestBuilder;
 use serde_json::json;
 use sha2::Sha256;
 
+use super::content_search::{set_indexed, wait_for_hits};
 use super::daemon::{Daemon, Expect, Reply};
 use super::policy_documents::{deny, when};
 use super::s3::{ENABLE_VERSIONING, fails, start, text};
@@ -287,7 +288,7 @@ async fn copies_change_keys_and_native_commands_keep_them() {
     assert!(!native("GET c?meta").expect(200).await.body.contains("public_"));
 }
 
-fn files(path: &Path) -> Vec<PathBuf> {
+pub(super) fn files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
         Ok(entries) => entries.flat_map(|entry| files(&entry.unwrap().path())).collect(),
         Err(_) => vec![path.to_owned()],
@@ -387,4 +388,19 @@ async fn links_and_archives_refuse_it() {
     for (path, status) in [(file, 404), (format!("{folder}/a"), 404), (folder, 409)] {
         daemon.guest(&format!("GET {path}?download")).expect(status).await;
     }
+}
+
+#[tokio::test]
+async fn its_text_is_never_extracted() {
+    let (daemon, s3) = start_behind_proxy().await;
+    set_indexed(&daemon, "box", true).await;
+    send(&s3, "PUT /box/sealed.txt", &[key(KEY)]).body("a sealed walrus").expect(200).await;
+    s3.put("box/plain.txt", "a plain walrus").await;
+    wait_for_hits(&daemon, "walrus", &["plain.txt"]).await;
+    let status = daemon.admin("GET /api/v1/text-status/box/sealed.txt").expect(200).await;
+    assert_eq!(status.text("reason"), "customer_key");
+    let refused = daemon.admin("GET /api/v1/text/box/sealed.txt").expect(409).await;
+    assert!(refused.text("detail").contains("customer key"));
+    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    assert!(metrics.contains("shoal_text_extractions_total 1\n"), "{metrics}");
 }

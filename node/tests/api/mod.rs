@@ -9,6 +9,7 @@ mod changes;
 mod classes;
 mod cluster_options;
 mod conditions;
+mod content_search;
 mod customer_keys;
 mod daemon;
 mod dav;

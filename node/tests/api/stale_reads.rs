@@ -3,6 +3,7 @@
 use rustix::process::Signal;
 use serde_json::json;
 
+use super::content_search::{set_indexed, wait_for_hits};
 use super::daemon::{Daemon, Expect, eventually};
 use super::s3_client::S3;
 
@@ -50,6 +51,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
             .iter()
             .fold(path.replace('*', ""), |path, (name, value)| path.replace(name, value));
         let path = path.replace("thumbnails/box/a", "thumbnails/box/photo");
+        let path = path.replace("text/box/a", "text/box/note.txt");
         assert!(!path.contains('{'), "add a value for the parameter of {path}");
         let query = match path.as_str() {
             "/api/v1/restore-plan/box" => &format!("?at={time}"),
@@ -78,6 +80,9 @@ async fn every_read_works_on_a_lone_survivor() {
         .text("cid");
     let photo = include_bytes!("../fixtures/images/baseline.jpg").to_vec();
     let photo = a0.admin("PUT /api/v1/objects/box/photo").body(photo).expect(201).await;
+    a0.put("box/note.txt", "a walrus").await;
+    set_indexed(&a0, "box", true).await;
+    wait_for_hits(&a0, "walrus", &["note.txt"]).await;
     let s3 = S3::new(&a0, "admin").await;
     s3.with("PUT /box/a?acl=", &[("x-amz-acl", "public-read")]).expect(200).await;
     let id = s3.request("POST /box/parts?uploads=").expect(200).await.elements("UploadId").concat();

@@ -4,10 +4,12 @@
 mod automatic_tls;
 mod blocks_dir;
 mod container;
+mod content_search;
 mod damage;
 mod disks;
 mod encryption;
 mod encryption_keys;
+mod extraction;
 mod file_limit;
 mod https_settings;
 mod login;

@@ -4,7 +4,8 @@ use protocol_base::erasure::{Layout, StorageClass};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Body of `PUT` and `PATCH buckets/{name}`. Omitted fields are unchanged; 0 removes a limit.
+/// Body of `PUT` and `PATCH buckets/{name}`, without `index_contents`. Omitted fields are unchanged;
+/// 0 removes a limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketRequest {

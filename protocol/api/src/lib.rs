@@ -7,6 +7,7 @@
 mod access;
 mod accounts;
 mod block_lookup;
+mod bucket;
 mod capacity;
 mod catalog;
 mod changes;
@@ -14,6 +15,7 @@ mod class;
 mod class_status;
 mod cluster;
 mod cluster_options;
+mod contents;
 pub mod dav;
 mod digest;
 mod disk;
@@ -60,6 +62,7 @@ pub use accounts::{
     NewInvitation, SecretText, SetPassword, SignIn,
 };
 pub use block_lookup::{BlockLookup, HeldBlocks};
+pub use bucket::{BucketReport, BucketReportList, BucketUpdate};
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use changes::{ChangeList, FeedReset, ObjectChange};
@@ -67,6 +70,10 @@ pub use class::{BucketRequest, ClassList, ClassPreview, Conversion};
 pub use class_status::{ClassFacts, ClassStatus, CodedClass, StatusReport};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use cluster_options::{ClusterOptions, SetClusterOptions};
+pub use contents::{
+    ContentCoverage, Indexing, SearchHit, SearchPage, Snippet, SnippetMark, TRUNCATED_HEADER,
+    TextInfo,
+};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use disk::{DiskState, DiskStatus};
 pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};

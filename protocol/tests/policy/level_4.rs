@@ -9,7 +9,7 @@ use super::*;
 
 const ALL: &str = "box box/*";
 
-fn upgraded(mut cluster: Cluster) -> Cluster {
+pub(super) fn upgraded(mut cluster: Cluster) -> Cluster {
     let level = FeatureLevel::FILES;
     cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
     cluster

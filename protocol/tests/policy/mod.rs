@@ -5,6 +5,7 @@ mod customer_key;
 mod encryption;
 mod evaluation;
 mod golden;
+mod index_contents;
 mod level_4;
 mod parser;
 mod public_access;

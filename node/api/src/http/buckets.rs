@@ -22,14 +22,14 @@ use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 
 /// Lists the buckets that the caller can see, sorted by name.
-#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketInfoList)),
+#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketReportList)),
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::BucketInfoList>, Failure> {
+) -> Result<Json<api::BucketReportList>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
@@ -39,43 +39,46 @@ pub(super) async fn list(
     };
     let mut found = api.node.meta().read(GUARDED, read).await?;
     classes::explain_waits(&api, &services, &mut found).await?;
-    let next =
-        found.last().filter(|_| found.len() == limit).map(|last| last.details.bucket.name.clone());
+    let next = found
+        .last()
+        .filter(|_| found.len() == limit)
+        .map(|last| last.info.details.bucket.name.clone());
     debug_assert!(limit <= PAGE_MAX);
-    Ok(Json(api::BucketInfoList { buckets: found, next }))
+    Ok(Json(api::BucketReportList { buckets: found, next }))
 }
 
 /// Returns a bucket's settings, usage and conversion progress.
-#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketInfo)))]
+#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketReport)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
-) -> Result<Json<api::BucketInfo>, Failure> {
+) -> Result<Json<api::BucketReport>, Failure> {
     bucket(&api, &services, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
 /// Creates a bucket.
 ///
 /// If the class or another setting is refused, no bucket is created.
-#[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketRequest,
-    responses((status = 201, body = api::BucketInfo)))]
+#[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
+    responses((status = 201, body = api::BucketReport)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-    body: Option<Json<api::BucketRequest>>,
-) -> Result<(StatusCode, Json<api::BucketInfo>), Failure> {
+    body: Option<Json<api::BucketUpdate>>,
+) -> Result<(StatusCode, Json<api::BucketReport>), Failure> {
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
     if let Some(Json(mut set)) = body {
-        // A new bucket is replicated already, at every feature level.
+        // A new bucket is already replicated and not indexed, at every feature level.
         set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
-        if set != api::BucketRequest::default() {
+        set.index_contents.take_if(|is_on| !*is_on);
+        if set != api::BucketUpdate::default() {
             ops.extend(setting_ops(&name, set)?);
         }
     }
@@ -109,20 +112,20 @@ async fn checked(
     Ok(ops)
 }
 
-/// Updates a bucket's owner, quotas, version limit, trash period or storage class.
+/// Updates a bucket's owner, quotas, version limit, trash period, storage class or content indexing.
 ///
 /// A new class converts the existing data in the background. If the class or another setting is
 /// refused, nothing changes.
-#[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::BucketRequest,
-    responses((status = 200, body = api::BucketInfo)))]
+#[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
+    responses((status = 200, body = api::BucketReport)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-    Json(set): Json<api::BucketRequest>,
-) -> Result<Json<api::BucketInfo>, Failure> {
+    Json(set): Json<api::BucketUpdate>,
+) -> Result<Json<api::BucketReport>, Failure> {
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     for op in checked(&api, &caller, request, setting_ops(&name, set)?).await? {
@@ -148,14 +151,14 @@ pub(super) async fn remove(
 ///
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
-#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketReport)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketInfo>, Failure> {
+) -> Result<Json<api::BucketReport>, Failure> {
     set_public(&api, &services, caller, &name, &headers, true).await
 }
 
@@ -163,14 +166,14 @@ pub(super) async fn publish(
 ///
 /// Also removes the bucket's `public-read` ACL. Objects that are public individually stay public.
 /// Requires the bucket's owner or an administrator.
-#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketInfo)))]
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketReport)))]
 pub(super) async fn unpublish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketInfo>, Failure> {
+) -> Result<Json<api::BucketReport>, Failure> {
     set_public(&api, &services, caller, &name, &headers, false).await
 }
 
@@ -181,7 +184,7 @@ async fn set_public(
     name: &str,
     headers: &HeaderMap,
     public: bool,
-) -> Result<Json<api::BucketInfo>, Failure> {
+) -> Result<Json<api::BucketReport>, Failure> {
     let name = named(BucketName::new(name))?;
     let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
     proposed(api, &caller, headers, op).await?;
@@ -193,7 +196,7 @@ async fn set_public(
 
 /// Returns the commands that apply `set`. The class comes first, because a change of the cluster can
 /// still make it fail after the check.
-fn setting_ops(name: &BucketName, mut set: api::BucketRequest) -> Result<Vec<Op>, Failure> {
+fn setting_ops(name: &BucketName, mut set: api::BucketUpdate) -> Result<Vec<Op>, Failure> {
     let mut ops = Vec::new();
     if let Some(class) = set.class.take() {
         ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));
@@ -202,7 +205,11 @@ fn setting_ops(name: &BucketName, mut set: api::BucketRequest) -> Result<Vec<Op>
         let setting = BucketSetting::KeepDeleted((period > 0).then_some(period));
         ops.push(Op::Setting(SettingOp::Bucket { name: name.clone(), setting }));
     }
-    if !ops.is_empty() && set == api::BucketRequest::default() {
+    if let Some(is_on) = set.index_contents.take() {
+        let setting = BucketSetting::IndexContents(is_on);
+        ops.push(Op::Setting(SettingOp::Bucket { name: name.clone(), setting }));
+    }
+    if !ops.is_empty() && set == api::BucketUpdate::default() {
         return Ok(ops);
     }
     ops.push(Op::SetBucket {
@@ -221,7 +228,7 @@ async fn bucket(
     services: &Services,
     caller: Caller,
     name: BucketName,
-) -> Result<api::BucketInfo, Failure> {
+) -> Result<api::BucketReport, Failure> {
     let read = |state: &dyn Source, rights: &Rights| Ok(info::bucket(state, rights, true)?);
     let mut found = access::in_bucket(api, &caller, &name, Freshness::Latest, read).await?;
     classes::explain_waits(api, services, std::slice::from_mut(&mut found)).await?;

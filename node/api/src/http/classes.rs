@@ -39,9 +39,9 @@ pub(super) async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::ClassL
 pub(super) async fn explain_waits(
     api: &Api,
     services: &Services,
-    buckets: &mut [api::BucketInfo],
+    buckets: &mut [api::BucketReport],
 ) -> Result<(), Fault> {
-    if buckets.iter().all(|bucket| bucket.conversion.is_none()) {
+    if buckets.iter().all(|bucket| bucket.info.conversion.is_none()) {
         return Ok(());
     }
     let facts = api.node.meta().read(Freshness::Local, ClassFacts::read).await?;
@@ -49,9 +49,9 @@ pub(super) async fn explain_waits(
     let report = &services.monitor.status().await?.report;
     let shortage = api.node.conversion_shortage().await;
     for bucket in buckets {
-        if let Some(conversion) = &mut bucket.conversion
+        if let Some(conversion) = &mut bucket.info.conversion
             && conversion.pending_versions > 0
-            && let Ok(class) = bucket.class.parse()
+            && let Ok(class) = bucket.info.class.parse()
         {
             conversion.waiting_for =
                 facts.waiting_for(class, &report.status.peers).or_else(|| shortage.clone());

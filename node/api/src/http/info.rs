@@ -90,7 +90,7 @@ pub(super) fn bucket(
     state: &dyn Source,
     rights: &Rights,
     with_rules: bool,
-) -> Result<api::BucketInfo, SourceError> {
+) -> Result<api::BucketReport, SourceError> {
     let mut record = rights.bucket().clone();
     let name = &rights.bucket().name;
     let config = s3::query::config(state, name)?;
@@ -132,7 +132,7 @@ pub(super) fn bucket(
         details.bucket.quota_bytes = None;
         details.bucket.quota_objects = None;
     }
-    Ok(api::BucketInfo {
+    let info = api::BucketInfo {
         details,
         class: stored.class.to_string(),
         conversion: (conversion.pending_versions > 0 || conversion.scanning).then_some(conversion),
@@ -148,7 +148,8 @@ pub(super) fn bucket(
         default_retention,
         active_lifecycle_rules: rules.iter().filter(|rule| rule.enabled).count() as u64,
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
-    })
+    };
+    Ok(api::BucketReport { info, index_contents: query::indexes_contents(state, name)? })
 }
 
 fn mode_name(mode: RetentionMode) -> String {

@@ -50,6 +50,7 @@ mod settings;
 mod shares;
 mod stale;
 mod status;
+mod text;
 mod thumbnails;
 mod trash;
 mod trust;
@@ -200,6 +201,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(fsck::check))
         .routes(routes!(unreadable::list_unreadable))
         .routes(routes!(search::find))
+        .merge(text::routes())
         .routes(routes!(catalog::clusters))
         .routes(routes!(locks::list))
         .routes(routes!(locks::show, locks::change))

@@ -1,11 +1,13 @@
-//! `/api/v1/search`: search over names and tags.
+//! `/api/v1/search`: search over names, tags and the text of documents.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use node_peer::search::{FoundHit, Part, QueryOutcome, Scope, Searched};
+use node_peer::search::{
+    ContentResults, ContentScope, ContentSearch, FoundHit, Part, QueryOutcome, Scope, Searched,
+};
 use node_runtime::env::Env;
 use node_services::index::{Page, Visible};
 use protocol_api as api;
@@ -13,6 +15,7 @@ use protocol_base::WallTime;
 use protocol_base::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::search::Query as SearchQuery;
+use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::Source;
 
 use super::documents::time_text;
@@ -33,19 +36,28 @@ const PAGE_HITS_DEFAULT: usize = 20;
 ///
 /// A cluster whose catalog exceeds the local quota is queried remotely if it is likely to have good
 /// hits. That takes at most one second and adds at most 100 hits to `total`.
+///
+/// Words and phrases also match the text of documents in local buckets that have `index_contents`.
+/// Name matches rank first. `contents=true` also sends the query to other clusters, which search
+/// their published documents. `contents=false` searches only names and tags.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
-        ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
-    responses((status = 200, body = api::Found)))]
+        ("contents" = Option<bool>, Query), ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
+    responses((status = 200, body = api::SearchPage)))]
 pub(super) async fn find(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Found>, Failure> {
+) -> Result<Json<api::SearchPage>, Failure> {
     let mut params = Params::new(query);
     let text = params.take("q")?.unwrap_or_default();
     let cluster = params.take("cluster")?;
     let local = params.flag("local")?.unwrap_or(false);
+    let contents = match params.flag("contents")? {
+        None => ContentScope::Local,
+        Some(true) => ContentScope::Everywhere,
+        Some(false) => ContentScope::Off,
+    };
     let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(PAGE_HITS_DEFAULT);
     let after =
         params.parse::<usize>("after", "the `next` value of the previous page")?.unwrap_or(0);
@@ -65,13 +77,14 @@ pub(super) async fn find(
     let begun = api.node.env().now();
     let read = move |state: &dyn Source| Visible::to(state, &caller.principal);
     let visible = api.node.meta().read(GUARDED, read).await?;
-    let searched = api.node.search_within(visible, parsed, scope, page).await?;
+    let search = ContentSearch { query: parsed, scope, contents, page };
+    let results = Box::pin(api.node.search_contents(visible, search)).await?;
     let took = api.node.env().now().since(begun);
-    Ok(Json(document(searched, page, millis(took))))
+    Ok(Json(document(results, page, millis(took))))
 }
 
-fn document(searched: Searched, page: Page, took_ms: u64) -> api::Found {
-    let Searched { hits, total, clusters } = searched;
+fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPage {
+    let Searched { hits, total, clusters } = results.searched;
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
     let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
@@ -93,14 +106,29 @@ fn document(searched: Searched, page: Page, took_ms: u64) -> api::Found {
             marks,
         }
     };
-    api::Found {
+    let mut snippets = results.snippets.into_iter();
+    let with_snippet =
+        |hit| api::SearchHit { hit, snippet: snippets.next().flatten().map(snippet_of) };
+    api::SearchPage {
         total,
         next: is_more.then(|| end.to_string()),
-        hits: hits.into_iter().map(hit).collect(),
+        hits: hits.into_iter().map(hit).map(with_snippet).collect(),
         clusters: named.into_iter().map(searched_of).collect(),
         clusters_total: clusters.len() as u64,
         took_ms,
+        contents: results.coverage.map(|coverage| api::ContentCoverage {
+            pending: coverage.pending,
+            indexed_buckets: coverage.indexed_buckets,
+            unindexed_buckets: coverage.unindexed_buckets,
+            building: coverage.building,
+            unasked_clusters: coverage.unasked_clusters,
+        }),
     }
+}
+
+fn snippet_of(Snippet { text, marks, page }: Snippet) -> api::Snippet {
+    let marks = marks.iter().map(|mark| api::SnippetMark { start: mark.start, end: mark.end });
+    api::Snippet { text, marks: marks.collect(), page }
 }
 
 /// Selects the clusters to list in a response. This one and those that had hits or were queried

@@ -44,7 +44,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "format" => vec!["raw", "car"],
         "delimiter" => vec!["/"],
         "at" => vec!["2025-01-01T00:00:00Z"],
-        "large" => vec!["true"],
+        "large" | "contents" => vec!["true"],
         "download" => vec![""],
         // These cannot select another user's data.
         "after"

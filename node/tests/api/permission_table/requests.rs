@@ -250,6 +250,11 @@ fn native(row: &Row) -> Template {
     let template = match area {
         "buckets" | "grants" | "locks" => request.buckets(),
         "objects" | "versions" | "search" | "public" => request.objects(),
+        "text" => Some(send("GET /api/v1/text/{searchable}/seed.txt").shows(CONTENT_MARKER)),
+        "text-status" => {
+            Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
+        }
+        "indexing" => Some(request.query("bucket={searchable}").shows("\"indexed\":1")),
         "thumbnails" => Some(send("GET /api/v1/thumbnails/{bucket}/{photo}").shows("WEBP")),
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
@@ -296,6 +301,7 @@ impl Native<'_> {
             ("PATCH buckets/{name}", "trash period") => {
                 set(json!({ "keep_deleted_ms": 7_200_000 }))
             }
+            ("PATCH buckets/{name}", "index contents") => set(json!({ "index_contents": true })),
             ("PATCH buckets/{name}", "quota") => set(json!({ "quota_bytes": 5 })),
             ("PATCH buckets/{name}", "class") => set(json!({ "class": "replicated" })),
             ("PATCH buckets/{name}", "class and quota") => {
@@ -374,6 +380,10 @@ impl Native<'_> {
             }
             ("GET objects/{bucket}", _) => send(operation).shows("seed"),
             ("GET changes/{bucket}", _) => send(operation).shows("cursor"),
+            ("GET search", "snippet" | "total of content matches") => {
+                let shows = if variant == "snippet" { CONTENT_MARKER } else { "\"total\":1" };
+                self.query(&format!("q={CONTENT_MARKER}+bucket:{{searchable}}")).shows(shows)
+            }
             ("GET search", _) => self.query("q={indexed}&local=true&limit=1000").shows("{bucket}"),
             ("GET versions", _) => send(operation).shows("{key.cid}"),
             ("GET objects", "metadata") => self.query("meta").shows("{key.cid}"),

@@ -18,6 +18,7 @@ use super::requests::{CORS, LIFECYCLE, TAGS, Template, versioning};
 use super::settings::s3_documents;
 use super::shares::link_document;
 use super::table::{ACTORS, GUESTS};
+use crate::api::content_search::{set_indexed, wait_for_hits};
 use crate::api::daemon::{Daemon, Expect, KEY_FILE, Reply, User, eventually};
 use crate::api::s3_client::S3;
 
@@ -215,7 +216,7 @@ impl World {
         match fixture {
             "new" => [("cid", raw_cid(&name).to_string()), ("", name)].into(),
             "bucket" | "empty" | "configured" | "listable" | "users_only" | "writable"
-            | "published_bucket" => {
+            | "published_bucket" | "searchable" => {
                 self.bucket(fixture, &name).await;
                 single(name)
             }
@@ -319,6 +320,11 @@ impl World {
             for (section, body) in s3_documents(name) {
                 configure(section, body).await;
             }
+        } else if fixture == "searchable" {
+            s3.put(&format!("{name}/seed.txt"), &format!("{CONTENT_MARKER} {name}")).await;
+            set_indexed(&self.daemon, name, true).await;
+            let query = format!("{CONTENT_MARKER}+bucket:{name}");
+            wait_for_hits(&self.daemon, &query, &["seed.txt"]).await;
         } else if fixture != "empty" {
             s3.put(&format!("{name}/seed"), &format!("{CONTENT_MARKER} {name}")).await;
         }

@@ -61,7 +61,7 @@ pub enum Effect {
         /// Its root.
         root: Cid,
     },
-    /// A cluster setting changed.
+    /// A cluster setting changed, or the set of buckets whose contents are indexed.
     SettingsChanged,
     /// An entry was added to the due list or removed from it.
     DueChanged,

@@ -27,7 +27,8 @@ impl Op {
                 ..
             }) => policy.required_level(),
             Self::Setting(
-                SettingOp::ClusterUrl(_)
+                SettingOp::Bucket { setting: BucketSetting::IndexContents(_), .. }
+                | SettingOp::ClusterUrl(_)
                 | SettingOp::DegradedWrites(_)
                 | SettingOp::Https(_)
                 | SettingOp::MarkSingleCopies { .. }

@@ -57,6 +57,8 @@ pub enum BucketSetting {
     Encryption(Option<bool>),
     /// How many milliseconds a native bucket keeps deleted objects, instead of the grace period.
     KeepDeleted(Option<u64>),
+    /// Whether search covers the text inside the bucket's documents. Needs feature level 4.
+    IndexContents(bool),
 }
 
 impl BucketSetting {
@@ -72,7 +74,7 @@ impl BucketSetting {
             Self::Website(Some(_)) => Action::PutBucketWebsite,
             Self::Website(None) => Action::DeleteBucketWebsite,
             Self::Encryption(_) => Action::PutEncryptionConfiguration,
-            Self::KeepDeleted(_) => Action::PutLifecycleConfiguration,
+            Self::KeepDeleted(_) | Self::IndexContents(_) => Action::PutLifecycleConfiguration,
         }
     }
 
@@ -91,6 +93,7 @@ impl BucketSetting {
                 return format!("keep deleted objects for {period}");
             }
             Self::KeepDeleted(None) => (false, "the period for deleted objects"),
+            Self::IndexContents(is_on) => return format!("index contents {is_on}"),
         };
         format!("{} {what}", if is_set { "set" } else { "remove" })
     }

@@ -124,6 +124,7 @@ pub(super) fn settings(world: &mut World) {
             setting(BucketSetting::Website(Some(Box::new(website)))),
             setting(BucketSetting::Encryption(Some(true))),
             setting(BucketSetting::KeepDeleted(Some(DAY_MS))),
+            setting(BucketSetting::IndexContents(true)),
             configure(BucketChange::Versioning { enabled: true }),
             configure(BucketChange::PublicRead(true)),
             configure(BucketChange::Cors(vec![cors; S3_RULES_MAX])),

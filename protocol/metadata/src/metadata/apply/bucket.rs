@@ -91,6 +91,7 @@ impl Step<'_> {
         }
         self.delete_group_grants(name)?;
         self.delete_shares(Index::Bucket(name))?;
+        self.set_index_contents(name, false)?;
         self.delete_s3_bucket(name)?;
         self.delete_bucket_class(name)?;
         self.delete_bucket_trash(name)?;

@@ -89,6 +89,11 @@ impl Step<'_> {
         if let BucketSetting::KeepDeleted(period) = setting {
             return self.set_trash_period(name, *period);
         }
+        if let BucketSetting::IndexContents(is_on) = setting {
+            self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+            self.authorize_owner(name, setting.action())?;
+            return self.set_index_contents(name, *is_on);
+        }
         self.authorize(name, &Operation::on_bucket(setting.action()))?;
         let mut settings = access_settings(&self.draft, name)?;
         match setting {
@@ -121,9 +126,23 @@ impl Step<'_> {
                 }
                 self.set_optional(Section::Encryption, name, bucket_key.map(|it| (name, it)))?;
             }
-            BucketSetting::Acl(_) | BucketSetting::KeepDeleted(_) => {}
+            BucketSetting::Acl(_)
+            | BucketSetting::KeepDeleted(_)
+            | BucketSetting::IndexContents(_) => {}
         }
         self.set_access_settings(name, &settings)
+    }
+
+    pub(super) fn set_index_contents(
+        &mut self,
+        name: &BucketName,
+        is_on: bool,
+    ) -> Result<(), Stop> {
+        if query::indexes_contents(&self.draft, name)? != is_on {
+            self.set_optional(Section::IndexContents, name, is_on.then_some(name))?;
+            self.effect(Effect::SettingsChanged);
+        }
+        Ok(())
     }
 
     fn set_policy(

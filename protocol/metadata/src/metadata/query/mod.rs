@@ -9,6 +9,7 @@ mod class;
 mod cluster;
 mod content;
 mod control;
+mod indexed_buckets;
 mod list;
 mod lock;
 mod object;
@@ -42,6 +43,7 @@ pub use control::{
     allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
     single_copies, timeouts,
 };
+pub use indexed_buckets::{content_buckets, indexes_contents};
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
 pub use object::{

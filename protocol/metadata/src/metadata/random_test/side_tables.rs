@@ -112,6 +112,8 @@ fn check_settings(world: &World) {
         let exists = query::bucket(&world.map, &name).unwrap().is_some();
         assert!(exists || !Section::ALL.into_iter().any(has), "settings without bucket {name}");
         assert!(is_required || !has(Section::Encryption), "default encryption in {name}");
+        let is_listed = query::content_buckets(&world.map).unwrap().contains(&name);
+        assert_eq!(is_listed, query::indexes_contents(&world.map, &name).unwrap());
         let settings = access_settings(&world.map, &name).unwrap();
         assert_eq!(has(Section::Access), settings != AccessSettings::default());
         assert_eq!(has(Section::PolicyDocument), settings.policy().is_some());

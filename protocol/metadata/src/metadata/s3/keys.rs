@@ -24,10 +24,12 @@ pub(in crate::metadata) enum Section {
     Website = 10,
     /// The bucket's name and `BucketKeyEnabled`, if it has default encryption.
     Encryption = 11,
+    /// The bucket's name, if its contents are indexed.
+    IndexContents = 12,
 }
 
 impl Section {
-    pub(in crate::metadata) const ALL: [Self; 12] = [
+    pub(in crate::metadata) const ALL: [Self; 13] = [
         Self::Config,
         Self::Cors,
         Self::Tags,
@@ -40,6 +42,7 @@ impl Section {
         Self::DeniesReading,
         Self::Website,
         Self::Encryption,
+        Self::IndexContents,
     ];
 
     pub(in crate::metadata) fn prefix(self) -> Key {

@@ -1,0 +1,104 @@
+//! `shoal cat --text`, and the state of content indexing that other commands show.
+
+use std::time::Duration;
+
+use protocol_api::{Indexing, TRUNCATED_HEADER, TextInfo};
+use protocol_base::limits::TEXT_BYTES_MAX;
+use protocol_base::{Fault, Kind};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::args::target::{Name, Target};
+use crate::client::endpoint::{Endpoints, Routing};
+use crate::client::request::ApiRequest;
+use crate::client::response::body;
+use crate::failure::Failure;
+use crate::output;
+
+/// How long a command waits for the state of indexing before it prints its output without it.
+const STATE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) const PEER_TOO_OLD: &str = "the peer is too old to search inside documents";
+
+/// Prints the text of a document.
+pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> Result<(), Failure> {
+    let Target::Name(name) = target else {
+        return Err(Fault::new(Kind::Invalid, "--text needs BUCKET/KEY, not a CID").into());
+    };
+    let request = ApiRequest::get(name.path("text"), format!("read the text of {name}"));
+    let (bytes, is_truncated) = endpoints
+        .with_failover(Routing::InOrder, async |peer| {
+            let response = request.send_to(endpoints, peer).await?;
+            let is_truncated = response.headers().contains_key(TRUNCATED_HEADER);
+            Ok((body(peer, response, TEXT_BYTES_MAX).await?, is_truncated))
+        })
+        .await
+        .map_err(|fault| explain_old_peer(fault, "no route matches"))?;
+    let mut text = String::from_utf8_lossy(&bytes).into_owned();
+    if json {
+        return output::json(&json!({ "text": text, "truncated": is_truncated }));
+    }
+    if output::is_terminal() {
+        text = output::plain_lines(&text);
+    }
+    output::line(text.strip_suffix('\n').unwrap_or(&text))?;
+    if is_truncated {
+        output::warning(&format!("{name} is too long, so this is only the start of its text"));
+    }
+    Ok(())
+}
+
+/// Adds the remedy to an error that contains `symptom`, which only older peers report.
+pub(super) fn explain_old_peer(mut fault: Fault, symptom: &str) -> Fault {
+    if fault.detail.contains(symptom) {
+        fault.detail += &format!("; {PEER_TOO_OLD}, so upgrade it");
+    }
+    fault
+}
+
+/// Fetches whether the text of an object is indexed.
+pub(super) async fn text_info(endpoints: &Endpoints, name: &Name) -> Option<TextInfo> {
+    let operation = format!("read the indexing state of {name}");
+    fetch_optional(endpoints, ApiRequest::get(name.path("text-status"), operation)).await
+}
+
+/// Fetches the progress of indexing one bucket, or all of them.
+pub(super) async fn indexing(endpoints: &Endpoints, bucket: Option<&str>) -> Option<Indexing> {
+    let request = ApiRequest::get("indexing", "read the progress of indexing");
+    fetch_optional(endpoints, request.parameter_if("bucket", bucket)).await
+}
+
+/// Fetches a detail that a command can do without. A failure is only a warning.
+async fn fetch_optional<T: DeserializeOwned>(
+    endpoints: &Endpoints,
+    request: ApiRequest,
+) -> Option<T> {
+    let request = request.timeout(STATE_TIMEOUT).no_unavailable_retries();
+    match Box::pin(request.send(endpoints)).await {
+        Ok(found) => Some(found),
+        // Older peers lack the route.
+        Err(fault) if fault.kind == Kind::NotFound => None,
+        Err(fault) => {
+            output::warning(&fault.detail);
+            None
+        }
+    }
+}
+
+pub(super) fn describe_text(info: &TextInfo) -> String {
+    match (info.state.as_str(), &info.message) {
+        ("off", _) => "off: the bucket does not have --index-contents".to_owned(),
+        ("pending", _) => "pending: waiting to be indexed".to_owned(),
+        ("indexed", _) if info.truncated => {
+            "indexed: only the start, because it is too long".to_owned()
+        }
+        (state, Some(message)) => format!("{state}: {message}"),
+        (state, None) => state.to_owned(),
+    }
+}
+
+pub(super) fn describe_indexing(progress: Indexing) -> String {
+    let Indexing { indexed, pending, skipped, building } = progress;
+    let note = if building { " (still counting)" } else { "" };
+    format!("{indexed} indexed, {pending} pending, {skipped} skipped{note}")
+}

@@ -1,0 +1,170 @@
+//! Tests the commands for search inside documents, against current and older peers.
+
+use protocol_api::Status;
+use serde_json::{Value, json};
+
+use crate::fake::refused;
+use crate::folders::Fixture;
+use crate::monitor::Terminal;
+use crate::visibility::{bucket, respond, version};
+use crate::{assert_exit, json as json_of, text};
+
+const BACKLOG: &str = "5 indexed, 2 pending, 1 skipped";
+
+fn with_backlog() -> Fixture {
+    let f = Fixture::new();
+    let backlog = json!({ "indexed": 5, "pending": 2, "skipped": 1, "building": false });
+    respond(&f, "GET indexing", &backlog);
+    f
+}
+
+fn refuse(f: &Fixture, request: &str, (status, document): (u16, String)) {
+    f.peer.script(&request.replacen(' ', " /api/v1/", 1), &[(status, &document)]);
+}
+
+fn on_terminal(f: &Fixture, line: &str) -> String {
+    Terminal::start(&[&f.peer.url], line, &f.path("")).finish("")
+}
+
+fn page(hits: &[Value], contents: &Value) -> Value {
+    json!({ "hits": hits, "clusters": [], "total": hits.len(), "took_ms": 1, "contents": contents })
+}
+
+fn hit() -> Value {
+    let marks = json!([{ "start": 2, "end": 6 }, { "start": 900, "end": 800 }]);
+    json!({
+        "cluster": "home", "cluster_id": "00", "bucket": "b", "key": "k", "cid": "bafy", "size": 1,
+        "content_type": "application/pdf", "owner": "ann", "tags": {}, "modified": "", "score": 1.5,
+        "snippet": { "text": "é rent\u{1b}[2J\n\u{202e}due", "marks": marks, "page": 3 },
+    })
+}
+
+#[test]
+fn buckets_show_the_setting_and_the_backlog() {
+    let f = with_backlog();
+    let indexed = bucket(&json!({ "index_contents": true }));
+    for (verb, method) in [("create", "PUT"), ("set", "PATCH")] {
+        respond(&f, &format!("{method} buckets/b"), &indexed);
+        let shown = text(&f.run(&format!("bucket {verb} b --index-contents true")));
+        assert!(shown.ends_with("  index-contents true\n"), "{shown}");
+        assert_eq!(f.peer.recorded(method)[0].body, r#"{"index_contents":true}"#);
+    }
+    respond(&f, "GET buckets/b", &indexed);
+    assert!(text(&f.run("bucket show b")).contains(BACKLOG));
+    let shown = json_of(&f.run("bucket show b --json"));
+    assert_eq!(shown["index_contents"], true);
+    assert_eq!(shown["indexing"]["pending"], 2);
+    assert_eq!(f.peer.requests_with("indexing?bucket=b"), 2);
+    respond(&f, "GET buckets?", &json!({ "buckets": [indexed] }));
+    let table = text(&f.run("bucket ls"));
+    assert!(table.contains("CREATED  CONTENTS\n") && table.ends_with(" indexed\n"), "{table}");
+}
+
+#[test]
+fn cluster_status_shows_the_backlog_only_with_a_quorum() {
+    let f = with_backlog();
+    let mut status = json!(Status::default());
+    respond(&f, "GET status", &status);
+    assert_exit(&f.run("cluster status"), 0, "");
+    assert_eq!(f.peer.requests_with("indexing"), 0);
+    status["health"]["quorum"] = true.into();
+    respond(&f, "GET status", &status);
+    assert!(text(&f.run("cluster status")).contains(&format!("{BACKLOG}\nPEER")));
+    assert!(on_terminal(&f, "cluster status").contains(BACKLOG));
+    assert_eq!(json_of(&f.run("cluster status --json"))["indexing"]["pending"], 2);
+}
+
+#[test]
+fn stat_says_why_a_file_was_skipped() {
+    let f = Fixture::new();
+    respond(&f, "GET objects/b/k?meta", &version(&f, "k", &json!({})));
+    respond(&f, "GET versions/b/k", &json!({ "versions": [] }));
+    let from_older_peer = f.run("stat b/k");
+    assert!(from_older_peer.status.success() && from_older_peer.stderr.is_empty());
+    respond(&f, "GET text-status/b/k", &json!({ "state": "off" }));
+    assert_eq!(f.run("stat b/k"), from_older_peer);
+
+    let skipped = json!({ "state": "skipped", "reason": "password", "message": "it is locked" });
+    respond(&f, "GET text-status/b/k", &skipped);
+    assert!(text(&f.run("stat b/k")).contains("text           skipped: it is locked\n"));
+    assert_eq!(json_of(&f.run("stat b/k --json"))["text"]["reason"], "password");
+    refuse(&f, "GET text-status/b/k", refused(503, "unavailable", "no index"));
+    assert_exit(&f.run("stat b/k"), 0, "no index");
+}
+
+#[test]
+fn cat_waits_for_the_text_and_sanitises_it_on_a_terminal() {
+    let f = Fixture::new();
+    let body = "one\u{c}two\u{1b}[2J\n";
+    let pending = r#"{"kind":"busy","retry_after_ms":1}"#;
+    f.peer.script("GET /api/v1/text/b/k", &[(429, pending), (200, body)]);
+    assert_eq!(text(&f.run("cat --text b/k")), body);
+    assert_eq!(on_terminal(&f, "cat --text b/k"), "one\r\ntwo [2J\r\n");
+    assert_eq!(json_of(&f.run("cat --text b/k --json"))["text"], body);
+    refuse(&f, "GET text/b/k", refused(409, "conflict", "the file is damaged"));
+    assert_exit(&f.run("cat --text b/k"), 4, "damaged");
+}
+
+#[test]
+fn conflicting_options_send_nothing() {
+    let f = Fixture::new();
+    let by_cid = format!("cat --text {}", f.peer.add_file(b"x").cid);
+    for line in [
+        by_cid.as_str(),
+        "cat --text b/k --range 0-1",
+        "cat --text b/k --version 7",
+        "search rent --contents --names-only",
+    ] {
+        assert_exit(&f.run(line), 2, "");
+    }
+    assert_eq!(f.peer.requests_with(""), 0);
+}
+
+#[test]
+fn snippets_are_plain_text_and_leave_piped_output_unchanged() {
+    let f = Fixture::new();
+    respond(&f, "GET search", &page(&[hit()], &json!({})));
+    assert!(text(&f.run("search rent")).ends_with("b/k  bafy\n"));
+    assert_eq!(json_of(&f.run("search rent --json"))["hits"][0]["snippet"], hit()["snippet"]);
+    let shown = on_terminal(&f, "search rent --no-color=");
+    assert!(shown.contains("page 3: é \x1b[1m\x1b[4mrent\x1b[0m [2J  due"), "{shown:?}");
+    assert_eq!(f.peer.requests_with("contents="), 0);
+
+    assert!(text(&f.run("search rent --contents")).ends_with(" page 3: é rent [2J  due\n"));
+    assert_eq!(f.peer.requests_with("contents=true"), 1);
+    assert_exit(&f.run("search rent --names-only"), 0, "");
+    assert_eq!(f.peer.requests_with("contents=false"), 1);
+}
+
+#[test]
+fn an_empty_result_says_which_contents_were_not_searched() {
+    let f = Fixture::new();
+    for (contents, advice) in [
+        (json!({ "unindexed_buckets": 2 }), "shoal bucket set BUCKET --index-contents true"),
+        (json!({ "pending": 1 }), "1 file are not indexed yet"),
+        (json!({ "building": true, "indexed_buckets": 1 }), "still being indexed"),
+        (json!({ "unasked_clusters": 3 }), "add --contents"),
+    ] {
+        respond(&f, "GET search", &page(&[], &contents));
+        let output = f.run("search rent");
+        assert!(output.status.success() && output.stdout.is_empty(), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+    }
+    let permanent = json!({ "unindexed_buckets": 2, "unasked_clusters": 3 });
+    respond(&f, "GET search", &page(&[hit()], &permanent));
+    assert!(f.run("search rent").stderr.is_empty());
+}
+
+#[test]
+fn an_older_peer_searches_names_and_is_reported_as_too_old() {
+    let f = Fixture::new();
+    respond(&f, "GET search", &page(&[hit()], &Value::Null));
+    let unknown = refused(400, "invalid", r#"unknown query parameter \"contents\""#);
+    refuse(&f, "GET search?q=rent&limit=20&contents=", unknown);
+    assert_eq!(f.run("search rent --names-only"), f.run("search rent"));
+    assert_exit(&f.run("search rent --contents"), 0, "too old");
+    refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
+    assert_exit(&f.run("cat --text b/k"), 3, "too old");
+    refuse(&f, "PATCH buckets/b", refused(422, "invalid", "unknown field `index_contents`"));
+    assert_exit(&f.run("bucket set b --index-contents true"), 2, "too old");
+}

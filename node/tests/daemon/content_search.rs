@@ -1,0 +1,62 @@
+//! Tests search inside documents across an upgrade, a restart and a restore from a backup.
+
+use std::fs;
+
+use super::process::{Daemon, shoald};
+use super::upgrade::released_directory;
+
+const ON: &str = r#"{"index_contents": true}"#;
+
+fn wait_for_note(daemon: &Daemon, word: &str) {
+    let search = format!("GET /api/v1/search?q={word}");
+    daemon.wait_until("a snippet", || {
+        let found = daemon.retry(&search, "");
+        found.contains("note.txt") && found.contains("\"snippet\"")
+    });
+}
+
+#[test]
+fn the_setting_is_refused_until_the_cluster_is_upgraded() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), &released_directory(3), &[]);
+    daemon.retry("PUT /api/v1/buckets/unindexed", r#"{"index_contents": false}"#);
+    for line in ["PUT /api/v1/buckets/papers", "PATCH /api/v1/buckets/docs"] {
+        let (status, response) = daemon.request(daemon.connect(), line, ON);
+        assert!(status == 409 && response.contains("shoal cluster upgrade"), "{response}");
+    }
+    assert_eq!(daemon.request(daemon.connect(), "GET /api/v1/buckets/papers", "").0, 404);
+
+    daemon.retry("POST /api/v1/cluster/upgrade", "");
+    daemon.retry("PATCH /api/v1/buckets/docs", ON);
+    wait_for_note(&daemon, "second");
+}
+
+#[test]
+fn contents_stay_searchable_after_a_crash_and_a_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), "true", &["--snapshot-interval", "1s"]);
+    daemon.retry("PUT /api/v1/buckets/docs", ON);
+    daemon.retry("PUT /api/v1/objects/docs/note.txt", "a walrus");
+    wait_for_note(&daemon, "walrus");
+    let backup = dir.path().join("metadata.backup");
+    daemon.wait_until("a snapshot with the object", || {
+        let entries = fs::read_dir(dir.path().join("data/snapshots")).into_iter().flatten();
+        let paths = entries.map(|entry| entry.unwrap().path());
+        let mut snapshots =
+            paths.filter(|path| path.extension().unwrap() == "backup").flat_map(fs::read);
+        let found = snapshots.find(|bytes| bytes.windows(8).any(|key| key == b"note.txt"));
+        found.is_some_and(|bytes| fs::write(&backup, bytes).is_ok())
+    });
+    drop(daemon);
+
+    let daemon = Daemon::start(dir.path(), "true", &[]);
+    wait_for_note(&daemon, "walrus");
+    assert_eq!(daemon.metric("shoal_text_extractions_total"), 0);
+    daemon.retry("PATCH /api/v1/buckets/docs", r#"{"index_contents": false}"#);
+    drop(daemon);
+
+    let mut recover = shoald(dir.path(), "true");
+    recover.args(["recover", "--data-dir=data", "--yes", "--from"]).arg(backup);
+    assert!(recover.output().unwrap().status.success());
+    wait_for_note(&Daemon::start(dir.path(), "true", &[]), "walrus");
+}

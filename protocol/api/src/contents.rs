@@ -1,0 +1,106 @@
+//! HTTP API types for search inside documents: snippets, extracted text and indexing progress.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Hit, Searched};
+
+/// Present on a response to `GET text/{bucket}/{key}` if the document has more text than was kept.
+pub const TRUNCATED_HEADER: &str = "x-shoal-truncated";
+
+/// A page of search results. Response to `GET search`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct SearchPage {
+    /// Hits, best first.
+    pub hits: Vec<SearchHit>,
+    /// Up to 100 searched clusters. Those that had hits or were queried remotely take priority.
+    pub clusters: Vec<Searched>,
+    /// Number of clusters in scope.
+    #[serde(default)]
+    pub clusters_total: u64,
+    /// Number of hits on all pages.
+    pub total: u64,
+    /// Value of `after` for the next page; null on the last page and after 10,000 hits.
+    pub next: Option<String>,
+    /// Search duration in milliseconds.
+    pub took_ms: u64,
+    /// Which contents the search covered. Omitted with `contents=false`, and by older peers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<ContentCoverage>,
+}
+
+/// A search result with an excerpt of its text.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct SearchHit {
+    /// The object, and the matches in its name and tags.
+    #[serde(flatten)]
+    pub hit: Hit,
+    /// The best match in the document's text. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snippet: Option<Snippet>,
+}
+
+/// An excerpt of a document.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Snippet {
+    /// One line of plain text. It must be escaped before it is inserted into HTML.
+    pub text: String,
+    /// The matches to highlight, in order and not overlapping.
+    pub marks: Vec<SnippetMark>,
+    /// The page of the first match, counted from 1; null unless the document has pages.
+    pub page: Option<u32>,
+}
+
+/// A span of a snippet that matches the query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SnippetMark {
+    /// Start offset in Unicode code points.
+    pub start: usize,
+    /// Exclusive end offset in Unicode code points.
+    pub end: usize,
+}
+
+/// Which contents a search covered. The counts include only what the caller may read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct ContentCoverage {
+    /// Objects whose text is not indexed yet.
+    pub pending: u64,
+    /// Buckets that have `index_contents`.
+    pub indexed_buckets: u64,
+    /// Buckets in which only names and tags were searched.
+    pub unindexed_buckets: u64,
+    /// Whether the peer is still looking for objects to index, so that `pending` may be too low.
+    pub building: bool,
+    /// Other clusters whose contents were not searched.
+    pub unasked_clusters: u64,
+}
+
+/// Whether an object's text is searchable. Response to `GET text-status/{bucket}/{key}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TextInfo {
+    /// `off`, `pending`, `indexed` or `skipped`.
+    pub state: String,
+    /// Machine-readable reason why the file was skipped, such as `password`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Human-readable reason why the file was skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Whether the document has more text than was indexed.
+    #[serde(default)]
+    pub truncated: bool,
+}
+
+/// One peer's progress over the objects that the caller may read. Response to `GET indexing`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Indexing {
+    /// Objects whose text is searchable.
+    pub indexed: u64,
+    /// Objects whose text is not indexed yet.
+    pub pending: u64,
+    /// Objects that have no readable text.
+    pub skipped: u64,
+    /// Whether the peer is still looking for objects to index, so that the counts may be too low.
+    pub building: bool,
+}
