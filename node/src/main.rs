@@ -7,6 +7,7 @@
 mod daemon;
 
 use std::io::{ErrorKind, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use rustix::fs::Mode;
@@ -29,6 +30,9 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    if let Some(status) = node_extract::run_if_child() {
+        return status;
+    }
     // Keep stored data private to this user.
     rustix::process::umask(Mode::from_raw_mode(0o077));
     let args = match args::Args::parse() {
@@ -62,6 +66,10 @@ fn main() -> ExitCode {
     if let (Some(file), Some(Source::File)) = (args.file(), config.sources.get("join")) {
         data_dir::warn_if_accessible(file, Mode::RWXO);
     }
+    let config_file = args.file().map(PathBuf::as_path);
+    if args.extracts_text() {
+        return exit_status(daemon::extraction::print_text(&config, config_file));
+    }
     if let Some(request) = args.block_move() {
         return exit_status(daemon::move_blocks::run(&config, &request));
     }
@@ -81,7 +89,7 @@ fn main() -> ExitCode {
     let index = daemon::restart::IndexWatch::new(&config.settings.data_dir);
     let outcome = match args.recovery() {
         Some(request) => runtime.block_on(daemon::recover::run(&config, &request)),
-        None => runtime.block_on(run::run(config)),
+        None => runtime.block_on(run::run(config, config_file)),
     };
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     match outcome {

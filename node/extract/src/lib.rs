@@ -1,3 +1,10 @@
 //! Extracts the text of documents in a sandboxed child process.
 //!
 //! This crate is internal; programs depend on `node`.
+
+mod child;
+pub mod formats;
+mod parent;
+
+pub use child::run_if_child;
+pub use parent::{Sandbox, SandboxOptions};

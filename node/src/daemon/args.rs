@@ -43,6 +43,12 @@ drained. A disk that has failed for good needs --lost instead.";
 const ROTATE_KEY_HELP: &str = "Give the current key with --encryption-key-file. No data is rewritten. If the command is \
 interrupted, keep both keys and run it again.";
 
+const EXTRACT_TEXT_HELP: &str = "The document is parsed in the same sandbox as in a running peer, and --ocr and \
+--extract-timeout apply. If a peer would skip the file, the command prints the reason and exits with status 1.
+
+Example:
+  shoald extract-text < report.pdf";
+
 /// The parsed command line.
 #[derive(Debug)]
 pub(crate) struct Args(ArgMatches);
@@ -99,6 +105,9 @@ fn command() -> Command {
         .about("Turn a stopped peer into a working cluster after the quorum is lost for good")
         .after_help(RECOVER_HELP)
         .args([from, backup_key, yes]);
+    let extract_text = Command::new("extract-text")
+        .about("Print the text that search would index for the document on standard input")
+        .after_help(EXTRACT_TEXT_HELP);
     Command::new("shoald")
         .version(env!("CARGO_PKG_VERSION"))
         .about(ABOUT)
@@ -108,7 +117,7 @@ fn command() -> Command {
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .subcommand(setup::command())
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
-        .subcommand(rotate_key_command())
+        .subcommands([rotate_key_command(), extract_text])
         .subcommands(documentation_commands())
 }
 
@@ -220,6 +229,11 @@ impl Args {
         self.0.subcommand_name() == Some("config")
     }
 
+    /// Whether the command is `shoald extract-text`.
+    pub(crate) fn extracts_text(&self) -> bool {
+        self.0.subcommand_name() == Some("extract-text")
+    }
+
     /// The arguments of `shoald recover`, if that is the command.
     pub(crate) fn recovery(&self) -> Option<recover::Request> {
         let matches = self.0.subcommand_matches("recover")?;
@@ -280,6 +294,8 @@ impl Args {
         layers.extend([config::environment(variables), self.flags()]);
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let home = etcetera::choose_base_strategy().ok().map(|dirs| dirs.data_dir().join("shoal"));
+        // `extract-text` needs no data directory.
+        let home = home.or_else(|| self.extracts_text().then(PathBuf::new));
         let mut config = Config::read(layers, &host, home)?;
         config.settings.moved = self.0.get_flag("moved");
         config.reset_admin_token = self.0.get_flag("reset-admin-token");
@@ -288,8 +304,9 @@ impl Args {
                 Ticket::from_text(ticket).map_err(|error| vec![format!("--rejoin: {error}")])?;
             (config.rejoin, config.settings.join) = (true, Some(ticket));
         }
-        if let Some(name @ ("recover" | "move-blocks" | "remove-disk" | "rotate-key")) =
-            self.0.subcommand_name()
+        if let Some(
+            name @ ("recover" | "move-blocks" | "remove-disk" | "rotate-key" | "extract-text"),
+        ) = self.0.subcommand_name()
             && (config.rejoin || config.reset_admin_token)
         {
             let detail = "--rejoin and --reset-admin-token apply when starting a peer";

@@ -18,9 +18,10 @@ const S3_REJECTIONS_MAX: usize = 64;
 const WEBSITE_CONNECTIONS_MAX: usize = 512;
 const WEBSITE_REJECTIONS_MAX: usize = 64;
 
-/// Descriptors that do not scale with the limit: segment files, 128 pending peer connections, and
-/// 64 for listeners, write-ahead logs, compactions and search indexes.
-const FIXED: usize = STORE_FILES_OPEN_MAX + 128 + 64;
+/// Descriptors that do not scale with the limit: segment files, 128 pending peer connections, 192
+/// for the content index, and 72 for listeners, write-ahead logs, compactions, the other search
+/// indexes and a parser's pipes.
+const FIXED: usize = STORE_FILES_OPEN_MAX + 128 + 192 + 72;
 
 /// How many file descriptors each subsystem may hold.
 #[derive(Debug)]

@@ -9,6 +9,7 @@ pub(crate) mod data_dir;
 mod disk_list;
 mod disks;
 mod encryption;
+pub(crate) mod extraction;
 mod file_budget;
 mod file_system;
 pub(crate) mod format;

@@ -2,6 +2,7 @@
 //! and shuts them down on a signal or failure.
 
 use std::io::Write;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use node_peer::{
     StartMode, StartOptions, WorkSettings, has_cluster,
 };
 use node_runtime::env::Disk;
-use node_services::index::Index;
+use node_services::index::{ContentIndex, Index};
 use node_services::peers::Placements;
 use node_services::store::StoreSettings;
 use prometheus_client::registry::Registry;
@@ -37,7 +38,9 @@ use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use super::encryption::Encryption;
 use super::file_budget::FileBudget;
-use super::{admin_token, file_system, format, https, local_name, ports, rejoin, snapshots};
+use super::{
+    admin_token, extraction, file_system, format, https, local_name, ports, rejoin, snapshots,
+};
 
 /// Number of other clusters tracked, at about 2 KiB each.
 const CLUSTERS_MAX: usize = 10_000;
@@ -53,7 +56,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 ///
 /// # Errors
 /// Any startup error, a disk failure or a panicked task.
-pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
+pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::Result<()> {
     let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
     format::check(&settings.data_dir)?;
     let encryption = Encryption::check(&config)?;
@@ -78,6 +81,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     for path in config.blocks_dirs.iter().chain([&settings.data_dir]) {
         file_system::warn_if_unsuitable(path);
     }
+    let sandbox = match config.witness {
+        true => None,
+        false => Some(extraction::sandbox(&config, config_file).await?),
+    };
     let (cipher, key) = encryption.unlock(&data_dir)?;
     data_dir.check_not_copied(settings.moved)?;
     let blocks_dir = BlocksDir::take(&data_dir, &config)?;
@@ -127,6 +134,9 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let failed = CancellationToken::new();
     let runtime = tokio::runtime::Handle::current();
     let env = RealEnv::new(runtime, net.clone(), disk.clone(), failed.clone());
+    if let Some(sandbox) = sandbox {
+        env.set_extractor(Arc::new(sandbox));
+    }
     let entry = match &settings.join {
         Some(ticket) => StartMode::Join(ticket.clone()),
         None if has_cluster(&env).await? => StartMode::Stay,
@@ -152,6 +162,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         .then(|| Index::open_within(&data_dir.path().join("names"), &config.memory))
         .transpose()
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
+    let contents_dir = data_dir.path().join("contents");
+    let contents = (!config.witness)
+        .then(|| ContentIndex::open(&contents_dir, &config.memory, disk.cipher().cloned()))
+        .transpose()?;
     let federation = match settings.federate {
         true => Some(Federation {
             index: Index::open_within(&data_dir.path().join("catalogs"), &config.memory)
@@ -171,7 +185,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
     start_options.memory = config.memory;
-    let started = Node::start_with(
+    let started = Node::start_with_contents(
         env,
         NodeSettings {
             entry,
@@ -193,6 +207,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             meta: MetaProbe::default(),
         },
         start_options,
+        contents,
     );
     let node = match (Box::pin(started).await, set_aside) {
         (Err(fault), Some(set_aside)) if fault.kind == Kind::Denied => {

@@ -14,17 +14,19 @@ const PROTOCOL_CRATES: [&str; 5] = [
 ];
 
 /// The crates below `node/api`, which group their files by subsystem.
-const PEER_CRATES: [&str; 4] = ["node/runtime", "node/drivers", "node/services", "node/peer"];
+const PEER_CRATES: [&str; 5] =
+    ["node/runtime", "node/drivers", "node/extract", "node/services", "node/peer"];
 
 /// The modules of `node/peer`, each with the modules that may import it.
 const IMPORTERS: &[(&str, &[&str])] = &[
     ("node", &["compat"]),
     ("serve", &["node"]),
     ("search", &["compat", "node"]),
-    ("repair", &["compat", "node", "serve"]),
+    ("texts", &["node", "search"]),
+    ("repair", &["compat", "node", "serve", "texts"]),
     ("federation", &["compat", "node", "search"]),
     ("cluster", &["compat", "node", "repair"]),
-    ("objects", &["compat", "node", "federation", "repair"]),
+    ("objects", &["compat", "node", "federation", "repair", "texts"]),
 ];
 
 /// Returns the relative path and the code of each source file, without comments and tests.

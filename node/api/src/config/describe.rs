@@ -52,6 +52,8 @@ impl Config {
                     self.health_socket.as_ref().map(|path| quoted(&path.to_string_lossy()))
                 }
                 "witness" => Some(self.witness.to_string()),
+                "ocr" => Some(quoted(self.ocr.as_deref().unwrap_or("off"))),
+                "extract-timeout" => Some(quoted(&duration::format(self.extract_timeout))),
                 // The defaults of the HTTPS settings depend on each other, so they stay unset.
                 name => match self.https.value_of(name) {
                     Some(value) => is_set(name).then(|| value.to_string()),

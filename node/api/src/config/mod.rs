@@ -3,6 +3,7 @@
 //! Settings are read once at startup, and all errors are reported together.
 
 mod describe;
+mod extraction;
 mod https;
 mod layers;
 mod log_filter;

@@ -10,8 +10,8 @@ use protocol_base::ClusterId;
 use protocol_base::id::IdError;
 use protocol_base::invite::Ticket;
 use protocol_base::limits::{
-    CATALOG_QUOTA, CATALOGS_QUOTA, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY, REPAIR_RATE,
-    REPLICAS_MAX, SCRUB_PASS,
+    CATALOG_QUOTA, CATALOGS_QUOTA, EXTRACT_CPU_MAX, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY,
+    REPAIR_RATE, REPLICAS_MAX, SCRUB_PASS,
 };
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::topology::{ReplicaCount, Zone};
@@ -24,7 +24,7 @@ use super::layers::{Layer, Source};
 use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
-use super::{log_filter, value, website};
+use super::{extraction, log_filter, value, website};
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]
@@ -72,6 +72,10 @@ pub struct Config {
     pub encryption_key_file: Option<PathBuf>,
     /// `health-socket`
     pub health_socket: Option<PathBuf>,
+    /// `ocr`, such as `eng+deu`; `None` if it is off.
+    pub ocr: Option<String>,
+    /// `extract-timeout`
+    pub extract_timeout: Duration,
     /// `--rejoin`, which exists only as a flag. Its ticket is in [`Settings::join`].
     pub rejoin: bool,
     /// `--reset-admin-token`, which exists only as a flag.
@@ -190,6 +194,9 @@ impl Config {
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
         let https = HttpsSettings::parse(&mut reader, &settings);
+        let ocr = reader.take("ocr", extraction::languages).flatten();
+        let extract_timeout =
+            reader.take("extract-timeout", extraction::timeout).unwrap_or(EXTRACT_CPU_MAX);
         if witness {
             if settings.capacity_bytes > Some(0) || !blocks_dirs.is_empty() {
                 reader
@@ -198,6 +205,9 @@ impl Config {
             }
             if settings.federate {
                 reader.warn("federate", "has no effect on a witness");
+            }
+            if ocr.is_some() {
+                reader.warn("ocr", "has no effect on a witness");
             }
             settings.capacity_bytes = Some(0);
             settings.federate = false;
@@ -238,6 +248,8 @@ impl Config {
             compress,
             encryption_key_file,
             health_socket,
+            ocr,
+            extract_timeout,
             rejoin: false,
             reset_admin_token: false,
             sources,

@@ -310,6 +310,16 @@ pub const SETTINGS: &[SettingInfo] = &[
         value_name: "BOOL",
         help: "Vote, but hold no blocks or search index. A witness lets two storage peers fail over. It still holds all metadata and secrets. Default: false.",
     },
+    SettingInfo {
+        name: "ocr",
+        value_name: "LANGUAGES",
+        help: "Recognise text in scans and pictures in these languages, such as `eng+deu`, or `off`. Applies to buckets whose contents are indexed. Needs `tesseract` with those languages, `pdftotext` and `pdftoppm`. Default: off.",
+    },
+    SettingInfo {
+        name: "extract-timeout",
+        value_name: "TIME",
+        help: "CPU time for extracting the text of one file, from 1s to 2m. A file that needs more is skipped. Text recognition may take ten times as long. Default: 30s.",
+    },
 ];
 
 /// The name and help of a setting in [`KEYS`].

@@ -3,11 +3,11 @@
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
-use node_runtime::env::{Env, WebhookClient};
+use node_runtime::env::{Env, Extractor, WebhookClient};
 use protocol_base::{Instant, Prng, WallTime};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -37,6 +37,7 @@ struct EnvShared {
     seeds: Mutex<Prng>,
     failed: CancellationToken,
     webhooks: Arc<dyn WebhookClient>,
+    extractor: OnceLock<Arc<dyn Extractor>>,
 }
 
 impl RealEnv {
@@ -52,8 +53,18 @@ impl RealEnv {
             seeds: Mutex::new(Prng::new(u64::from_le_bytes(seed))),
             failed,
             webhooks: Arc::new(HttpWebhooks::default()),
+            extractor: OnceLock::new(),
         };
         Self { shared: Arc::new(shared), net, disk }
+    }
+
+    /// Lets this peer extract the text of documents.
+    ///
+    /// # Panics
+    /// If it already has an extractor.
+    #[doc(hidden)]
+    pub fn set_extractor(&self, extractor: Arc<dyn Extractor>) {
+        self.shared.extractor.set(extractor).expect("the extractor is set once");
     }
 }
 
@@ -133,5 +144,9 @@ impl Env for RealEnv {
 
     fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
         Some(Arc::clone(&self.shared.webhooks))
+    }
+
+    fn extractor(&self) -> Option<Arc<dyn Extractor>> {
+        self.shared.extractor.get().cloned()
     }
 }

@@ -1,0 +1,209 @@
+//! The seccomp allow-lists. Every other system call fails with `EPERM`, so a parser cannot create a
+//! socket, a thread or a process, change a file, or signal or trace another process.
+
+use std::collections::BTreeMap;
+
+use anyhow::Context;
+use libc::{c_int, c_long};
+use seccompiler::SeccompCmpArgLen::{Dword, Qword};
+use seccompiler::{
+    BackendError, BpfProgram, SeccompAction, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
+};
+
+/// What the child process is going to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Profile {
+    /// The built-in parsers, which open no files.
+    BuiltIn,
+    /// A system program, which may open the files that Landlock allows, for reading.
+    Program,
+}
+
+/// Calls that affect only the calling process.
+const BASIC_CALLS: &[c_long] = &[
+    libc::SYS_brk,
+    libc::SYS_clock_gettime,
+    libc::SYS_clock_nanosleep,
+    libc::SYS_exit,
+    libc::SYS_exit_group,
+    libc::SYS_futex,
+    libc::SYS_getpid,
+    libc::SYS_getrandom,
+    libc::SYS_gettid,
+    libc::SYS_gettimeofday,
+    libc::SYS_madvise,
+    libc::SYS_mprotect,
+    libc::SYS_mremap,
+    libc::SYS_munmap,
+    libc::SYS_nanosleep,
+    libc::SYS_restart_syscall,
+    libc::SYS_rt_sigaction,
+    libc::SYS_rt_sigprocmask,
+    libc::SYS_rt_sigreturn,
+    libc::SYS_sched_yield,
+    libc::SYS_sigaltstack,
+];
+
+/// Calls whose first argument is a descriptor.
+const DESCRIPTOR_CALLS: &[c_long] = &[
+    libc::SYS_close,
+    libc::SYS_dup,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_dup2,
+    libc::SYS_dup3,
+    libc::SYS_fstat,
+    libc::SYS_fstatfs,
+    libc::SYS_getdents64,
+    libc::SYS_lseek,
+    libc::SYS_pread64,
+    libc::SYS_read,
+    libc::SYS_readv,
+    libc::SYS_write,
+    libc::SYS_writev,
+];
+
+/// Calls with which a program starts and finds its libraries and data.
+const PROGRAM_CALLS: &[c_long] = &[
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_access,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_arch_prctl,
+    libc::SYS_execve,
+    libc::SYS_faccessat,
+    libc::SYS_faccessat2,
+    libc::SYS_getcwd,
+    libc::SYS_getegid,
+    libc::SYS_geteuid,
+    libc::SYS_getgid,
+    libc::SYS_getpgid,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_getpgrp,
+    libc::SYS_getppid,
+    libc::SYS_getrusage,
+    libc::SYS_getuid,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_lstat,
+    libc::SYS_newfstatat,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_readlink,
+    libc::SYS_readlinkat,
+    libc::SYS_rseq,
+    libc::SYS_sched_getaffinity,
+    libc::SYS_set_robust_list,
+    libc::SYS_set_tid_address,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_stat,
+    libc::SYS_statx,
+    libc::SYS_sysinfo,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_time,
+    libc::SYS_times,
+    libc::SYS_uname,
+];
+
+/// Installs the filter. Safe Rust cannot close the `inherited` descriptors, so the filter denies
+/// their use instead.
+pub(super) fn restrict(profile: Profile, inherited: &[u64]) -> anyhow::Result<()> {
+    let filter = compile(profile, inherited).context("cannot build the seccomp filter")?;
+    seccompiler::apply_filter_all_threads(&filter).context(
+        "cannot install a seccomp filter; allow the service to use the seccomp system call",
+    )
+}
+
+fn compile(profile: Profile, inherited: &[u64]) -> Result<BpfProgram, BackendError> {
+    let not_inherited = |argument: u8| -> Result<Vec<SeccompCondition>, BackendError> {
+        let differs =
+            |number: &u64| SeccompCondition::new(argument, Dword, SeccompCmpOp::Ne, *number);
+        inherited.iter().map(differs).collect()
+    };
+    let mut list = AllowList::default();
+    list.allow(BASIC_CALLS, &[])?;
+    list.allow(DESCRIPTOR_CALLS, &not_inherited(0)?)?;
+    list.allow(&[libc::SYS_mmap], &not_inherited(4)?)?;
+    // `abort` sends a signal to its own process.
+    let own_process = SeccompCondition::new(0, Dword, SeccompCmpOp::Eq, std::process::id().into())?;
+    list.allow(&[libc::SYS_kill, libc::SYS_tgkill], &[own_process])?;
+    // The commands up to F_SETFL duplicate a descriptor or access its flags. Later ones can lock
+    // files and direct signals at other processes.
+    let mut basic_commands = not_inherited(0)?;
+    basic_commands.push(SeccompCondition::new(1, Dword, SeccompCmpOp::Le, widen(libc::F_SETFL))?);
+    list.allow(&[libc::SYS_fcntl], &basic_commands)?;
+
+    if profile == Profile::Program {
+        list.allow(PROGRAM_CALLS, &[])?;
+        list.allow(&[libc::SYS_openat], &[read_only(2)?])?;
+        #[cfg(target_arch = "x86_64")]
+        list.allow(&[libc::SYS_open], &[read_only(1)?])?;
+        let no_new_limit = SeccompCondition::new(2, Qword, SeccompCmpOp::Eq, 0)?;
+        list.allow(&[libc::SYS_prlimit64], &[no_new_limit])?;
+    }
+    let deny = SeccompAction::Errno(libc::EPERM.unsigned_abs());
+    let architecture = std::env::consts::ARCH.try_into()?;
+    SeccompFilter::new(list.0, deny, SeccompAction::Allow, architecture)?.try_into()
+}
+
+/// Requires that the flags of `open`, in the given argument, cannot change a file.
+fn read_only(argument: u8) -> Result<SeccompCondition, BackendError> {
+    let changing = widen(libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC);
+    SeccompCondition::new(argument, Dword, SeccompCmpOp::MaskedEq(changing), 0)
+}
+
+fn widen(constant: c_int) -> u64 {
+    constant.unsigned_abs().into()
+}
+
+#[derive(Default)]
+struct AllowList(BTreeMap<i64, Vec<SeccompRule>>);
+
+impl AllowList {
+    /// Allows each of `calls` if all `conditions` hold.
+    fn allow(
+        &mut self,
+        calls: &[c_long],
+        conditions: &[SeccompCondition],
+    ) -> Result<(), BackendError> {
+        let rules = match conditions {
+            [] => Vec::new(),
+            _ => vec![SeccompRule::new(conditions.to_vec())?],
+        };
+        self.0.extend(calls.iter().map(|call| (*call, rules.clone())));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File, Permissions};
+    use std::io::{ErrorKind, Read};
+    use std::net::{TcpListener, TcpStream};
+    use std::os::fd::AsRawFd;
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::{Profile, compile, widen};
+
+    #[test]
+    fn filters_deny_sockets_changes_to_files_and_inherited_descriptors() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        for profile in [Profile::BuiltIn, Profile::Program] {
+            let filter = compile(profile, &[widen(file.as_raw_fd())]).unwrap();
+            let confined = || {
+                seccompiler::apply_filter(&filter).unwrap();
+                assert_eq!(File::open(file.path()).is_ok(), profile == Profile::Program);
+                for error in [
+                    TcpStream::connect(address).unwrap_err(),
+                    File::create(file.path()).unwrap_err(),
+                    fs::set_permissions(file.path(), Permissions::from_mode(0o644)).unwrap_err(),
+                    fs::remove_file(file.path()).unwrap_err(),
+                    file.as_file().read_exact(&mut [0]).unwrap_err(),
+                    file.as_file().try_clone().unwrap_err(),
+                ] {
+                    assert_eq!(error.kind(), ErrorKind::PermissionDenied, "{profile:?}");
+                }
+            };
+            std::thread::scope(|scope| scope.spawn(confined).join().unwrap());
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The file that a parser reads, as a stream of bounded size.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
+use protocol_base::limits::EXTRACT_FILE_BYTES_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_federation::text::SkipReason;
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use super::Failure;
+use crate::formats::{self, Format, SNIFF_BYTES};
+
+/// The longest wait for the next chunk of a file.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The size of the chunks that are read from a [`Spool`]: the capacity of a pipe.
+const CHUNK_BYTES: usize = 64 << 10;
+
+pub(super) struct Input<'a> {
+    /// Bytes that come before `rest`.
+    head: Vec<u8>,
+    rest: BoxStream<'a, Result<Bytes, Fault>>,
+    returned_bytes: u64,
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn new(content: BoxStream<'a, Result<Bytes, Fault>>) -> Self {
+        Self { head: Vec::new(), rest: content.fuse().boxed(), returned_bytes: 0 }
+    }
+
+    pub(super) fn from_bytes(head: Vec<u8>) -> Self {
+        Self { head, rest: stream::empty().boxed(), returned_bytes: 0 }
+    }
+
+    /// Identifies the format without consuming any bytes.
+    pub(super) async fn sniff(&mut self) -> Result<Option<Format>, Fault> {
+        while self.head.len() < SNIFF_BYTES {
+            let Some(chunk) = self.read().await? else { break };
+            self.head.extend_from_slice(&chunk);
+        }
+        Ok(formats::sniff(&self.head[..self.head.len().min(SNIFF_BYTES)]))
+    }
+
+    pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+        let chunk = if self.head.is_empty() {
+            self.read().await.map_err(Failure::Retry)?
+        } else {
+            Some(Bytes::from(std::mem::take(&mut self.head)))
+        };
+        self.returned_bytes += chunk.as_ref().map_or(0, Bytes::len) as u64;
+        if self.returned_bytes > EXTRACT_FILE_BYTES_MAX {
+            return Err(Failure::Skip(SkipReason::TooLarge));
+        }
+        Ok(chunk)
+    }
+
+    async fn read(&mut self) -> Result<Option<Bytes>, Fault> {
+        let chunk = tokio::time::timeout(READ_TIMEOUT, self.rest.next()).await;
+        chunk.map_err(|_| Fault::new(Kind::Unavailable, "reading the file timed out"))?.transpose()
+    }
+}
+
+/// A file that several parsers read in turn. It is an anonymous memory file, because a temporary
+/// file would put the document on disk unencrypted.
+pub(super) struct Spool(File);
+
+impl Spool {
+    pub(super) async fn fill(mut input: Input<'_>) -> Result<Self, Failure> {
+        let descriptor = memfd_create("document", MemfdFlags::CLOEXEC).map_err(io::Error::from)?;
+        let mut file = File::from(descriptor);
+        while let Some(chunk) = input.next_chunk().await? {
+            file.write_all(&chunk)?;
+        }
+        Ok(Self(file))
+    }
+
+    pub(super) fn input(&self) -> Input<'_> {
+        let mut offset = 0;
+        let mut read = move || -> Result<Option<Bytes>, Fault> {
+            let mut chunk = vec![0; CHUNK_BYTES];
+            let length = self.0.read_at(&mut chunk, offset).map_err(|error| {
+                Fault::new(Kind::Internal, format!("cannot read the file from memory: {error}"))
+            })?;
+            chunk.truncate(length);
+            offset += length as u64;
+            Ok((length > 0).then(|| chunk.into()))
+        };
+        Input::new(stream::iter(std::iter::from_fn(move || read().transpose())).boxed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn length(mut input: Input<'_>) -> Result<usize, Failure> {
+        let mut length = 0;
+        while let Some(chunk) = input.next_chunk().await? {
+            length += chunk.len();
+        }
+        Ok(length)
+    }
+
+    #[tokio::test]
+    async fn sniffing_and_spooling_lose_no_bytes() {
+        let chunks = ["%P".to_owned(), "DF-1.4\n".to_owned(), "x".repeat(200_000)];
+        let mut input = Input::new(stream::iter(chunks.map(|it| Ok(Bytes::from(it)))).boxed());
+        assert_eq!(input.sniff().await, Ok(Some(Format::Pdf)));
+        let spool = Spool::fill(input).await.unwrap();
+        assert_eq!(length(spool.input()).await, Ok(200_009));
+        assert_eq!(length(spool.input()).await, Ok(200_009));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_file_is_skipped_but_a_failed_or_stalled_read_is_retried() {
+        let endless = stream::repeat(Ok(Bytes::from(vec![0; 1 << 20]))).boxed();
+        assert_eq!(length(Input::new(endless)).await, Err(Failure::Skip(SkipReason::TooLarge)));
+        let failed = stream::iter([Err(Fault::new(Kind::Corrupt, "bad block"))]).boxed();
+        for content in [failed, stream::pending().boxed()] {
+            assert!(matches!(length(Input::new(content)).await, Err(Failure::Retry(_))));
+        }
+    }
+}

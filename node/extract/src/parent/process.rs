@@ -1,0 +1,144 @@
+//! Runs one child process: feeds it a file and collects a bounded amount of output.
+
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use futures::future::try_join3;
+use protocol_base::limits::TEXT_BYTES_MAX;
+use protocol_federation::text::{SkipReason, Text};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+
+use super::input::Input;
+use super::watchdog::Watchdog;
+use super::{Failure, exit};
+
+/// The text that is read from a parser. The margin is for white space that is removed later.
+pub(super) const RAW_TEXT_BYTES_MAX: usize = TEXT_BYTES_MAX + (1 << 20);
+
+/// How much of the end of standard error is kept, to find out why a parser failed.
+const MESSAGES_BYTES_MAX: usize = 4096;
+
+/// What a child process is to run.
+pub(super) struct Parser {
+    /// A system program and its arguments. Empty for the built-in parsers.
+    command: Vec<OsString>,
+    pub(super) output_bytes_max: usize,
+}
+
+/// The standard output of a parser. It is untrusted, because a file may have subverted the parser.
+pub(super) struct Printed {
+    pub(super) bytes: Vec<u8>,
+    is_truncated: bool,
+}
+
+impl Printed {
+    /// Returns the output of a system program as text that still has to be cleaned.
+    pub(super) fn into_text(self) -> Text {
+        let body = String::from_utf8(self.bytes).unwrap_or_else(|error| {
+            error.as_bytes().utf8_chunks().map(|chunk| chunk.valid()).collect()
+        });
+        Text { body, is_truncated: self.is_truncated }
+    }
+}
+
+impl Parser {
+    pub(super) fn built_in() -> Self {
+        Self { command: Vec::new(), output_bytes_max: RAW_TEXT_BYTES_MAX }
+    }
+
+    pub(super) fn program(path: &Path, arguments: &[&str]) -> Self {
+        let mut command = vec![OsString::from(path)];
+        command.extend(arguments.iter().map(OsString::from));
+        Self { command, output_bytes_max: RAW_TEXT_BYTES_MAX }
+    }
+
+    /// Runs the parser and subtracts the time that it used from `time_left`. Dropping the future
+    /// kills the process.
+    pub(super) async fn run(
+        self,
+        input: Input<'_>,
+        time_left: &mut Duration,
+    ) -> Result<Printed, Failure> {
+        if time_left.is_zero() {
+            return Err(Failure::Skip(SkipReason::Timeout));
+        }
+        let mut child = self.spawn(*time_left)?;
+        let mut watchdog = Watchdog::new(child.id().expect("the child is not reaped"), *time_left);
+        let stdout = child.stdout.take().expect("standard output is piped");
+        let stderr = child.stderr.take().expect("standard error is piped");
+        let finished = try_join3(
+            feed_and_wait(&mut child, input, &mut watchdog),
+            read_output(stdout, self.output_bytes_max),
+            read_messages(stderr),
+        )
+        .await;
+        *time_left = time_left.saturating_sub(watchdog.time_used());
+        let (status, printed, messages) = finished?;
+        // A parser whose output was cut off dies of the closed pipe.
+        if status.success() || printed.is_truncated {
+            return Ok(printed);
+        }
+        Err(exit::classify(status, &messages, watchdog.peak_memory_bytes()))
+    }
+
+    /// The kernel kills the child when the *thread* that started it exits. So this must run on one
+    /// of the runtime's workers, and not on a blocking thread, which exits when it is idle.
+    fn spawn(&self, time_limit: Duration) -> std::io::Result<Child> {
+        // This link leads to the running executable even after an upgrade has replaced its file.
+        Command::new("/proc/self/exe")
+            .arg0("shoald")
+            .arg(crate::child::FLAG)
+            .arg(std::process::id().to_string())
+            .arg((time_limit.as_secs() + 1).to_string())
+            .args(&self.command)
+            .env_clear()
+            .current_dir("/")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+    }
+}
+
+/// The watchdog runs only while the daemon waits for the child, so that a slow read of the file is
+/// not blamed on the file.
+async fn feed_and_wait(
+    child: &mut Child,
+    mut input: Input<'_>,
+    watchdog: &mut Watchdog,
+) -> Result<ExitStatus, Failure> {
+    let mut stdin = child.stdin.take().expect("standard input is piped");
+    while let Some(chunk) = input.next_chunk().await? {
+        match watchdog.guard(stdin.write_all(&chunk)).await? {
+            // The exit status tells why the child has stopped reading.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
+            written => written?,
+        }
+    }
+    drop(stdin);
+    Ok(watchdog.guard(child.wait()).await??)
+}
+
+async fn read_output(stdout: ChildStdout, bytes_max: usize) -> Result<Printed, Failure> {
+    let mut bytes = Vec::new();
+    stdout.take(bytes_max as u64).read_to_end(&mut bytes).await?;
+    Ok(Printed { is_truncated: bytes.len() == bytes_max, bytes })
+}
+
+async fn read_messages(mut stderr: ChildStderr) -> Result<String, Failure> {
+    let mut tail: Vec<u8> = Vec::with_capacity(4 * MESSAGES_BYTES_MAX);
+    while stderr.read_buf(&mut tail).await? > 0 {
+        let excess = tail.len().saturating_sub(MESSAGES_BYTES_MAX);
+        if excess > 0 {
+            tail.drain(..excess);
+            // A damaged PDF can cause endless warnings. Read them in batches to save wakeups.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+    Ok(String::from_utf8_lossy(&tail).into_owned())
+}

@@ -1,0 +1,86 @@
+//! Builds the documents that the extraction tests parse.
+
+use std::io::Write;
+
+use flate2::write::DeflateEncoder;
+use flate2::{Compression, Crc};
+
+/// Pages are narrow strips, so that recognising them is quick. The unit is the point.
+const WIDTH: usize = 600;
+const HEIGHT: usize = 40;
+
+/// Returns the content of a page that shows `words`.
+pub(super) fn text_page(words: &str) -> String {
+    format!("BT /F 12 Tf 20 15 Td ({words}) Tj ET")
+}
+
+/// Returns the content of a page that shows a PGM image of a page at 144 dpi.
+pub(super) fn scanned_page(image: &[u8]) -> String {
+    let columns = 2 * WIDTH;
+    let rows = 2 * HEIGHT;
+    let pixels = image.strip_prefix(format!("P5\n{columns} {rows}\n255\n").as_bytes()).unwrap();
+    let hex: String = pixels.iter().map(|pixel| format!("{pixel:02x}")).collect();
+    format!(
+        "{WIDTH} 0 0 {HEIGHT} 0 0 cm BI /W {columns} /H {rows} /CS /G /BPC 8 /F /AHx ID {hex}> EI"
+    )
+}
+
+pub(super) fn pdf(pages: &[String]) -> Vec<u8> {
+    let kids: String = (0..pages.len()).map(|index| format!("{} 0 R ", 5 + 2 * index)).collect();
+    let mut objects = vec![
+        "<</Type/Catalog/Pages 2 0 R>>".to_owned(),
+        format!("<</Type/Pages/Kids[{kids}]/Count {}>>", pages.len()),
+        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>".to_owned(),
+    ];
+    for page in pages {
+        objects.push(format!("<</Length {}>>\nstream\n{page}\nendstream", page.len()));
+        let contents = objects.len();
+        objects.push(format!(
+            "<</Type/Page/Parent 2 0 R/MediaBox[0 0 {WIDTH} {HEIGHT}]\
+             /Resources<</Font<</F 3 0 R>>>>/Contents {contents} 0 R>>"
+        ));
+    }
+    let size = objects.len() + 1;
+    let mut file = "%PDF-1.4\n".to_owned();
+    let mut table = format!("xref\n0 {size}\n0000000000 65535 f \n");
+    for (index, object) in objects.iter().enumerate() {
+        table += &format!("{:010} 00000 n \n", file.len());
+        file += &format!("{} 0 obj\n{object}\nendobj\n", index + 1);
+    }
+    let start = file.len();
+    format!("{file}{table}trailer\n<</Size {size}/Root 1 0 R>>\nstartxref\n{start}\n%%EOF\n").into()
+}
+
+/// Returns a Word file that expands to 2 GiB of white space. It repeats one compressed block,
+/// because a ZIP library would take seconds to compress that much.
+pub(super) fn decompression_bomb() -> Vec<u8> {
+    let mut data: Vec<u8> = Vec::new();
+    let mut crc = Crc::new();
+    let spaces = " ".repeat(1 << 20);
+    for (text, times) in [("<w:document>", 1), (spaces.as_str(), 2048), ("</w:document>", 1)] {
+        let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(text.as_bytes()).unwrap();
+        data.extend(encoder.flush_finish().unwrap().repeat(times));
+        let mut part = Crc::new();
+        part.update(text.as_bytes());
+        (0..times).for_each(|_| crc.combine(&part));
+    }
+    data.extend(DeflateEncoder::new(Vec::new(), Compression::default()).finish().unwrap());
+
+    let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap().to_le_bytes();
+    let join = |parts: &[&[u8]]| parts.concat();
+    let name = b"word/document.xml";
+    let version_method_and_time = [20, 0, 0, 0, 8, 0, 0, 0, 33, 0];
+    let header = join(&[
+        &version_method_and_time,
+        &crc.sum().to_le_bytes(),
+        &length(&data),
+        &crc.amount().to_le_bytes(),
+        &length(name),
+    ]);
+    let entry = join(&[b"PK\x03\x04", &header, name, &data]);
+    let directory = join(&[b"PK\x01\x02\x14\0", &header, &[0; 14], name]);
+    let end =
+        join(&[b"PK\x05\x06\0\0\0\0\x01\0\x01\0", &length(&directory), &length(&entry), &[0; 2]]);
+    [entry, directory, end].concat()
+}
