@@ -8,7 +8,8 @@ const ENDS_IN_PLAIN_WORD = /(^|\s)[\p{L}\p{N}]{2,}$/u;
 
 /**
  * If nothing matches, the last word may be unfinished, so it is tried again as a prefix.
- * @param {{ q: string, cluster: string, after?: string }} query
+ * @param {{ q: string, cluster: string, contents: boolean, after?: string }} query `contents`
+ *   sends the query to other clusters. This cluster's documents are searched either way.
  * @param {AbortSignal} signal
  * @returns {Promise<SearchResults>}
  */

@@ -1,7 +1,6 @@
 // Deleted files, and restores to an earlier time.
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
-import { getSettings } from "./cluster.js";
 
 /**
  * @typedef {object} TrashEntry
@@ -20,15 +19,6 @@ import { getSettings } from "./cluster.js";
 /** @typedef {Step & Forecast} CheckedStep */
 
 export const DAY_MS = 86_400_000;
-
-/** From this feature level, a bucket can have its own trash period. */
-const TRASH_LEVEL = 3;
-
-/** Returns the settings of a bucket that is created in the console. */
-export async function newBucketDefaults() {
-  const { feature_level } = await getSettings(new AbortController().signal);
-  return feature_level >= TRASH_LEVEL ? { keep_deleted_ms: 30 * DAY_MS } : {};
-}
 
 /**
  * Returns the next page that has entries. A versioned bucket can have empty ones before it.

@@ -54,6 +54,7 @@ export interface BucketSettings {
   quota_bytes?: number;
   quota_objects?: number;
   class?: string;
+  index_contents?: boolean;
 }
 
 export interface ClassPreview {
@@ -82,6 +83,7 @@ export interface Bucket {
   public_access: boolean;
   policy: boolean;
   website: boolean;
+  index_contents?: boolean;
   scanning: boolean;
   versioning: "native" | "unversioned" | "enabled" | "suspended";
   object_lock: boolean;
@@ -209,6 +211,34 @@ export interface Hit extends ObjectFields {
   cluster_id: string;
   age_ms: number | null;
   marks: Mark[];
+  snippet?: Snippet | null;
+}
+
+export interface Snippet {
+  text: string;
+  marks: { start: number; end: number }[];
+  page: number | null;
+}
+
+export interface Coverage {
+  pending: number;
+  indexed_buckets: number;
+  unindexed_buckets: number;
+  building: boolean;
+  unasked_clusters: number;
+}
+
+export interface Indexing {
+  indexed: number;
+  pending: number;
+  skipped: number;
+  building: boolean;
+}
+
+export interface TextStatus {
+  state: "off" | "pending" | "indexed" | "skipped";
+  message?: string;
+  truncated: boolean;
 }
 
 export type CatalogState =
@@ -235,6 +265,7 @@ export interface SearchResults extends PageOf<"hits", Hit> {
   clusters: SearchedCluster[];
   total: number;
   took_ms: number;
+  contents?: Coverage;
 }
 
 export interface Catalogs {

@@ -43,9 +43,12 @@ export function bucketLink(name) {
   return withQuery("#/bucket", { name });
 }
 
-/** @param {import("../api/types.js").ObjectName} name */
-export function objectLink({ bucket, key }) {
-  return withQuery("#/object", { bucket, key });
+/**
+ * @param {import("../api/types.js").ObjectName} name
+ * @param {number | null} [page] The page at which a PDF opens.
+ */
+export function objectLink({ bucket, key }, page) {
+  return withQuery("#/object", { bucket, key, page });
 }
 
 /** @param {{ bucket: string } | { user: string }} scope */

@@ -50,11 +50,11 @@ threePeers(
     await ui.link("See details").click();
     await expect(ui.health).toContainText("Degraded");
 
-    expectedErrors.push(/status of 50[34].*(locks|invites)/);
+    expectedErrors.push(/status of 50[34].*(locks|invites|indexing)/);
     await cluster.kill(victim === "a1" ? "a2" : "a1");
     await expect(ui.health).toContainText("no quorum");
     // A poll can reach the peer after the session has ended.
-    expectedErrors.push(/status of 401.*(locks|invites|status|endpoints)/);
+    expectedErrors.push(/status of 401.*(locks|invites|indexing|status|endpoints)/);
     await ui.click("Sign out");
     await expect(ui.button("Sign in")).toBeVisible();
     await page.reload();

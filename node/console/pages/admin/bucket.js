@@ -10,7 +10,9 @@ import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card, facts, loaded, pageHeader, userText } from "../../ui/elements.js";
 import { isBucketPublic } from "../files/badges.js";
+import { createBacklog } from "../search/backlog.js";
 import { blockCard } from "../settings/block.js";
+import { contentsCard } from "../settings/contents.js";
 import { corsCard } from "../settings/cors.js";
 import { lifecycleCard } from "../settings/lifecycle.js";
 import { notificationsCard } from "../settings/notifications.js";
@@ -29,14 +31,16 @@ export function bucketPage(params, signal) {
   followConversions(resource, signal, ({ bucket }) => [bucket]);
   const browse = button("Browse files", () => location.assign(folderLink(name)));
   const { reload } = resource;
+  const backlog = createBacklog(signal, () => resource.value?.bucket.index_contents, name);
 
   /** @param {Awaited<ReturnType<typeof load>>} page */
   const content = ({ bucket, lock, lifecycle, policy, block, cors, website, events, listeners }) =>
     html`<div class="stack">
-      ${visibilityCard(bucket, reload)} ${classCard(bucket, reload)}
-      ${versionsCard(bucket, lock, reload)} ${trashCard(bucket, reload)}
-      ${lifecycleCard(bucket, lifecycle, reload)} ${policy && policyCard(bucket, policy, reload)}
-      ${block && blockCard(block, reload)} ${cors && corsCard(cors, reload)}
+      ${visibilityCard(bucket, reload)} ${contentsCard(bucket, backlog(), reload)}
+      ${classCard(bucket, reload)} ${versionsCard(bucket, lock, reload)}
+      ${trashCard(bucket, reload)} ${lifecycleCard(bucket, lifecycle, reload)}
+      ${policy && policyCard(bucket, policy, reload)} ${block && blockCard(block, reload)}
+      ${cors && corsCard(cors, reload)}
       ${website && websiteCard(bucket, website, listeners.website, reload)}
       ${events && notificationsCard(events, reload)}
     </div>`;
@@ -114,7 +118,7 @@ export function publishDialog(bucket) {
         bucket.public_access && bucket.policy ? "Whatever its policy allows stays allowed. " : "",
         "Files that are public individually stay public, and copies that others have made are not affected.",
       ]
-    : "Anyone who can reach this cluster will be able to download every file in it, including later uploads. Other clusters will see their names and tags.";
+    : `Anyone who can reach this cluster will be able to download every file in it, including later uploads. Other clusters will see their names and tags${bucket.index_contents ? ", and can search their text" : ""}.`;
   return formDialog({
     title: `${action} bucket`,
     action,

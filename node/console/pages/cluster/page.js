@@ -1,4 +1,5 @@
-// Cluster health and load. Only locks and invitations need a quorum, or stale reads, to load.
+// Cluster health and load. Locks and invitations need a quorum, or stale reads, to load. The
+// search backlog is hidden without a quorum.
 
 import { getOptions, getSettings, listInvites, listLocks } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
@@ -17,6 +18,7 @@ import {
   userText,
 } from "../../ui/elements.js";
 import { pager, table } from "../../ui/table.js";
+import { createBacklog } from "../search/backlog.js";
 import { addMachineDialog } from "./add.js";
 import { METRICS, chart, figure } from "./charts.js";
 import { StatusFeed } from "./feed.js";
@@ -37,6 +39,7 @@ export function clusterPage(_params, signal) {
   const settings = new Resource(signal, getSettings);
   const options = new Resource(signal, getOptions);
   const hasQuorum = () => feed.latest?.health.quorum && !feed.disconnected;
+  const backlog = createBacklog(signal, hasQuorum);
   every(3000, signal, () => {
     if (feed.disconnected) return;
     locks.poll();
@@ -78,6 +81,7 @@ export function clusterPage(_params, signal) {
             loaded(invites, "invitations", (list) => inviteTable(list.invites, invites.reload)),
           )
         }
+        ${hasQuorum() ? card("Search inside documents", backlog()) : nothing}
       </div>
     `;
   }

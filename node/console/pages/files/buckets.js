@@ -1,8 +1,9 @@
 // The start page: buckets to browse.
 
+import { getSettings } from "../../api/cluster.js";
 import { createBucket, listBuckets } from "../../api/objects.js";
 import { canWrite } from "../../api/session.js";
-import { newBucketDefaults } from "../../api/trash.js";
+import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
@@ -14,6 +15,11 @@ import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
 import { classField } from "../admin/class.js";
 import { bucketBadges } from "./badges.js";
+
+/** From this feature level, a bucket can have its own trash period. */
+const TRASH_LEVEL = 3;
+/** From this feature level, search can look inside a bucket's documents. */
+const CONTENTS_LEVEL = 4;
 
 /** @type {import("../../lib/routes.js").Page} */
 export function filesPage(_params, signal) {
@@ -49,6 +55,15 @@ export function noBuckets() {
     "No buckets",
     "Files are stored in buckets. Create one, or ask a bucket's owner for access.",
   );
+}
+
+/** Returns the settings of a bucket that is created in the console. */
+async function newBucketDefaults() {
+  const { feature_level } = await getSettings(new AbortController().signal);
+  return {
+    ...(feature_level >= TRASH_LEVEL && { keep_deleted_ms: 30 * DAY_MS }),
+    ...(feature_level >= CONTENTS_LEVEL && { index_contents: true }),
+  };
 }
 
 /** @param {(name: string) => void} onCreated */

@@ -27,6 +27,7 @@ import { breadcrumbs } from "../files/location.js";
 import { transferDialog } from "../files/transfer.js";
 import { createNeighbours } from "./neighbours.js";
 import { createPreview } from "./preview.js";
+import { createSearchable } from "./searchable.js";
 import { shareButton, sharingCard } from "./sharing.js";
 import { tagsCard } from "./tags.js";
 import { versionTable } from "./versions.js";
@@ -37,7 +38,8 @@ import { versionTable } from "./versions.js";
 /** @type {import("../../lib/routes.js").Page} */
 export function objectPage(params, signal) {
   const name = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
-  const preview = createPreview(signal);
+  const preview = createPreview(signal, Number(params.get("page")));
+  const searchable = createSearchable(signal);
   const pages = new PagedResource(signal, async (after, signal) => {
     const [page, bucket] = await Promise.all([
       // A policy may allow only current versions.
@@ -59,11 +61,13 @@ export function objectPage(params, signal) {
   function content(file) {
     const { current, versions, bucket } = file;
     const editing = { writable: canWrite(bucket), reload: pages.first };
+    const searchNote = searchable(bucket.index_contents ? current : undefined);
     const overview = current
       ? html`<div class="object">
           ${card("Preview", isTree(current) ? treeNotice() : preview(current), neighbours.view())}
           <div class="stack">
-            ${detailsCard(current)} ${sharingCard(file, editing)} ${tagsCard(current, editing)}
+            ${detailsCard(current, searchNote)} ${sharingCard(file, editing)}
+            ${tagsCard(current, editing)}
           </div>
         </div>`
       : [
@@ -131,8 +135,11 @@ function treeNotice() {
   </p>`;
 }
 
-/** @param {StoredObject} object */
-function detailsCard(object) {
+/**
+ * @param {StoredObject} object
+ * @param {string | undefined} searchNote
+ */
+function detailsCard(object, searchNote) {
   const { retention, legal_hold } = object;
   return card(
     "Details",
@@ -142,6 +149,7 @@ function detailsCard(object) {
       Owner: object.owner,
       Modified: date(fileDate(object)),
       Written: date(object.modified),
+      ...(searchNote && { Searchable: searchNote }),
       CID: html`<code>${object.cid}</code>`,
       ...(retention && {
         Retention: `${isRetained(object) ? "Until" : "Ended"} ${date(retention.until)} (${retention.mode} mode)`,

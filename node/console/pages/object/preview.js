@@ -30,13 +30,14 @@ export function reducedUrl(object) {
 /**
  * Returns a view that loads each version's preview once.
  * @param {AbortSignal} signal
+ * @param {number} page The page at which a PDF opens, or 0.
  */
-export function createPreview(signal) {
+export function createPreview(signal, page) {
   /** @type {{ version: string, view: View } | undefined} */
   let shown;
   return (/** @type {StoredObject} */ object) => {
     if (shown?.version !== object.version) {
-      shown = { version: object.version, view: previewOf(object, signal) };
+      shown = { version: object.version, view: previewOf(object, page, signal) };
     }
     return keyed(shown, html`<div class="preview">${shown.view()}</div>`);
   };
@@ -49,12 +50,14 @@ function unavailable(reason) {
 
 /**
  * @param {StoredObject} object
+ * @param {number} page
  * @param {AbortSignal} signal
  * @returns {View}
  */
-function previewOf(object, signal) {
+function previewOf(object, page, signal) {
   const { size, version } = object;
-  const type = previewType(object);
+  // Only a PDF has pages. Search recognises one by its bytes, whatever its name and stored type.
+  const type = page > 0 ? "application/pdf" : previewType(object);
   const url = objectUrl(object, { version, type });
   const [kind] = type.split("/");
   if (object.customer_key) {
@@ -74,7 +77,8 @@ function previewOf(object, signal) {
   if (!navigator.pdfViewerEnabled) {
     return () => unavailable("This browser has no PDF viewer. Download the file to read it.");
   }
-  return () => html`<iframe title="PDF preview" src="${url}#navpanes=0"></iframe>`;
+  const start = Number.isSafeInteger(page) && page > 0 ? `page=${page}&` : "";
+  return () => html`<iframe title="PDF preview" src="${url}#${start}navpanes=0"></iframe>`;
 }
 
 /**

@@ -65,7 +65,7 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
           : "",
         "Copies that others have made are not affected.",
       ]
-    : "Anyone who can reach this cluster will be able to download this file. Other clusters will see its name and tags.";
+    : `Anyone who can reach this cluster will be able to download this file. Other clusters will see its name and tags${bucket.index_contents ? ", and can search its text" : ""}.`;
   const toggle = () =>
     formDialog({
       title: `${action} file`,

@@ -15,12 +15,12 @@ import { fileIcon } from "../../ui/icons.js";
 import { toast } from "../../ui/toast.js";
 import { confirmTarget } from "../files/dialogs.js";
 
-/** @import { Hit, Mark } from "../../api/types.js" */
+/** @import { Hit, Mark, Snippet } from "../../api/types.js" */
 
 /**
  * Mark offsets count code points, whereas string indexes count UTF-16 units.
  * @param {string} text
- * @param {Mark[]} marks
+ * @param {{ start: number, end: number }[]} marks
  */
 function highlight(text, marks) {
   const chars = [...text];
@@ -36,6 +36,12 @@ function highlight(text, marks) {
     html`<mark>${takeUntil(end)}</mark>`,
   ]);
   return html`<bdi>${parts}${takeUntil(chars.length)}</bdi>`;
+}
+
+/** @param {Snippet} snippet */
+function snippetView({ text, marks, page }) {
+  const place = page ? html`<span class="muted">Page ${page}: </span>` : nothing;
+  return html`<p class="snippet">${place}${highlight(text, marks)}</p>`;
 }
 
 /** @param {Hit} hit */
@@ -66,11 +72,14 @@ export function hitView(hit) {
   return html`<li>
     ${fileIcon(hit.content_type)}
     <div class="grow">
-      <strong>${isLocal ? html`<a href=${objectLink(hit)}>${path}</a>` : path}</strong>
+      <strong
+        >${isLocal ? html`<a href=${objectLink(hit, hit.snippet?.page)}>${path}</a>` : path}</strong
+      >
       <small
         >${bytes(hit.size)} · ${marked("content_type", hit.content_type)} ·
         ${date(hit.modified)}</small
       >
+      ${hit.snippet ? snippetView(hit.snippet) : nothing}
       <div class="tags">${source}${tags}</div>
     </div>
     <div class="actions">

@@ -1,16 +1,19 @@
 // Search as you type, across this cluster and the catalogs of others.
 
 import { storageAddresses } from "../../api/addresses.js";
+import { listBuckets } from "../../api/objects.js";
 import { isMissingIndex, listCatalogs, search } from "../../api/search.js";
 import { count, visible } from "../../lib/format.js";
-import { html } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { saveQuery } from "../../lib/routes.js";
 import { debounce, every, withInput } from "../../lib/view.js";
 import { addressLinks } from "../../ui/connection.js";
 import { card, emptyState, loaded, pageHeader } from "../../ui/elements.js";
 import { pager } from "../../ui/table.js";
+import { BACKLOG_POLL_MS } from "./backlog.js";
 import { catalogTable, incompleteNotice } from "./catalogs.js";
+import { isReading, otherClustersNote, pendingNote, unindexedNote } from "./coverage.js";
 import { hitView } from "./hit.js";
 
 const EXAMPLES = [
@@ -22,7 +25,7 @@ const EXAMPLES = [
   "owner:admin",
 ];
 
-/** @type {import("../../api/types.js").SearchResults} */
+/** @type {import("../../api/types.js").SearchResults & { hasAsked?: boolean }} */
 const NOT_SEARCHED = { hits: [], clusters: [], total: 0, next: null, took_ms: 0 };
 
 /** @type {import("../../lib/routes.js").Page} */
@@ -30,9 +33,31 @@ export function searchPage(params, signal) {
   const query = { q: params.get("q") ?? "", cluster: params.get("cluster") ?? "" };
   const catalogs = new Resource(signal, listCatalogs);
   every(5000, signal, catalogs.poll);
-  const pages = new PagedResource(signal, async (after, signal) =>
-    query.q.trim() || query.cluster ? search({ ...query, after }, signal) : NOT_SEARCHED,
-  );
+  const buckets = new Resource(signal, (signal) => listBuckets(undefined, signal));
+  // Consent covers one query and is not in the address, so neither typing nor a link sends words away.
+  let asksOthers = false;
+  const pages = new PagedResource(signal, async (after, signal) => {
+    const contents = asksOthers;
+    if (!query.q.trim() && !query.cluster) return NOT_SEARCHED;
+    return { ...(await search({ ...query, contents, after }, signal)), hasAsked: contents };
+  });
+  // Only an empty result is refreshed, so that no hit moves under the pointer.
+  every(BACKLOG_POLL_MS, signal, () => {
+    if (!asksOthers && !pages.value?.total && isReading(pages.value?.contents)) pages.poll();
+  });
+
+  function askOthers() {
+    asksOthers = true;
+    return pages.first();
+  }
+
+  /** @param {typeof NOT_SEARCHED} results */
+  const resultsWithNotes = (results) => [
+    resultsView(results),
+    pendingNote(results.contents),
+    results.total ? nothing : unindexedNote(results.contents, buckets.value?.buckets ?? []),
+    otherClustersNote(results.contents, Boolean(results.hasAsked), askOthers),
+  ];
 
   const run = debounce(150, signal, () => {
     saveQuery(query);
@@ -43,6 +68,7 @@ export function searchPage(params, signal) {
   const update = (name) =>
     withInput(({ value }) => {
       query[name] = value;
+      asksOthers = false;
       run();
     });
 
@@ -66,7 +92,7 @@ export function searchPage(params, signal) {
       <input
         type="search"
         aria-label="Search terms"
-        placeholder="Search names and tags"
+        placeholder="Search names, tags and text"
         data-initial-focus
         autocapitalize="off"
         .value=${query.q}
@@ -78,7 +104,7 @@ export function searchPage(params, signal) {
       </select>
     </form>
     <section class="card" aria-label="Results">
-      ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsView)}
+      ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsWithNotes)}
       ${pager(pages)}
     </section>
     ${card("Known clusters", loaded(catalogs, "clusters", catalogTable))}
@@ -101,7 +127,7 @@ function resultsView(results) {
     return emptyState(
       "search",
       "Type to search",
-      "Small typos are tolerated. Narrow the results with filters such as these.",
+      "Small typos in names are tolerated. Narrow the results with filters such as these.",
       examples,
     );
   }

@@ -1,0 +1,63 @@
+// Explains which documents a search did not look inside, and offers to include them.
+
+import { count } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { bucketLink } from "../../lib/routes.js";
+import { button } from "../../ui/elements.js";
+
+/** @import { Bucket, Coverage } from "../../api/types.js" */
+
+const BUCKET_LINKS_MAX = 8;
+
+/** @param {Coverage | undefined} coverage */
+export function isReading(coverage) {
+  return Boolean(coverage?.pending || coverage?.building);
+}
+
+/** @param {Coverage | undefined} coverage */
+export function pendingNote(coverage) {
+  if (!isReading(coverage)) return nothing;
+  const files = coverage?.pending ? count(coverage.pending, "file") : "your files";
+  return html`<p class="coverage muted">
+    Shoal is still reading ${files}, so some results may be missing.
+  </p>`;
+}
+
+/**
+ * @param {Coverage | undefined} coverage
+ * @param {Bucket[]} buckets
+ */
+export function unindexedNote(coverage, buckets) {
+  if (!coverage?.unindexed_buckets) return nothing;
+  const where = coverage.indexed_buckets
+    ? ` in ${count(coverage.unindexed_buckets, "bucket")}`
+    : "";
+  const managed = buckets.filter((bucket) => bucket.access === "manage" && !bucket.index_contents);
+  const links = managed
+    .slice(0, BUCKET_LINKS_MAX)
+    .map(({ name }, index) => [index ? ", " : "", html`<a href=${bucketLink(name)}>${name}</a>`]);
+  if (managed.length > links.length) {
+    links.push([" or ", html`<a href="#/buckets">another bucket</a>`]);
+  }
+  return html`<p class="coverage muted">
+    Only names and tags were searched${where}, because search inside documents is off.
+    ${links.length ? html`Turn it on for ${links}.` : "A bucket's owner can turn it on."}
+  </p>`;
+}
+
+/**
+ * @param {Coverage | undefined} coverage
+ * @param {boolean} hasAsked Whether this search was already sent to other clusters.
+ * @param {() => unknown} ask
+ */
+export function otherClustersNote(coverage, hasAsked, ask) {
+  if (!coverage?.unasked_clusters) return nothing;
+  const clusters = count(coverage.unasked_clusters, "other cluster");
+  return html`<div class="coverage offer">
+    <p class="grow muted">
+      The text of files in ${clusters} ${hasAsked ? "could not be" : "was not"} searched. Asking
+      sends your search words to other clusters, whose owners can see them.
+    </p>
+    ${button(hasAsked ? "Ask again" : "Ask other clusters", ask, { style: "small" })}
+  </div>`;
+}

@@ -1,0 +1,129 @@
+// Search inside documents.
+
+import { expect, test } from "../support/fixtures.js";
+
+const CARD = "Search inside documents";
+
+test("a new bucket's PDF is found by its text and opens at the page", async ({ ui, page }) => {
+  await page.setContent(`<p>Cover</p><p style="break-before: page">Contents</p>
+    <p style="break-before: page">Descale the samovar monthly.</p>`);
+  const pdf = await page.pdf();
+  await ui.signIn();
+  await ui.click("New bucket");
+  await ui.complete("Create", { Name: "appliances" });
+  await ui.upload("kitchen.pdf", pdf, "application/pdf");
+  await ui.link("kitchen.pdf").click();
+  await expect(ui.region("Details")).toContainText("By name and by its text");
+  await expect.poll(() => ui.cluster.hitCount("samovar")).toBe(1);
+
+  await ui.open("search", { q: "samovar" });
+  const hit = ui.region("Results").getByRole("listitem");
+  await expect(hit.locator(".snippet")).toContainText(/Page 3: .*Descale the samovar monthly/);
+  await expect(hit.locator("mark")).toHaveText("samovar");
+  await ui.inspect("snippet");
+  await hit.getByRole("link").click();
+  await expect(page.getByTitle("PDF preview")).toHaveAttribute("src", /#page=3&/);
+});
+
+test("a bucket is created without indexing below feature level 4", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const settings = await cluster.api("GET", "cluster/settings");
+  await page.route("**/api/v1/cluster/settings", (route) =>
+    route.fulfill({ json: { ...settings, feature_level: 3 } }),
+  );
+  await ui.signIn();
+  await ui.click("New bucket");
+  const [request] = await Promise.all([
+    page.waitForRequest((request) => request.method() === "PUT"),
+    ui.complete("Create", { Name: "not-upgraded" }),
+  ]);
+  expect(request.postDataJSON()).not.toHaveProperty("index_contents");
+});
+
+test("an empty result leads to the switch, and snippets stay text", async ({ ui, cluster }) => {
+  // An empty result links to the first few buckets by name.
+  const bucket = "abstracts";
+  await cluster.put(
+    bucket,
+    "notes.txt",
+    "Seen 🐟🐟 one axolotl <img src=x onerror=alert(1)> today",
+  );
+  await cluster.put(bucket, "torn.pdf", "%PDF-1.4\nnothing follows", { type: "application/pdf" });
+  await ui.signIn("search", { q: "axolotl" });
+  const results = ui.region("Results");
+  await expect(results).toContainText("search inside documents is off");
+  await ui.inspect("unindexed");
+  await ui.link(bucket).click();
+  await ui.click("Turn on", ui.region(CARD));
+  await expect(ui.dialog).toContainText("Other clusters can search the text");
+  await ui.complete("Turn on");
+  await expect(ui.region(CARD)).toContainText(/Searchable\s*1 file.*Skipped\s*1 file/s);
+  await ui.capture("switch");
+
+  await ui.open("search", { q: "axolotl" });
+  await expect(results.locator("mark")).toHaveText("axolotl");
+  await expect(results.locator(".snippet")).toContainText("<img src=x onerror=alert(1)>");
+  await expect(results.locator("img")).toHaveCount(0);
+  await ui.open("object", { bucket, key: "torn.pdf" });
+  await expect(ui.region("Details")).toContainText("By name only, because the file is damaged");
+
+  await ui.open("bucket", { name: bucket });
+  await ui.click("Turn off", ui.region(CARD));
+  await ui.complete("Turn off");
+  await expect(ui.region(CARD)).toContainText("Off.");
+  await expect.poll(() => cluster.hitCount("axolotl")).toBe(0);
+});
+
+test("a backlog is shown until it is done", async ({ ui, page, cluster }) => {
+  await cluster.api("PUT", "buckets/unread", { index_contents: true });
+  const empty = await cluster.api("GET", "search?q=pangolin");
+  await cluster.put("unread", "notes.txt", "a pangolin");
+  await expect.poll(() => cluster.hitCount("pangolin")).toBe(1);
+  // A real backlog would be gone before the page could show it.
+  await page.route("**/api/v1/indexing", (route) =>
+    route.fulfill({ json: { indexed: 5, pending: 1200, skipped: 0, building: false } }),
+  );
+  const searches = /\/api\/v1\/search\?/;
+  await page.route(searches, (route) =>
+    route.fulfill({ json: { ...empty, contents: { ...empty.contents, pending: 1200 } } }),
+  );
+  await ui.signIn("cluster");
+  await expect(ui.region(CARD)).toContainText(/Waiting to be read\s*1,200 files/);
+  await ui.open("search", { q: "pangolin" });
+  await expect(ui.region("Results")).toContainText("still reading 1,200 files");
+  await page.unroute(searches);
+  await expect(ui.region("Results").locator("mark")).toHaveText("pangolin");
+});
+
+test("other clusters get only the query that the user sends", async ({
+  ui,
+  page,
+  cluster,
+  remote,
+}) => {
+  await remote.api("PUT", "buckets/field-notes", { index_contents: true });
+  await remote.put("field-notes", "day one.txt", "We met a quokka.", { publish: true });
+  const remoteHits = async () => (await cluster.api("GET", "search?q=quokka&contents=true")).total;
+  await expect.poll(remoteHits).toBe(1);
+  const sent = [];
+  page.on("request", (request) => {
+    const params = new URL(request.url()).searchParams;
+    if (params.get("contents") === "true") sent.push(params.get("q"));
+  });
+
+  await ui.signIn("search", { q: "quokka", contents: true });
+  const results = ui.region("Results");
+  await expect(results).toContainText("No matching files");
+  await expect(results).toContainText("sends your search words");
+  expect(sent).toEqual([]);
+  await ui.inspect("offer");
+  await ui.click("Ask other clusters");
+  await expect(results.getByRole("listitem")).toContainText(/We met a quokka.*Cluster b/s);
+
+  await page.getByLabel("Search terms").fill("diagnosis");
+  await expect(results).toContainText("No matching files");
+  expect(sent).toEqual(["quokka"]);
+});
