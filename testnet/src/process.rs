@@ -8,10 +8,20 @@ use std::path::Path;
 #[cfg(any(test, feature = "benchmarks"))]
 const TICKS_PER_S: f64 = 100.0;
 
+/// The position of `utime`, which `stime`, `cutime` and `cstime` follow, after the command name.
+#[cfg(any(test, feature = "benchmarks"))]
+const UTIME_FIELD: usize = 11;
+
 /// Returns user plus system CPU time in seconds. Also works for a zombie.
 #[cfg(any(test, feature = "benchmarks"))]
 pub(crate) fn cpu_s(pid: u32) -> Option<f64> {
-    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?)
+    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?, UTIME_FIELD)
+}
+
+/// Returns the CPU time, in seconds, of the descendants that have exited and been waited for.
+#[cfg(feature = "benchmarks")]
+pub(crate) fn children_cpu_s(pid: u32) -> Option<f64> {
+    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?, UTIME_FIELD + 2)
 }
 
 /// Returns the peak resident memory of a running process, in bytes.
@@ -56,9 +66,8 @@ fn fields(stat: &str) -> impl Iterator<Item = &str> {
 }
 
 #[cfg(any(test, feature = "benchmarks"))]
-fn cpu_s_of(stat: &str) -> Option<f64> {
-    // `utime` and `stime` are fields 14 and 15, and `fields` starts at field 3.
-    let mut times = fields(stat).skip(11);
+fn cpu_s_of(stat: &str, user_field: usize) -> Option<f64> {
+    let mut times = fields(stat).skip(user_field);
     let user: u32 = times.next()?.parse().ok()?;
     let system: u32 = times.next()?.parse().ok()?;
     Some((f64::from(user) + f64::from(system)) / TICKS_PER_S)
@@ -72,16 +81,16 @@ fn bytes_of(field: &str, status: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{bytes_of, cpu_s, cpu_s_of, has_ended, peak_bytes, resident_bytes};
+    use super::{UTIME_FIELD, bytes_of, cpu_s, cpu_s_of, has_ended, peak_bytes, resident_bytes};
 
     #[test]
     fn parses_counters_after_any_command_name() {
         let stat = "7 (a) b) (c) S 1 7 7 0 -1 4194560 22 0 0 0 150 25 0 0 20 0 1 0 5 6 7";
-        assert_eq!(cpu_s_of(stat), Some(1.75));
+        assert_eq!(cpu_s_of(stat, UTIME_FIELD), Some(1.75));
         let status = "Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n";
         assert_eq!(bytes_of("VmHWM:", status), Some(2 << 20));
         assert_eq!(bytes_of("VmRSS:", status), Some(1 << 10));
-        assert_eq!((cpu_s_of(""), bytes_of("VmHWM:", "")), (None, None));
+        assert_eq!((cpu_s_of("", UTIME_FIELD), bytes_of("VmHWM:", "")), (None, None));
     }
 
     #[test]

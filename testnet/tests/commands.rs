@@ -66,3 +66,15 @@ fn multipart_reports_every_daemon() {
     let json: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(json["multipart"]["daemons"].as_array().unwrap().len(), 3);
 }
+
+#[cfg(feature = "benchmarks")]
+#[test]
+fn contents_finds_as_many_matches_as_sqlite() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = "bench contents --contents-parts foreground,sqlite --contents-documents 100 --contents-peers 1 --contents-queries 3 --contents-seconds 1 --contents-encrypt --dir data --json";
+    let json: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
+    let figures = json["contents"]["figures"].as_array().unwrap();
+    let value = |name: &str| figures.iter().find(|it| it["name"] == name)?["value"].as_f64();
+    assert_eq!(value("backfill: extractions"), Some(100.0));
+    assert_eq!(value("queries whose match counts differ"), Some(0.0));
+}

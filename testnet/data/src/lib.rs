@@ -1,4 +1,6 @@
 //! Generated content for the simulator, the scenarios and the benchmarks. This crate is internal.
 
 pub mod content;
+pub mod corpus;
+pub mod documents;
 pub mod words;

@@ -12,6 +12,7 @@ use super::car::{self, Car};
 use super::catalogs::{self, Catalogs};
 use super::compare::{self, CompareArgs, Comparison};
 use super::compress::{self, Compress};
+use super::contents::{self, ContentFigures, ContentsArgs};
 use super::encrypt::{self, Encrypt};
 use super::erasure::{self, Erasure};
 use super::folders::{self, Folders};
@@ -70,6 +71,8 @@ enum Bench {
     Cache,
     /// Search latency on a large index, compared with SQLite.
     Search,
+    /// Search inside documents: latency, memory and CPU, compared with SQLite and pdftotext. Runs only when named.
+    Contents,
     /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
     /// CPU time and disk reads of a small and a large idle cluster. Runs only when named.
@@ -154,6 +157,8 @@ pub struct BenchArgs {
     #[command(flatten)]
     growth: GrowthArgs,
     #[command(flatten)]
+    contents: ContentsArgs,
+    #[command(flatten)]
     compare: CompareArgs,
 }
 
@@ -216,6 +221,8 @@ struct Results {
     #[serde(skip_serializing_if = "Option::is_none")]
     search: Option<Searches>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    contents: Option<ContentFigures>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     catalogs: Option<Catalogs>,
     #[serde(skip_serializing_if = "Option::is_none")]
     permissions: Option<Permissions>,
@@ -252,6 +259,9 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     }
     if args.name.or(args.only) == Some(Bench::Growth) && args.size.is_some() {
         anyhow::bail!("growth does not use --size; select object counts with --growth-sizes");
+    }
+    if args.name.or(args.only) == Some(Bench::Contents) && args.size.is_some() {
+        anyhow::bail!("contents does not use --size; use --contents-documents");
     }
     if let Some(path) = &args.shoald {
         use_daemon(path)?;
@@ -411,6 +421,12 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = Box::pin(growth::run(&scratch, &args.growth, &args.compare.flags)).await?;
         show(args, out, &[measured.table()])?;
         results.growth = Some(measured);
+    }
+    if args.name.or(args.only) == Some(Bench::Contents) {
+        let measured =
+            Box::pin(contents::run(&scratch, &args.contents, &args.compare.flags)).await?;
+        show(args, out, &[measured.table()])?;
+        results.contents = Some(measured);
     }
     if wants(Bench::Cache) {
         let measured = cache::run();

@@ -21,7 +21,8 @@ pub(super) struct Encrypt {
     small: Effect,
 }
 
-pub(super) async fn run(scratch: &Scratch, size: u64, rounds: u32) -> anyhow::Result<Encrypt> {
+/// Creates a key file and returns its path.
+pub(super) fn write_key(scratch: &Scratch) -> anyhow::Result<String> {
     let key = std::path::absolute(scratch.path().join("encryption.key"))?;
     OpenOptions::new()
         .write(true)
@@ -29,7 +30,11 @@ pub(super) async fn run(scratch: &Scratch, size: u64, rounds: u32) -> anyhow::Re
         .mode(0o600)
         .open(&key)?
         .write_all(&[b'k'; 32])?;
-    let key = key.to_string_lossy();
+    Ok(key.to_string_lossy().into_owned())
+}
+
+pub(super) async fn run(scratch: &Scratch, size: u64, rounds: u32) -> anyhow::Result<Encrypt> {
+    let key = write_key(scratch)?;
     let (flag, data) = (["--encryption-key-file", &*key], [Data::Random, Data::Small]);
     let [large, small] = paired::run(scratch, flag, data, size, rounds).await?;
     Ok(Encrypt { size_bytes: size, rounds, large, small })

@@ -11,6 +11,7 @@ mod client;
 mod command;
 mod compare;
 mod compress;
+mod contents;
 pub(crate) mod dataset;
 mod encrypt;
 mod erasure;

@@ -9,6 +9,7 @@ mod backlog;
 mod cached;
 mod catalogs;
 mod client;
+pub(crate) mod contents;
 mod context;
 mod crash;
 mod crowd;

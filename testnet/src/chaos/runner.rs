@@ -387,6 +387,16 @@ const SCENARIOS: &[Scenario] = &[
         shows: "uploads continue and nothing is lost while two storage peers and a witness are killed in turn",
         run: |ctx| super::witness::run(ctx).boxed_local(),
     },
+    Scenario {
+        name: "contents",
+        shows: "five peers share the extraction of 5,000 documents while two are killed, and each finds them all",
+        run: |ctx| super::contents::local::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "remote-contents",
+        shows: "another cluster finds a PDF by its text only when asked to, and only while it is published",
+        run: |ctx| super::contents::remote::run(ctx).boxed_local(),
+    },
 ];
 
 /// Shard K of N: every N-th scenario, starting with the K-th.

@@ -45,7 +45,7 @@ impl Footprint {
 }
 
 /// Returns the space that a tree occupies, as `du` does. A file that a compaction has just deleted counts as 0.
-fn allocated(path: &Path) -> u64 {
+pub(in crate::bench) fn allocated(path: &Path) -> u64 {
     let Ok(metadata) = path.symlink_metadata() else { return 0 };
     let entries = metadata.is_dir().then(|| path.read_dir().ok()).flatten();
     let below = entries.into_iter().flatten().flatten().map(|entry| allocated(&entry.path()));

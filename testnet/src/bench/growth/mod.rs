@@ -24,6 +24,7 @@ use super::scratch::Scratch;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use footprint::Footprint;
+pub(super) use footprint::allocated;
 use load::Load;
 use peers::Peers;
 pub(super) use results::Growth;

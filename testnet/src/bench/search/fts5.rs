@@ -1,6 +1,6 @@
 //! The baseline for the search benchmark: an SQLite FTS5 index of the same objects.
 //!
-//! This is the only use of `rusqlite`. The daemon does not depend on it.
+//! Only benchmarks use `rusqlite`. The daemon does not depend on it.
 
 use std::path::Path;
 

@@ -1,0 +1,189 @@
+//! `testnet bench contents`: the speed and cost of search inside documents, on real daemons.
+
+mod backfill;
+mod extraction;
+mod figures;
+mod foreground;
+mod freshness;
+mod fts5;
+mod queries;
+mod workload;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use clap::{Args, ValueEnum};
+
+use super::interrupt::Interrupts;
+use super::report::progress;
+use super::sampler::with_peak;
+use super::scratch::Scratch;
+use super::{dataset, encrypt};
+use crate::harness::{NodeState, Testnet, UpOptions};
+use crate::http::Http;
+pub(super) use figures::ContentFigures;
+use figures::mib;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    /// CPU time for the PDFs in --contents-pdfs, compared with pdftotext.
+    Extraction,
+    /// Latency of reads and writes with and without a backfill.
+    Foreground,
+    /// Time until a new document is searchable on every peer.
+    Freshness,
+    /// Latency of content queries, and of name queries before and after indexing.
+    Queries,
+    /// The queries part, and the same content queries in SQLite FTS5.
+    Sqlite,
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Options for contents")]
+pub(super) struct ContentsArgs {
+    /// Parts to run (default: all; extraction only with --contents-pdfs).
+    #[arg(long = "contents-parts", value_name = "LIST", value_enum, value_delimiter = ',')]
+    parts: Vec<Part>,
+    /// Number of 20 kB documents.
+    #[arg(long = "contents-documents", value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
+    documents: u32,
+    /// Number of peers. Each one indexes every document.
+    #[arg(long = "contents-peers", value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
+    peers: u8,
+    /// Timed queries of each kind.
+    #[arg(long = "contents-queries", value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    queries: u32,
+    /// How long to time reads and writes, both without and during the backfill.
+    #[arg(long = "contents-seconds", value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
+    foreground_seconds: u64,
+    /// The daemons' memory setting.
+    #[arg(long = "contents-memory", value_name = "MIB", default_value_t = 256, value_parser = clap::value_parser!(u32).range(128..))]
+    memory_mib: u32,
+    /// Encrypt the peers' data at rest.
+    #[arg(long = "contents-encrypt")]
+    encrypts: bool,
+    /// A directory tree with PDFs for the extraction part.
+    #[arg(long = "contents-pdfs", value_name = "DIR")]
+    pdfs: Option<PathBuf>,
+}
+
+impl ContentsArgs {
+    fn wants(&self, part: Part) -> bool {
+        self.parts.is_empty() || self.parts.contains(&part)
+    }
+
+    fn wants_queries(&self) -> bool {
+        self.wants(Part::Queries) || self.wants(Part::Sqlite)
+    }
+
+    fn needs_documents(&self) -> bool {
+        self.wants_queries() || self.wants(Part::Foreground)
+    }
+}
+
+/// The cluster under test.
+struct Testbed<'a> {
+    args: &'a ContentsArgs,
+    net: &'a Testnet,
+    /// The network's directory.
+    dir: &'a Path,
+    http: Http,
+    urls: Vec<String>,
+}
+
+impl Testbed<'_> {
+    /// Spreads numbered requests over the peers.
+    fn url(&self, number: u32) -> &str {
+        &self.urls[number as usize % self.urls.len()]
+    }
+
+    fn nodes(&self) -> std::slice::Iter<'_, NodeState> {
+        self.net.state().clusters[0].nodes.iter()
+    }
+
+    /// Adds up a CPU time that `read` returns for each daemon's process id.
+    fn sum_cpu_s(&self, read: fn(u32) -> Option<f64>) -> anyhow::Result<f64> {
+        self.nodes().map(|node| read(node.pid).context("a daemon has exited")).sum()
+    }
+
+    fn record_peak(&self, figures: &mut ContentFigures, phase: &str, bytes: u64) {
+        let name = format!("{phase}: peak memory without mapped files, MiB");
+        figures.check(&name, mib(bytes), self.args.memory_mib.into());
+    }
+}
+
+/// `flags` go to every daemon.
+pub(super) async fn run(
+    scratch: &Scratch,
+    args: &ContentsArgs,
+    flags: &[String],
+) -> anyhow::Result<ContentFigures> {
+    ensure!(
+        args.pdfs.is_some() || !args.parts.contains(&Part::Extraction),
+        "the extraction part needs --contents-pdfs"
+    );
+    if cfg!(debug_assertions) {
+        progress("this test build optimises neither the index nor SQLite; use a release build");
+    }
+    let mut flags = flags.to_vec();
+    flags.extend(["--memory".to_owned(), format!("{}MiB", args.memory_mib)]);
+    if args.encrypts {
+        flags.extend(["--encryption-key-file".to_owned(), encrypt::write_key(scratch)?]);
+    }
+    let replicas = args.peers.min(dataset::REPLICAS);
+    let options =
+        UpOptions { nodes: vec![args.peers.into()], replicas, flags, ..UpOptions::default() };
+    let http = Http::new()?;
+    let dir = scratch.path().join("contents");
+    let mut interrupts = Interrupts::new()?;
+    let mut figures = ContentFigures::new(args);
+
+    let net = Testnet::up(&dir, &options).await?;
+    let testbed = Testbed { args, net: &net, dir: &dir, http, urls: dataset::urls(&net) };
+    let measured = interrupts.guard(Box::pin(measure(&testbed, &mut figures))).await;
+    net.down()?;
+    let samples = measured??;
+    // With the daemons gone, SQLite has the machine and their disk space to itself.
+    if args.wants(Part::Sqlite) {
+        let path = scratch.path().join("contents.sqlite");
+        interrupts.guard(fts5::compare(&path, args, &samples, &mut figures)).await??;
+    }
+    Ok(figures)
+}
+
+/// Runs the parts that need daemons. Returns the timed content queries.
+async fn measure(
+    testbed: &Testbed<'_>,
+    figures: &mut ContentFigures,
+) -> anyhow::Result<Vec<queries::QuerySample>> {
+    let args = testbed.args;
+    if args.wants(Part::Extraction) {
+        match &args.pdfs {
+            Some(dir) => extraction::measure(testbed, dir, figures).await?,
+            None => progress("extraction is not measured without --contents-pdfs"),
+        }
+    }
+    let mut samples = Vec::new();
+    if args.needs_documents() {
+        let ((), peak) = with_peak(testbed.dir, Box::pin(backfill::upload(testbed))).await?;
+        testbed.record_peak(figures, "upload without indexing", peak);
+        if args.wants_queries() {
+            queries::names(testbed, "names before indexing", &[], figures).await?;
+        }
+        let work = Box::pin(backfill::measure(testbed, figures));
+        let ((), peak) = with_peak(testbed.dir, work).await?;
+        testbed.record_peak(figures, "backfill", peak);
+    }
+    if args.wants_queries() {
+        let names_only = [("contents", "false")];
+        queries::names(testbed, "names after indexing, names only", &names_only, figures).await?;
+        queries::names(testbed, "names after indexing", &[], figures).await?;
+        let (timed, peak) = with_peak(testbed.dir, queries::contents(testbed, figures)).await?;
+        testbed.record_peak(figures, "queries", peak);
+        samples = timed;
+    }
+    if args.wants(Part::Freshness) {
+        freshness::measure(testbed, "idle", figures).await?;
+    }
+    Ok(samples)
+}
