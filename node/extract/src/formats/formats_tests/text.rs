@@ -1,0 +1,114 @@
+//! Tests the detection and decoding of plain text, HTML and e-mail.
+
+use encoding_rs::{ISO_2022_JP, SHIFT_JIS, UTF_8, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252};
+use protocol_base::limits::TEXT_BYTES_MAX;
+use protocol_federation::text::SkipReason;
+
+use super::pdf::pdf;
+use super::{body, extract};
+
+#[test]
+fn text_is_read_in_the_encodings_that_people_save() {
+    let japanese = "今日は天気がいいので、港まで散歩に行きました。\n";
+    for (code_page, text) in [
+        (WINDOWS_1252, "Die Gebühren für größere Schiffe ändern sich.\n"),
+        (
+            WINDOWS_1250,
+            "Opłaty za większe statki zmieniają się każdego miesiąca, proszę sprawdzić.\n",
+        ),
+        (WINDOWS_1251, "Портовые сборы для больших судов меняются каждый месяц.\n"),
+        (SHIFT_JIS, japanese),
+        (ISO_2022_JP, japanese),
+        (UTF_8, "plain 🐟 text"),
+    ] {
+        assert_eq!(body(code_page.encode(text).0), text);
+        for saved in [text.to_owned(), format!("\u{feff}{text}")] {
+            assert_eq!(body(&saved), text);
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                assert_eq!(body(saved.encode_utf16().flat_map(order).collect::<Vec<u8>>()), text);
+            }
+        }
+    }
+    assert_eq!(body(b"caf\xc3\xa9 \xff open"), "café \u{fffd} open");
+}
+
+#[test]
+fn text_that_resembles_another_format_loses_nothing() {
+    for text in [
+        "From: Ann\nTo: Bob\nRoom: attic\n\nBring the keys.",
+        "From here on\nNote: nothing changes",
+        "Pages start with <html> and end with </html>.",
+        "<html> and <script> are tags",
+        "%PDF-1.7 is the first line",
+        "A file starts with\n%PDF-1.7\n1 0 obj",
+        "BMW service",
+        "GIF89a is old",
+    ] {
+        assert_eq!(body(text), text);
+    }
+}
+
+#[test]
+fn other_data_is_not_text() {
+    assert_eq!(extract((0..=255).collect::<Vec<u8>>()), Err(SkipReason::Unsupported));
+    assert_eq!(extract([0_u8; 100]), Err(SkipReason::Unsupported));
+    assert_eq!(extract("{\\rtf1 words}"), Err(SkipReason::Unsupported));
+    assert_eq!(extract(b"\x89PNG\r\n\x1a\n"), Err(SkipReason::NeedsOcr));
+    assert_eq!(extract(" \r\n"), Err(SkipReason::NoText));
+}
+
+#[test]
+fn text_is_normalised_and_bounded() {
+    assert_eq!(body("\u{fb01}\u{ad}ne\r\na\rb\x0cc\x1bd\u{9b}\u{202e}m²"), "fine\na\nb\nc d m²");
+    assert_eq!(body("\u{feb3}\u{fefc}\u{fee1}"), "\u{633}\u{644}\u{627}\u{645}");
+    let long = extract(format!("a{}", "é".repeat(TEXT_BYTES_MAX / 2))).unwrap();
+    assert!(long.is_truncated);
+    assert_eq!(long.body.len(), TEXT_BYTES_MAX - 1);
+}
+
+#[test]
+fn html_yields_its_visible_text() {
+    let page = "<!-- saved --><!DOCTYPE html><title>A<b</title><style>p {}</style><script src='a'/>
+        <script>if (a<b) write('<p>no</p>')</script><P><B>Har</B>bour\n  caf&eacute;<br>op&shy;en
+        <table><tr><td>one<td>two</table><noscript><p>plain</p></noscript>";
+    assert_eq!(body(page), "A<b\nHarbour café\nopen\none\ttwo\nplain\n");
+    assert_eq!(body(b"<html><meta charset='iso-8859-15'><p>c\xbdur"), "cœur");
+    assert_eq!(body("<html><meta charset='iso-8859-15'><p>cœur"), "cœur");
+}
+
+fn mail_with(content_type: &str, attachment: &[u8]) -> String {
+    let encoded: Vec<String> = attachment.iter().map(|byte| format!("={byte:02X}")).collect();
+    format!(
+        "Received: by relay\nSubject: =?utf-8?q?caf=C3=A9?=\n\
+         Content-Type: multipart/mixed; boundary=b\n\n\
+         --b\nContent-Type: text/html\nContent-Transfer-Encoding: base64\n\nPGI+SDwvYj5p\n\
+         --b\nContent-Type: {content_type}; name=menu\n\
+         Content-Transfer-Encoding: quoted-printable\n\n{}\n--b--\n",
+        encoded.concat()
+    )
+}
+
+#[test]
+fn mail_yields_headers_bodies_and_attachments() {
+    let start = "Subject: café\nHi\nmenu\n";
+    assert_eq!(body(mail_with("application/pdf", &pdf(&["(soup) Tj"]))), format!("{start}soup\n"));
+    assert_eq!(body(mail_with("text/plain", b"\xff\xfet\0e\0a\0")), format!("{start}tea\n"));
+    let damaged = extract(mail_with("application/pdf", b"%PDF-1.7\n")).unwrap();
+    assert_eq!(damaged.body, start);
+    assert!(damaged.is_truncated);
+}
+
+#[test]
+fn mbox_yields_every_message() {
+    let headers = "From: Ann <ann@example.org>\nSubject: keys\n";
+    let message = format!("From ann Mon Jan  1 10:00:00 2024\n{headers}\nFrom now on\n");
+    assert_eq!(body(message.repeat(2)), format!("{headers}From now on\n").repeat(2));
+}
+
+#[test]
+fn nested_messages_are_read_to_a_bounded_depth() {
+    let wrappers = "Subject: forwarded\nContent-Type: message/rfc822\n\n".repeat(20);
+    let text = extract(format!("{wrappers}Subject: innermost\n\nbody\n")).unwrap();
+    assert_eq!(text.body, "Subject: forwarded\n".repeat(8));
+    assert!(text.is_truncated);
+}
