@@ -10,6 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use protocol_base::sealing::Cipher;
 use rustix::io::Errno;
 use tantivy::SegmentMeta;
 use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
@@ -20,6 +21,7 @@ use tantivy::directory::{
 };
 use tantivy::index::SegmentComponent;
 
+use super::paged::PagedFiles;
 use super::unmapped::UnmappedFile;
 
 /// Lists the segments of the last commit.
@@ -39,11 +41,29 @@ pub(super) struct CheckedDirectory {
     path: PathBuf,
     files: MmapDirectory,
     has_meta_crc: bool,
+    /// Set for the content index, which is too large to map and may be encrypted.
+    paged: Option<Arc<PagedFiles>>,
 }
 
 impl CheckedDirectory {
     pub(super) fn open(path: &Path) -> tantivy::Result<Self> {
-        Ok(Self { path: path.to_owned(), files: MmapDirectory::open(path)?, has_meta_crc: true })
+        Ok(Self {
+            path: path.to_owned(),
+            files: MmapDirectory::open(path)?,
+            has_meta_crc: true,
+            paged: None,
+        })
+    }
+
+    /// Opens an index whose files are read in pages, and encrypted if there is a `cipher`.
+    pub(super) fn open_paged(path: &Path, cipher: Option<Cipher>) -> tantivy::Result<Self> {
+        let directory = Self::open(path)?;
+        let paged = PagedFiles::new(path, directory.files.clone(), cipher);
+        Ok(Self { paged: Some(Arc::new(paged)), ..directory })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Opens an index of the previous layout, whose `meta.json` has no CRC, for reading.
@@ -69,7 +89,11 @@ impl CheckedDirectory {
     }
 
     fn verify_file(&self, name: &Path) -> io::Result<()> {
-        verify_crc(&self.path.join(name)).map_err(|error| {
+        let verified = match &self.paged {
+            Some(paged) if paged.is_encrypted() => paged.authenticate(name),
+            _ => verify_crc(&self.path.join(name)),
+        };
+        verified.map_err(|error| {
             let kind = if is_corruption(&error) { ErrorKind::InvalidData } else { error.kind() };
             io::Error::new(kind, format!("{}: {error}", name.display()))
         })
@@ -130,6 +154,11 @@ impl Directory for CheckedDirectory {
             self.verify_file(path)
                 .map_err(|error| OpenReadError::wrap_io_error(error, path.to_owned()))?;
         }
+        if let Some(paged) = &self.paged {
+            return paged
+                .open(path)
+                .map_err(|error| OpenReadError::wrap_io_error(error, path.to_owned()));
+        }
         match self.files.get_file_handle(path) {
             Err(OpenReadError::IoError { io_error, .. })
                 if Errno::from_io_error(&io_error) == Some(Errno::NODEV) =>
@@ -154,13 +183,18 @@ impl Directory for CheckedDirectory {
                 return Err(failed(mismatch()));
             }
         }
-        Ok(data)
+        match &self.paged {
+            Some(paged) => paged.decode_whole(path, data).map_err(failed),
+            None => Ok(data),
+        }
     }
 
     fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
         if path == Path::new(MANAGED_FILE) {
             return Ok(());
         }
+        let sealed = self.paged.as_ref().and_then(|paged| paged.seal_whole(path, data));
+        let data = sealed.as_deref().unwrap_or(data);
         self.files.atomic_write(path, &[data, &meta_crc(data)].concat())?;
         // The catalog registry records a commit as soon as it returns, so the rename must be durable.
         self.files.sync_directory()
@@ -175,7 +209,11 @@ impl Directory for CheckedDirectory {
     }
 
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
-        self.files.open_write(path)
+        let file = self.files.open_write(path)?;
+        Ok(match &self.paged {
+            Some(paged) => paged.writer(path, file),
+            None => file,
+        })
     }
 
     fn sync_directory(&self) -> io::Result<()> {

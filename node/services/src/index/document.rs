@@ -8,8 +8,8 @@ use protocol_federation::search::part_term;
 use serde::{Deserialize, Serialize};
 use tantivy::TantivyDocument;
 use tantivy::schema::{
-    FAST, Field, INDEXED, IndexRecordOption, STORED, STRING, Schema, TextFieldIndexing,
-    TextOptions, Value,
+    FAST, Field, INDEXED, IndexRecordOption, STORED, STRING, Schema, SchemaBuilder,
+    TextFieldIndexing, TextOptions, Value,
 };
 
 use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
@@ -202,7 +202,11 @@ impl SearchFields {
 
 impl Fields {
     pub(super) fn new() -> Self {
-        let mut schema = Schema::builder();
+        Self::added_to(Schema::builder())
+    }
+
+    /// Completes a schema that may already have other fields.
+    pub(super) fn added_to(mut schema: SchemaBuilder) -> Self {
         let indexing = TextFieldIndexing::default()
             .set_tokenizer(WORDS_TOKENIZER)
             .set_index_option(IndexRecordOption::WithFreqsAndPositions);

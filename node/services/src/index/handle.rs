@@ -10,14 +10,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use node_runtime::env::MemoryBudget;
 use protocol_base::{ClusterId, Fault, Kind};
-use tantivy::schema::IndexRecordOption;
-use tantivy::{DocSet, IndexWriter, Searcher, SegmentReader, TERMINATED, TantivyError, Term};
+use tantivy::schema::{Field, IndexRecordOption};
+use tantivy::{
+    DocId, DocSet, IndexWriter, Searcher, SegmentReader, TERMINATED, TantivyError, Term,
+};
 use tracing::warn;
 
 use super::document::{Document, Fields, Id, VERSION};
 use super::integrity::Health;
 use super::removal::Removal;
-use super::storage::Storage;
+use super::storage::{IndexKind, Storage};
 
 /// An update to the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,7 @@ pub(super) struct Inner {
     pub(super) storage: RwLock<Arc<Storage>>,
     pub(super) health: Arc<Health>,
     pub(super) fields: Fields,
+    pub(super) kind: IndexKind,
     /// `None` before the first change and after a failed one.
     writer: Mutex<Option<IndexWriter>>,
     /// The writer's memory budget between commits.
@@ -68,12 +71,7 @@ impl Index {
     /// # Errors
     /// As [`Self::open`].
     pub fn open_within(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
-        let fields = Fields::new();
-        let storage = Storage::open(folder, &fields).map_err(|error| {
-            let detail = format!("cannot open the search index in {}: {error}", folder.display());
-            Fault::new(Kind::Internal, detail)
-        })?;
-        Ok(Self::new(Some(folder.to_owned()), storage, fields, memory))
+        Self::new(Some(folder), Fields::new(), IndexKind::Names, memory)
     }
 
     /// Returns an empty index in memory.
@@ -81,22 +79,30 @@ impl Index {
     /// # Errors
     /// [`Kind::Internal`] if it cannot be created.
     pub fn in_memory() -> Result<Self, Fault> {
-        let fields = Fields::new();
-        let storage = Storage::in_memory(&fields).map_err(|error| failed(&error))?;
-        Ok(Self::new(None, storage, fields, &MemoryBudget::default()))
+        Self::new(None, Fields::new(), IndexKind::Names, &MemoryBudget::default())
     }
 
-    fn new(
-        folder: Option<PathBuf>,
-        storage: Storage,
+    /// Opens the index in `folder`, or creates one in memory.
+    pub(super) fn new(
+        folder: Option<&Path>,
         fields: Fields,
+        kind: IndexKind,
         memory: &MemoryBudget,
-    ) -> Self {
+    ) -> Result<Self, Fault> {
+        let storage = match folder {
+            Some(folder) => Storage::open(folder, &fields, &kind).map_err(|error| {
+                let detail =
+                    format!("cannot open the search index in {}: {error}", folder.display());
+                Fault::new(Kind::Internal, detail)
+            })?,
+            None => Storage::in_memory(&fields, &kind).map_err(|error| failed(&error))?,
+        };
+        let folder = folder.map(Path::to_owned);
         let storage = RwLock::new(Arc::new(storage));
         let writer = Mutex::new(None);
         let health = Arc::default();
         let writer_bytes = memory.search_writer_bytes;
-        Self(Arc::new(Inner { folder, storage, health, fields, writer, writer_bytes }))
+        Ok(Self(Arc::new(Inner { folder, storage, health, fields, kind, writer, writer_bytes })))
     }
 
     pub(super) fn storage(&self) -> Arc<Storage> {
@@ -189,7 +195,7 @@ impl Index {
 
     /// Runs `what` on the writer, and discards the writer on failure because its state is then
     /// unknown.
-    fn write<T>(
+    pub(super) fn write<T>(
         &self,
         what: impl FnOnce(&mut IndexWriter) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
@@ -197,8 +203,10 @@ impl Index {
         let outcome = self.checked(|| match writer.as_mut() {
             Some(open) => what(open),
             None => {
-                let opened =
-                    self.storage().writer(self.0.writer_bytes).map_err(|error| failed(&error))?;
+                let opened = self
+                    .storage()
+                    .writer(self.0.writer_bytes, &self.0.kind)
+                    .map_err(|error| failed(&error))?;
                 opened.set_merge_policy(self.merge_policy());
                 what(writer.insert(opened))
             }
@@ -266,30 +274,7 @@ impl Index {
         limit: usize,
     ) -> Result<Vec<(Id, u64, bool)>, TantivyError> {
         let versions = segment.fast_fields().u64(VERSION)?;
-        let index = segment.inverted_index(self.0.fields.id)?;
-        let mut range = index.terms().range();
-        if let Some(after) = after {
-            range = range.gt(after.as_str());
-        }
-        if let Some(last) = last {
-            range = range.le(last.as_str());
-        }
-        let mut terms = range.into_stream()?;
-        let mut found = Vec::new();
-        while found.len() < limit
-            && let Some((term, info)) = terms.next()
-        {
-            let mut docs = index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
-            let is_alive = |doc| segment.alive_bitset().is_none_or(|alive| alive.is_alive(doc));
-            while docs.doc() != TERMINATED && !is_alive(docs.doc()) {
-                docs.advance();
-            }
-            if docs.doc() != TERMINATED
-                && let Some(id) = Id::from_term(term)
-            {
-                found.push((docs.doc(), id));
-            }
-        }
+        let mut found = live_ids(segment, self.0.fields.id, after, last, limit)?;
         // Postings can only be read forwards.
         found.sort_unstable();
         let term = Term::from_field_bool(self.0.fields.public, true);
@@ -303,6 +288,42 @@ impl Index {
         });
         Ok(described.collect())
     }
+}
+
+/// Returns a segment's first `limit` live documents whose `field` holds an id with `after < id <=
+/// last`.
+pub(super) fn live_ids(
+    segment: &SegmentReader,
+    field: Field,
+    after: Option<&Id>,
+    last: Option<&Id>,
+    limit: usize,
+) -> Result<Vec<(DocId, Id)>, TantivyError> {
+    let index = segment.inverted_index(field)?;
+    let mut range = index.terms().range();
+    if let Some(after) = after {
+        range = range.gt(after.as_str());
+    }
+    if let Some(last) = last {
+        range = range.le(last.as_str());
+    }
+    let mut terms = range.into_stream()?;
+    let mut found = Vec::new();
+    while found.len() < limit
+        && let Some((term, info)) = terms.next()
+    {
+        let mut docs = index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
+        let is_alive = |doc| segment.alive_bitset().is_none_or(|alive| alive.is_alive(doc));
+        while docs.doc() != TERMINATED && !is_alive(docs.doc()) {
+            docs.advance();
+        }
+        if docs.doc() != TERMINATED
+            && let Some(id) = Id::from_term(term)
+        {
+            found.push((docs.doc(), id));
+        }
+    }
+    Ok(found)
 }
 
 pub(super) fn failed(error: &TantivyError) -> Fault {

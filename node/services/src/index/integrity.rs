@@ -13,6 +13,7 @@ use tantivy::indexer::{LogMergePolicy, MergeCandidate, MergePolicy};
 use tokio::sync::{Notify, watch};
 use tracing::warn;
 
+use super::contents::SizeMergePolicy;
 use super::directory::CheckedDirectory;
 use super::handle::failed;
 use super::storage::{Storage, is_corruption};
@@ -20,12 +21,14 @@ use super::{Index, guarded};
 
 /// Time between verifications while nothing fails.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Replaces [`VERIFY_INTERVAL`] for the content index, which is much larger.
+const CONTENTS_VERIFY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 /// Minimum time between two verifications, or two attempts at a repair.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// Share of deleted documents at which a segment is rewritten. Without it, a cluster that often
 /// changes its catalog would take several times its share of the disk.
-const DELETED_RATIO_MAX: f32 = 0.3;
+pub(super) const DELETED_RATIO_MAX: f32 = 0.3;
 
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -42,6 +45,8 @@ impl Index {
         }
         let weak = Arc::downgrade(&self.0);
         let health = Arc::clone(&self.0.health);
+        let interval =
+            if self.0.kind.is_contents() { CONTENTS_VERIFY_INTERVAL } else { VERIFY_INTERVAL };
         let task_env = env.clone();
         env.spawn("index.verify", async move {
             let env = task_env;
@@ -49,7 +54,7 @@ impl Index {
                 tokio::select! {
                     biased; // both lead to the same check
                     () = health.verify_now.notified() => {}
-                    () = env.sleep_until(env.now().after(VERIFY_INTERVAL)) => {}
+                    () = env.sleep_until(env.now().after(interval)) => {}
                 }
                 let Some(index) = weak.upgrade().map(Self) else { return };
                 env.compute(move || index.verify()).await;
@@ -97,7 +102,8 @@ impl Index {
     pub(super) fn reopen(&self) -> Result<(), Fault> {
         let Some(folder) = &self.0.folder else { return Ok(()) };
         self.close();
-        let storage = Storage::open(folder, &self.0.fields).map_err(|error| failed(&error))?;
+        let storage =
+            Storage::open(folder, &self.0.fields, &self.0.kind).map_err(|error| failed(&error))?;
         *self.0.storage.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(storage);
         self.0.health.is_corrupt.send_replace(false);
         Ok(())
@@ -121,6 +127,10 @@ impl Index {
         policy.set_del_docs_ratio_before_merge(DELETED_RATIO_MAX);
         let health = Arc::clone(&self.0.health);
         match self.storage().directory.clone() {
+            Some(directory) if self.0.kind.is_contents() => {
+                let policy = SizeMergePolicy { folder: directory.path().to_owned() };
+                Box::new(VerifyingMergePolicy { policy, directory, health })
+            }
             Some(directory) => Box::new(VerifyingMergePolicy { policy, directory, health }),
             None => Box::new(policy),
         }
@@ -129,13 +139,13 @@ impl Index {
 
 /// Merges only intact segments: a merge would copy corrupt data into files with valid checksums.
 #[derive(Debug)]
-struct VerifyingMergePolicy {
-    policy: LogMergePolicy,
+struct VerifyingMergePolicy<P> {
+    policy: P,
     directory: CheckedDirectory,
     health: Arc<Health>,
 }
 
-impl MergePolicy for VerifyingMergePolicy {
+impl<P: MergePolicy> MergePolicy for VerifyingMergePolicy<P> {
     fn compute_merge_candidates(&self, segments: &[SegmentMeta]) -> Vec<MergeCandidate> {
         let mut candidates = self.policy.compute_merge_candidates(segments);
         candidates.retain(|MergeCandidate(ids)| {

@@ -174,7 +174,7 @@ fn span(phrase: &[Pattern], positions: &[&[Token]]) -> Option<(usize, usize)> {
 }
 
 /// Sorts the ranges, merges those that overlap and drops empty ones.
-fn merge_ranges(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
+pub(super) fn merge_ranges(mut ranges: Vec<(usize, usize)>) -> Vec<(usize, usize)> {
     ranges.retain(|(start, end)| start < end);
     ranges.sort_unstable();
     let mut all: Vec<(usize, usize)> = Vec::new();

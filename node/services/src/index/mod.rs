@@ -1,14 +1,17 @@
 //! The full-text search index, built on tantivy.
 //!
-//! A peer has one index of local objects and one of other clusters' catalogs. Both are derived
-//! data: they are verified and rebuilt automatically, and never delay an object write.
+//! A peer has one index of local objects, one of other clusters' catalogs and one of the text
+//! inside documents. All are derived data: they are verified and rebuilt automatically, and never
+//! delay an object write.
 
+mod contents;
 mod directory;
 mod document;
 mod fuzzy;
 mod handle;
 mod integrity;
 mod marks;
+mod paged;
 mod parts;
 mod phrase;
 mod query;
@@ -23,6 +26,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use protocol_base::{Fault, Kind};
 
+pub use contents::{
+    ContentChange, ContentCounts, ContentDocument, ContentIndex, Progress, Stamp, body_terms,
+    snippet,
+};
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;
@@ -46,5 +53,7 @@ pub fn guarded<T>(what: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
 mod index_test;
 #[cfg(test)]
 mod integrity_test;
+#[cfg(test)]
+mod paged_test;
 #[cfg(test)]
 mod parts_test;

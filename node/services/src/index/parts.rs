@@ -43,9 +43,14 @@ impl CharClass {
 
 /// Whether `c` belongs to the previous character: a combining mark, the vowel or final consonant
 /// of a decomposed Hangul syllable, or a half-width voicing mark.
-fn is_continuation(c: char) -> bool {
+pub(super) fn is_continuation(c: char) -> bool {
     !c.is_ascii()
         && (is_combining_mark(c) || matches!(c, '\u{1160}'..='\u{11ff}' | '\u{ff9e}' | '\u{ff9f}'))
+}
+
+/// Whether a letter or digit belongs to a script that is written without spaces.
+pub(super) fn is_unspaced(c: char) -> bool {
+    c >= '\u{e00}' && CharClass::of(c) == CharClass::Unspaced
 }
 
 /// Whether a part consists of letters of a script that is written with spaces.

@@ -56,6 +56,18 @@ pub(super) fn of_others(query: &Query, among: Option<&[ClusterId]>, fields: &Fie
     Box::new(BooleanQuery::new(vec![(Occur::Must, compiled), (Occur::Must, any(of))]))
 }
 
+/// Returns a query for the documents that meet a clause's condition, even if it is negated.
+pub(super) fn of_condition(
+    clause: &Clause,
+    fields: &Fields,
+    searched: &SearchFields,
+) -> BoxedQuery {
+    let words = Words::default();
+    let mut compiler =
+        Compiler { owner: fields.owner, fields: searched, words, expansions_max: None };
+    compiler.wanted(&clause.wanted, clause.excludes)
+}
+
 fn compile(
     query: &Query,
     fields: &Fields,
@@ -224,7 +236,7 @@ fn terms(field: Field, words: &[String]) -> Vec<Term> {
 }
 
 /// Returns a filter on an exact term, which does not affect the score.
-fn exact(field: Field, text: &str) -> BoxedQuery {
+pub(super) fn exact(field: Field, text: &str) -> BoxedQuery {
     let term = TermQuery::new(Term::from_field_text(field, text), IndexRecordOption::Basic);
     Box::new(ConstScoreQuery::new(Box::new(term), 0.0))
 }

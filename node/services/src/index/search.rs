@@ -205,9 +205,8 @@ impl Index {
             let modified = segment.fast_fields().u64(MODIFIED).ok();
             move |doc: DocId, score: Score| {
                 let modified = modified.as_ref().and_then(|column| column.first(doc)).unwrap_or(0);
-                let freshness = freshness(now_ms.saturating_sub(modified));
                 // The newer document wins a tie.
-                (f64::from(score) * (1.0 + FRESH_BOOST * freshness), modified)
+                (boost_fresh(score, now_ms.saturating_sub(modified)), modified)
             }
         });
         self.checked(|| {
@@ -262,6 +261,11 @@ impl Bm25StatisticsProvider for CombinedStatistics {
     fn doc_freq(&self, term: &Term) -> tantivy::Result<u64> {
         self.sum(|searcher| searcher.doc_freq(term))
     }
+}
+
+/// Raises the score of a recently written object.
+pub(super) fn boost_fresh(score: Score, age_ms: u64) -> f64 {
+    f64::from(score) * (1.0 + FRESH_BOOST * freshness(age_ms))
 }
 
 /// Returns 1 at age zero, halving every [`FRESH_HALF_LIFE_MS`].

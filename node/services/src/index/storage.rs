@@ -3,23 +3,26 @@
 //! An index stores every document next to its terms. An outdated or corrupt index is rebuilt from
 //! those documents, which preserves the catalogs of clusters that are offline. A rebuild keeps all
 //! documents or none: the catalog registry would take a partial catalog for a complete one.
+//! The content index does not store its texts, so it is emptied instead.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use node_runtime::env::MemoryBudget;
+use protocol_base::sealing::Cipher;
 use tantivy::directory::error::OpenReadError;
 use tantivy::directory::{Directory, META_LOCK};
 use tantivy::fastfield::AliveBitSet;
 use tantivy::index::SegmentComponent;
+use tantivy::indexer::IndexWriterOptions;
 use tantivy::store::StoreReader;
 use tantivy::{IndexReader, IndexWriter, ReloadPolicy, TantivyDocument, TantivyError};
 use tracing::{info, warn};
 
 use super::directory::{self, CheckedDirectory, META_FILE};
 use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT};
-use super::words;
+use super::{contents, words};
 
 /// A larger index of local objects is not copied, because that would delay startup. It is refilled
 /// from the metadata in the background.
@@ -30,6 +33,18 @@ const STAGING_DIR: &str = "staging";
 /// Holds an old index while it is deleted, so that a crash never leaves half of one in place.
 const TRASH_DIR: &str = "trash";
 
+/// What an index holds, which decides how it is stored.
+pub(super) enum IndexKind {
+    Names,
+    Contents(Option<Cipher>),
+}
+
+impl IndexKind {
+    pub(super) fn is_contents(&self) -> bool {
+        matches!(self, Self::Contents(_))
+    }
+}
+
 pub(super) struct Storage {
     pub(super) index: tantivy::Index,
     pub(super) reader: IndexReader,
@@ -38,12 +53,12 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn in_memory(fields: &Fields) -> tantivy::Result<Self> {
-        Self::new(tantivy::Index::create_in_ram(fields.schema.clone()), None)
+    pub(super) fn in_memory(fields: &Fields, kind: &IndexKind) -> tantivy::Result<Self> {
+        Self::new(tantivy::Index::create_in_ram(fields.schema.clone()), None, kind)
     }
 
     /// Opens the index under `folder`, creating, upgrading or rebuilding it as needed.
-    pub(super) fn open(folder: &Path, fields: &Fields) -> tantivy::Result<Self> {
+    pub(super) fn open(folder: &Path, fields: &Fields, kind: &IndexKind) -> tantivy::Result<Self> {
         remove_if_present(&folder.join(STAGING_DIR))?;
         remove_if_present(&folder.join(TRASH_DIR))?;
         let current = folder.join(LAYOUT.to_string());
@@ -51,40 +66,71 @@ impl Storage {
         // If both exist, an older build ran last or an upgrade was interrupted.
         if previous.is_dir() {
             info!(path = %folder.display(), "upgrading the search index");
-            rebuild(&CheckedDirectory::open_previous(&previous)?, &current, fields)?;
+            rebuild(&CheckedDirectory::open_previous(&previous)?, &current, fields, kind)?;
             discard(&previous)?;
         }
-        Self::open_verified(&current, fields).or_else(|err| {
+        Self::open_verified(&current, fields, kind).or_else(|err| {
             if !is_corruption(&err) {
                 return Err(err);
             }
             warn!(path = %folder.display(), %err, "search index is corrupt; rebuilding it");
-            rebuild(&CheckedDirectory::open(&current)?, &current, fields)?;
-            Self::open_verified(&current, fields)
+            rebuild(&CheckedDirectory::open(&current)?, &current, fields, kind)?;
+            Self::open_verified(&current, fields, kind)
         })
     }
 
-    fn open_verified(path: &Path, fields: &Fields) -> tantivy::Result<Self> {
+    fn open_verified(path: &Path, fields: &Fields, kind: &IndexKind) -> tantivy::Result<Self> {
         if !path.join(META_FILE).try_exists()? {
             remove_if_present(path)?;
             fs::create_dir_all(path)?;
         }
-        let directory = CheckedDirectory::open(path)?;
+        let directory = match kind {
+            IndexKind::Names => CheckedDirectory::open(path)?,
+            IndexKind::Contents(cipher) => CheckedDirectory::open_paged(path, cipher.clone())?,
+        };
         // The previous process may have renamed its last commit into place without syncing that.
         directory.sync_directory()?;
         let index = tantivy::Index::open_or_create(directory.clone(), fields.schema.clone())?;
         verify(&index, &directory)?;
-        Self::new(index, Some(directory))
+        Self::new(index, Some(directory), kind)
     }
 
-    fn new(index: tantivy::Index, directory: Option<CheckedDirectory>) -> tantivy::Result<Self> {
+    fn new(
+        index: tantivy::Index,
+        directory: Option<CheckedDirectory>,
+        kind: &IndexKind,
+    ) -> tantivy::Result<Self> {
         words::register(index.tokenizers());
-        let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
+        let mut builder = index.reader_builder().reload_policy(ReloadPolicy::Manual);
+        if kind.is_contents() {
+            contents::register_tokenizer(index.tokenizers());
+            // Each segment has its own cache, and this index has many segments.
+            builder = builder.doc_store_cache_num_blocks(1);
+        }
+        let reader = builder.try_into()?;
         Ok(Self { index, reader, directory })
     }
 
-    pub(super) fn writer(&self, memory_bytes: usize) -> tantivy::Result<IndexWriter> {
-        self.index.writer_with_num_threads(1, memory_bytes)
+    pub(super) fn writer(
+        &self,
+        memory_bytes: usize,
+        kind: &IndexKind,
+    ) -> tantivy::Result<IndexWriter> {
+        if !kind.is_contents() {
+            return self.index.writer_with_num_threads(1, memory_bytes);
+        }
+        // Running one merge at a time bounds their memory.
+        let options = IndexWriterOptions::builder()
+            .memory_budget_per_thread(memory_bytes)
+            .num_merge_threads(1)
+            .build();
+        let writer: IndexWriter = self.index.writer_with_options(options)?;
+        // A writer that failed on a full disk has left partial files, which would keep it full.
+        writer.garbage_collect_files().wait()?;
+        // A new writer's first operation has the number of the last commit, so a merge would apply
+        // it as if it were committed. An empty batch uses that number up.
+        writer.run(Vec::new())?;
+        Ok(writer)
     }
 
     /// Verifies every file of the last commit. Writes may continue meanwhile.
@@ -119,7 +165,15 @@ pub(super) fn is_corruption(error: &TantivyError) -> bool {
 
 /// Replaces `target` with a new index of the documents in `source`. If they cannot be copied,
 /// only removes `target`.
-fn rebuild(source: &CheckedDirectory, target: &Path, fields: &Fields) -> io::Result<()> {
+fn rebuild(
+    source: &CheckedDirectory,
+    target: &Path,
+    fields: &Fields,
+    kind: &IndexKind,
+) -> io::Result<()> {
+    if kind.is_contents() {
+        return discard(target);
+    }
     let staging = target.with_file_name(STAGING_DIR);
     let copied = copy_documents(source, &staging, fields);
     discard(target)?;
@@ -140,7 +194,8 @@ fn copy_documents(source: &CheckedDirectory, target: &Path, fields: &Fields) -> 
     let metas = old.load_metas()?;
     let total: u64 = metas.segments.iter().map(|segment| u64::from(segment.max_doc())).sum();
     let memory_bytes = MemoryBudget::default().search_writer_bytes;
-    let mut writer = Storage::open_verified(target, fields)?.writer(memory_bytes)?;
+    let kind = IndexKind::Names;
+    let mut writer = Storage::open_verified(target, fields, &kind)?.writer(memory_bytes, &kind)?;
     for meta in metas.segments {
         source.verify_documents(&meta)?;
         let open = |component| old.directory().open_read(&meta.relative_path(component));

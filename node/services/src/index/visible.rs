@@ -34,6 +34,41 @@ impl Visible {
         Ok(Some(Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }))
     }
 
+    #[cfg(test)]
+    pub(super) fn of_buckets(whole: Vec<BucketName>) -> Self {
+        Self { whole, by_key: Vec::new() }
+    }
+
+    /// Returns whether the user may list an object and read its current version, whatever its tags.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows(&self, bucket: &str, key: &str) -> bool {
+        self.has_whole(bucket)
+            || self.rights(bucket).is_some_and(|rights| rights.may_find(key, None))
+    }
+
+    /// Returns whether a bucket is in the user's list of buckets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_bucket(&self, bucket: &str) -> bool {
+        self.has_whole(bucket) || self.rights(bucket).is_some()
+    }
+
+    /// Returns the number of buckets for which [`Self::has_bucket`] holds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bucket_count(&self) -> usize {
+        self.whole.len() + self.by_key.len()
+    }
+
+    fn has_whole(&self, bucket: &str) -> bool {
+        self.whole.iter().any(|name| name.as_str() == bucket)
+    }
+
+    fn rights(&self, bucket: &str) -> Option<&Rights> {
+        self.by_key.iter().find(|rights| rights.bucket().name.as_str() == bucket)
+    }
+
     /// Returns a query that matches the objects that the user may find. Filtering inside the query keeps all other
     /// objects out of totals and pages.
     pub(super) fn query(&self, fields: &Fields) -> Box<dyn Query> {

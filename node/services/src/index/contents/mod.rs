@@ -1,0 +1,28 @@
+//! The index of the text inside documents.
+//!
+//! It is an [`Index`](super::Index) with more fields, kept apart so that name search stays fast. It
+//! has one document for every current object of an indexed bucket, with or without a body.
+
+mod handle;
+mod listing;
+mod merges;
+mod occurrences;
+mod schema;
+mod search;
+mod snippets;
+mod tokenizer;
+
+pub use handle::{ContentChange, ContentIndex};
+pub use listing::ContentCounts;
+pub(super) use merges::SizeMergePolicy;
+pub use schema::{ContentDocument, Progress, Stamp};
+pub use snippets::snippet;
+pub use tokenizer::body_terms;
+pub(super) use tokenizer::register_tokenizer;
+
+#[cfg(test)]
+mod search_test;
+#[cfg(test)]
+mod snippets_test;
+#[cfg(test)]
+mod storage_test;
