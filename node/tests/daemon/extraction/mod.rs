@@ -226,10 +226,9 @@ fn a_bomb_an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
     daemon.retry("PUT /api/v1/buckets/docs", r#"{"index_contents":true}"#);
     daemon.retry("PUT /api/v1/objects/other/number", "7");
     let hostile = [
-        // Which limit the bomb reaches first depends on the speed of the machine.
-        ("bomb.docx", decompression_bomb(), vec!["too_large", "out_of_memory", "timeout"]),
-        ("endless.pdf", subverting("while :; do :; done"), vec!["timeout"]),
-        ("crashing.pdf", subverting("kill -SEGV $$"), vec!["crashed"]),
+        ("bomb.docx", decompression_bomb(), "too_large"),
+        ("endless.pdf", subverting("while :; do :; done"), "timeout"),
+        ("crashing.pdf", subverting("kill -SEGV $$"), "crashed"),
     ];
     for (key, file, _) in &hostile {
         put(&daemon, key, file);
@@ -241,9 +240,9 @@ fn a_bomb_an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
         let counts = get(&daemon, "indexing");
         (counts["indexed"].as_u64()? + counts["skipped"].as_u64()? == 4).then_some(())
     });
-    for (key, _, reasons) in &hostile {
+    for (key, _, reason) in &hostile {
         let status = get(&daemon, &format!("text-status/docs/{key}"));
-        assert!(reasons.iter().any(|reason| status["reason"] == *reason), "{key}: {status}");
+        assert_eq!(status["reason"], *reason, "{key}: {status}");
     }
     daemon.wait_until("the hit", || get(&daemon, "search?q=herring")["total"] == 1);
     assert_eq!(daemon.metric("shoal_text_extractions_total"), 4);
