@@ -4,6 +4,7 @@
 //! new decoder needs a check here, valid bytes in `samples`, an entry in `DECODERS` and a fuzz
 //! target.
 
+mod content_search;
 mod cost;
 mod dav;
 mod erasure;
@@ -148,6 +149,16 @@ const DECODERS: &[Decoder] = &[
         check: policy::check_sealed_manifest,
     },
     Decoder { name: "feed_cursor", valid: || vec![vec![1; 73]], check: feed::check_cursor },
+    Decoder {
+        name: "content_search_request",
+        valid: content_search::requests,
+        check: content_search::check_request,
+    },
+    Decoder {
+        name: "content_search_response",
+        valid: content_search::responses,
+        check: content_search::check_response,
+    },
 ];
 
 fn check_summary(input: &[u8]) -> bool {

@@ -361,7 +361,7 @@ pub(super) fn welcomes() -> Vec<Vec<u8>> {
     vec![encode_welcome(&Ok(welcome)).to_vec()]
 }
 
-fn catalog_entries() -> Vec<SignedEntry> {
+pub(super) fn catalog_entries() -> Vec<SignedEntry> {
     let key = ClusterKey::from_seed([7; 32]);
     let tags = [("place".to_owned(), "Oslo".to_owned())].into();
     let entry = Entry {

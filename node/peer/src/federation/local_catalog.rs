@@ -304,7 +304,9 @@ async fn read_all<E: Env>(
     }
 }
 
-async fn key_of<E: Env>(context: &FederationContext<E>) -> Result<Option<ClusterKey>, Fault> {
+pub(super) async fn key_of<E: Env>(
+    context: &FederationContext<E>,
+) -> Result<Option<ClusterKey>, Fault> {
     let seed = context.meta.read(Freshness::Local, query::catalog_key).await?;
     Ok(seed.map(ClusterKey::from_seed))
 }

@@ -8,8 +8,13 @@
 //!
 //! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch` downloads
 //! remote content from the peers that `sources` finds, and `import` stores it locally.
+//!
+//! `content_client` and `content_server` are the two sides of a search inside published documents.
 
 mod client;
+mod content_client;
+mod content_server;
+mod content_summary;
 mod context;
 mod fetch;
 mod head_sync;
@@ -34,10 +39,11 @@ use lru::LruCache;
 use protocol_base::limits::PROVIDER_SEARCHES_MAX;
 use protocol_base::{Cid, ClusterId, Instant};
 use protocol_federation::catalog::{ClusterStatus, Heads};
-use protocol_federation::search::{Summaries, Summary};
+use protocol_federation::search::{ContentRoutes, Summaries, Summary};
 use tokio::sync::Semaphore;
 
 pub(crate) use client::send_request;
+pub(crate) use content_client::{probe_contents, query_contents};
 pub(crate) use context::FederationContext;
 pub(crate) use fetch::{fetch, fetch_block};
 pub(crate) use import::{ImportTarget, import};
@@ -49,6 +55,7 @@ pub(crate) use server::{PublicSearch, serve};
 
 use node_services::index::{Document, Index};
 
+use content_server::ContentServer;
 use local_catalog::LocalCatalog;
 use sources::{PROBE_ROUNDS_MAX, SharedSources};
 
@@ -77,6 +84,8 @@ pub struct Catalogs {
     /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
+    content_routes: Arc<Mutex<ContentRoutes>>,
+    content_server: ContentServer,
     /// Remote search hits by root CID, so that any displayed result can be fetched.
     remote_hit: Arc<Mutex<LruCache<String, Document>>>,
 }
@@ -114,6 +123,8 @@ impl Catalogs {
             missed,
             used,
             summaries,
+            content_routes: Arc::default(),
+            content_server: ContentServer::default(),
             remote_hit,
         }
     }
@@ -163,6 +174,11 @@ impl Catalogs {
     fn summaries(&self) -> MutexGuard<'_, Summaries> {
         // A poisoned lock still holds consistent data.
         self.summaries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the routing state of searches inside remote documents.
+    pub(crate) fn content_routes(&self) -> MutexGuard<'_, ContentRoutes> {
+        self.content_routes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the summary of an oversized catalog, and how often the cluster returned fewer hits

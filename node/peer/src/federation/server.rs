@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env, GuestRequest};
+use node_services::index::ContentIndex;
 use node_services::meta::Freshness;
 use protocol_base::format::Blob;
 use protocol_base::{Cid, Fault, Kind};
 use protocol_federation::catalog::{
     Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
-use protocol_federation::search::Query;
+use protocol_federation::search::{ContentRequest, Query};
+use protocol_federation::text::Text;
 use protocol_metadata::metadata::query;
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
@@ -47,6 +49,12 @@ pub(crate) trait PublicSearch: Clone + Send + Sync + 'static {
         query: Query,
         limit: usize,
     ) -> impl Future<Output = Result<Vec<u64>, Fault>> + Send;
+
+    /// Returns the content index. Fails on a witness, and while the index is being built.
+    fn content_index(&self) -> Result<ContentIndex, Fault>;
+
+    /// Returns the cached text of `root`. The caller must have checked that the root is public.
+    fn text(&self, root: Cid) -> impl Future<Output = Result<Option<Text>, Fault>> + Send;
 }
 
 /// Serves requests until the peer stops.
@@ -108,6 +116,13 @@ async fn respond<E: Env>(
         !context.meta.has_leader_contact() || context.meta.silent_for() > SILENCE_MAX;
     if is_behind || is_disconnected {
         return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
+    }
+    let content_request = ContentRequest::from_overlay(&question)
+        .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    if let Some((cluster, request)) = content_request
+        && cluster == context.meta.cluster()
+    {
+        return catalogs.content_server.respond(context, search, request).await;
     }
     if question.catalog().is_some_and(|cluster| cluster != context.meta.cluster()) {
         return Ok(OverlayResponse::NotFound);
@@ -195,6 +210,15 @@ async fn changes<E: Env>(
     Ok(OverlayResponse::Changes { head, left, entries, next })
 }
 
+/// Parses a remote cluster's query. Returns `None` if no public object can match it.
+pub(super) fn public_query(text: &str) -> Result<Option<Query>, Fault> {
+    let parse = |text: &str| {
+        Query::parse(text).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
+    };
+    // Object owners are private, so remote clusters cannot filter by them.
+    parse(text)?.for_others().as_deref().map(parse).transpose()
+}
+
 /// Returns the signed public entries that best match a query.
 async fn find<E: Env>(
     context: &FederationContext<E>,
@@ -202,12 +226,7 @@ async fn find<E: Env>(
     query: &str,
     limit: u32,
 ) -> Result<Vec<SignedEntry>, Fault> {
-    let parse = |text: &str| {
-        Query::parse(text).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))
-    };
-    // Object owners are private, so remote clusters cannot filter by them.
-    let Some(query) = parse(query)?.for_others() else { return Ok(Vec::new()) };
-    let query = parse(&query)?;
+    let Some(query) = public_query(query)? else { return Ok(Vec::new()) };
     let found = search.search_public(query, usize::try_from(limit).unwrap_or(1)).await?;
     let epoch = context.meta.read(Freshness::Local, query::catalog).await?.epoch;
     // The index may lag behind a withdrawal. Signing checks each entry against the metadata.

@@ -2,9 +2,10 @@
 //!
 //! A catalog too large to copy is represented by a [`Summary`] of its words. A query is converted
 //! to a [`SummaryQuery`] and evaluated against the cached [`Summaries`], and [`route()`] picks the clusters
-//! to contact. The index and access control are in `node`.
+//! to contact. `contents` routes searches inside documents. The index and access control are in `node`.
 
 mod backlog;
+mod contents;
 mod query;
 pub mod relevance;
 mod route;
@@ -13,6 +14,10 @@ mod summary;
 mod summary_query;
 
 pub use backlog::Backlog;
+pub use contents::{
+    ContentHit, ContentRequest, ContentResponse, ContentRoutes, ContentSummary,
+    ContentSummaryBuilder, ContentTerms, Prospect, SummaryDigest,
+};
 pub use query::{Clause, Condition, Query, QueryError};
 pub use route::route;
 pub use summaries::{Summaries, select_clusters};

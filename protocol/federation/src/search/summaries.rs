@@ -38,7 +38,7 @@ const DELAY_REPAYMENT_FACTOR: u32 = 100;
 
 /// Tracks how much a cluster has delayed searches.
 #[derive(Clone, Copy, Debug, Default)]
-struct DelayBudget {
+pub(super) struct DelayBudget {
     /// When all recorded delay will have expired.
     repaid_at: Instant,
     /// The end of the last recorded delay.
@@ -47,7 +47,7 @@ struct DelayBudget {
 
 impl DelayBudget {
     /// Records a wait that ended now. Concurrent waits count once.
-    fn add(&mut self, waited: Duration, now: Instant) {
+    pub(super) fn add(&mut self, waited: Duration, now: Instant) {
         let more = waited.saturating_sub(FREE_DELAY).min(now.since(self.counted_until));
         if !more.is_zero() {
             self.counted_until = now;
@@ -55,7 +55,7 @@ impl DelayBudget {
         }
     }
 
-    fn is_too_long(self, now: Instant) -> bool {
+    pub(super) fn is_too_long(self, now: Instant) -> bool {
         self.repaid_at.since(now) > DELAY_MAX * DELAY_REPAYMENT_FACTOR
     }
 }

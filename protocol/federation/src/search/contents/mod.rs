@@ -1,0 +1,17 @@
+//! Searches inside the documents that other clusters publish.
+//!
+//! Text is indexed some time after its object enters the catalog, so a catalog head cannot announce
+//! it. A search therefore starts with a *probe*: a small request, without the query, for the digest
+//! of a cluster's current [`ContentSummary`]. The query then goes to the clusters whose summaries
+//! may match it. [`ContentRoutes`] holds the summaries and chooses the clusters to probe.
+
+mod message;
+mod routes;
+mod summary;
+
+pub use message::{ContentHit, ContentRequest, ContentResponse};
+pub use routes::ContentRoutes;
+pub use summary::{ContentSummary, ContentSummaryBuilder, ContentTerms, Prospect, SummaryDigest};
+
+#[cfg(test)]
+mod contents_test;
