@@ -1,5 +1,5 @@
-//! The subsystems of a peer: [`objects`], [`repair`], [`cluster`], [`search`] and [`federation`].
-//! They combine the services of [`node_services`], and [`Node`] starts them.
+//! The subsystems of a peer: [`objects`], [`repair`], [`cluster`], [`texts`], [`search`] and
+//! [`federation`]. They combine the services of [`node_services`], and [`Node`] starts them.
 //!
 //! This crate is internal; programs depend on `node`.
 
@@ -11,6 +11,7 @@ pub mod objects;
 pub mod repair;
 pub mod search;
 pub mod serve;
+pub mod texts;
 
 pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
 pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartOptions};

@@ -2,14 +2,15 @@
 
 use std::path::Path;
 
-use node_runtime::env::{Database, Map};
+use node_runtime::env::{Database, Map, SideTable};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, ChecksumType, DBCompressionType, LogLevel, Options,
 };
 
 use super::options::Resources;
 
-/// A table of small blocks is compacted when half of this many consecutive entries are deletions.
+/// A table of small blocks or texts is compacted when half of this many consecutive entries are
+/// deletions.
 const DELETIONS_WINDOW: usize = 128;
 /// WAL size that triggers a flush of the oldest write buffers, which bounds replay after a restart.
 const WAL_BYTES_MAX: u64 = 128 << 20;
@@ -108,6 +109,15 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     // Every four flushes are merged into the whole base level, so it should be about their size
     // instead of the default 256 MiB. The other maps are compressed, and often flush early.
     options.set_max_bytes_for_level_base(buffer_bytes as u64 * if is_small { 4 } else { 2 });
+    if is_small || map == SideTable::MAP {
+        // Deleted blocks and texts take space until their table is compacted, which otherwise only
+        // new writes would trigger.
+        options.add_compact_on_deletion_collector_factory(
+            DELETIONS_WINDOW,
+            DELETIONS_WINDOW / 2,
+            0.25,
+        );
+    }
     match map {
         Map::Small => {
             let tables_max = i32::from(level_zero_tables_max(resources.device_bytes, buffer_bytes));
@@ -115,13 +125,6 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
             options.set_level_zero_slowdown_writes_trigger((tables_max - 1).min(20));
             // Blocks are either already compressed or not worth compressing.
             options.set_compression_type(DBCompressionType::None);
-            // Deleted blocks take space until their table is compacted, which otherwise only new
-            // writes would trigger.
-            options.add_compact_on_deletion_collector_factory(
-                DELETIONS_WINDOW,
-                DELETIONS_WINDOW / 2,
-                0.25,
-            );
         }
         Map::Blocks
         | Map::References

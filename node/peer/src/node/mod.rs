@@ -3,6 +3,7 @@
 //! [`Node::start`] connects the services. It is generic over the `Env`, so the simulator runs the
 //! same code as the daemon.
 
+mod contents;
 mod planted;
 mod restricted;
 mod settings;
@@ -40,6 +41,7 @@ use crate::objects::{
 };
 use crate::repair::{self, Heal, Scrub};
 use crate::search::{Scope, Search, Searched};
+use crate::texts::Texts;
 
 pub use planted::Planted;
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
@@ -82,6 +84,12 @@ impl<E: Env> Node<E> {
     #[doc(hidden)]
     pub fn membership(&self) -> &ClusterContext<E> {
         &self.subsystems.cluster
+    }
+
+    /// Returns the cached texts of documents.
+    #[doc(hidden)]
+    pub fn texts(&self) -> &Texts<E> {
+        &self.subsystems.search.texts
     }
 
     /// Returns the peer table.
@@ -133,7 +141,9 @@ impl<E: Env> Node<E> {
         self.scan_metrics().register(registry);
         self.subsystems.search.metrics.register(registry);
         self.subsystems.search.indexer_metrics.register(registry);
+        self.subsystems.search.content_metrics.register(registry);
         self.subsystems.federation.metrics.register(registry);
+        self.texts().metrics().register(registry);
         self.heal.metrics().register(registry);
         self.scrub.metrics().register(registry);
         self.objects().work.metrics().register(registry);
@@ -144,10 +154,15 @@ impl<E: Env> Node<E> {
     /// # Errors
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
-        let (summary, failed_jobs) = self.objects().work.inspect().await?;
+        let (mut summary, failed_jobs) = self.objects().work.inspect().await?;
+        let extractions = self.texts().add_jobs_to(&mut summary).await;
         let own = self.objects().peers.view().own();
         let now = self.objects().env.wall();
-        Ok(api::Queue::of(own, now, &summary, &failed_jobs))
+        let mut queue = api::Queue::of(own, now, &summary, &failed_jobs);
+        if extractions > 0 {
+            queue.by_kind.insert("extract".to_owned(), extractions as u64);
+        }
+        Ok(queue)
     }
 
     /// Retries or discards a job in this peer's queue that failed permanently.

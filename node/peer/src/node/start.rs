@@ -7,6 +7,7 @@ use std::time::Duration;
 use node_runtime::cache::BlockCache;
 use node_runtime::env::{Env, GuestProtocol, Membership, Net};
 use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
+use node_services::index::ContentIndex;
 use node_services::meta::{Meta, StateId};
 use node_services::peers::{Peers, PeersSettings, StatsSource};
 use node_services::sessions::Sessions;
@@ -27,6 +28,7 @@ use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, OutageHandler, Tra
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::search::{self, PublicIndex, Search};
 use crate::serve::PeerHandler;
+use crate::texts::TextHandler;
 
 /// How often a peer gossips its disk usage. Other peers only display it.
 const USAGE_INTERVAL: Duration = Duration::from_secs(2);
@@ -50,6 +52,19 @@ impl<E: Env> Node<E> {
         settings: NodeSettings,
         options: StartOptions,
     ) -> Result<Self, Fault> {
+        Box::pin(Self::start_with_contents(env, settings, options, None)).await
+    }
+
+    /// Like [`Self::start_with`], with an index for the contents of documents.
+    #[doc(hidden)]
+    pub async fn start_with_contents(
+        env: E,
+        settings: NodeSettings,
+        options: StartOptions,
+        contents: Option<ContentIndex>,
+    ) -> Result<Self, Fault> {
+        let contents = contents.filter(|_| !options.witness);
+        let has_contents = contents.is_some();
         let record = cluster::load_or_create_record(&env, &settings.entry).await?;
         let cluster = record.cluster;
         let store = store::start(env.clone(), settings.store_settings()).await?;
@@ -73,6 +88,8 @@ impl<E: Env> Node<E> {
         stats.update_details(|details| details.witness = options.witness);
         let peer_table = Arc::new(OnceLock::new());
         let handler = OutageHandler { peers: Arc::clone(&peer_table), inner: handler };
+        let texts = Arc::new(OnceLock::new());
+        let handler = TextHandler { texts: Arc::clone(&texts), inner: handler };
         let conversion_space = repair::ConversionSpace::default();
         let handler = stats.wrap(conversion_space.wrap(store.clone(), handler));
         let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
@@ -126,11 +143,12 @@ impl<E: Env> Node<E> {
             bugs: settings.bugs(),
             state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
         };
-        let mut subsystems = Subsystems::new(objects, settings.placements.clone());
+        let mut subsystems = Subsystems::new(objects, &settings, options.witness);
+        texts.get_or_init(|| subsystems.search.texts.clone());
         subsystems.repair.conversion_space = conversion_space;
         let subsystems = Arc::new(subsystems);
         let planted = settings.bug_fields();
-        let search = Search::over(settings.index);
+        let search = Search::over(settings.index).with_contents(contents);
         let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
         let node = Self {
             cluster,
@@ -150,6 +168,14 @@ impl<E: Env> Node<E> {
         node.start_scrub(settings.scrub, scrub_inbox)?;
         node.watch_disks(settings.heal.away);
         node.start_work(settings.work, work_inbox, tasks);
+        if has_contents || node.texts().own_tools().is_some() {
+            node.env().spawn("texts", node.texts().clone().run(settings.work.steals));
+        }
+        if has_contents {
+            let context = node.subsystems.search.clone();
+            let indexer = search::run_content_indexer(context, node.search.clone());
+            node.env().spawn("search.contents", indexer);
+        }
         Ok(node)
     }
 

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use node_runtime::env::Env;
-use node_services::peers::Placements;
 
+use super::NodeSettings;
 use crate::cluster::ClusterContext;
 use crate::federation::{FederationContext, FederationMetrics};
 use crate::objects::ObjectContext;
 use crate::repair::{GcMetrics, RepairContext, ScanMetrics, Verification};
 use crate::search::{IndexerMetrics, SearchContext, SearchMetrics};
+use crate::texts::Texts;
 
 /// The context of every subsystem on this peer.
 #[derive(Debug)]
@@ -24,30 +25,37 @@ pub(crate) struct Subsystems<E: Env> {
 
 impl<E: Env> Subsystems<E> {
     /// Builds the other contexts over the same services as the data path.
-    pub(super) fn new(objects: ObjectContext<E>, placements: Placements) -> Self {
+    pub(super) fn new(
+        objects: ObjectContext<E>,
+        settings: &NodeSettings,
+        is_witness: bool,
+    ) -> Self {
         let objects = Arc::new(objects);
         let ObjectContext { env, store, peers, rpc, meta, work, bugs, .. } = &*objects;
         // Assume a mark until the metadata has been read.
         let holds_single_copies = Arc::new(AtomicBool::new(true));
+        let repair = RepairContext {
+            env: env.clone(),
+            store: store.clone(),
+            peers: peers.clone(),
+            placements: settings.placements.clone(),
+            rpc: rpc.clone(),
+            meta: meta.clone(),
+            work: work.clone(),
+            objects: Arc::clone(&objects),
+            gc_metrics: GcMetrics::default(),
+            scan_metrics: ScanMetrics::default(),
+            bugs: *bugs,
+            recovery: Arc::default(),
+            conversion_space: Default::default(),
+            verification: Verification::default(),
+            holds_single_copies: Arc::clone(&holds_single_copies),
+            full: Arc::default(),
+        };
+        let extractor = env.extractor().filter(|_| !is_witness);
+        let texts = Texts::new(repair.clone(), settings.store_settings(), extractor);
         Self {
-            repair: RepairContext {
-                env: env.clone(),
-                store: store.clone(),
-                peers: peers.clone(),
-                placements,
-                rpc: rpc.clone(),
-                meta: meta.clone(),
-                work: work.clone(),
-                objects: Arc::clone(&objects),
-                gc_metrics: GcMetrics::default(),
-                scan_metrics: ScanMetrics::default(),
-                bugs: *bugs,
-                recovery: Arc::default(),
-                conversion_space: Default::default(),
-                verification: Verification::default(),
-                holds_single_copies: Arc::clone(&holds_single_copies),
-                full: Arc::default(),
-            },
+            repair,
             cluster: ClusterContext {
                 env: env.clone(),
                 meta: meta.clone(),
@@ -59,6 +67,8 @@ impl<E: Env> Subsystems<E> {
                 meta: meta.clone(),
                 metrics: SearchMetrics::default(),
                 indexer_metrics: IndexerMetrics::default(),
+                content_metrics: Default::default(),
+                texts,
             },
             federation: FederationContext {
                 env: env.clone(),

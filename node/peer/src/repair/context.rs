@@ -69,7 +69,7 @@ impl<E: Env> RepairContext<E> {
     }
 
     /// Returns the client load and latency on this peer.
-    pub(super) fn foreground(&self) -> ClientLatency {
+    pub(crate) fn foreground(&self) -> ClientLatency {
         let objects = &self.objects.metrics;
         let rpc = self.rpc.metrics();
         ClientLatency {

@@ -14,4 +14,4 @@ pub use handle::Task;
 pub use handle::{FailedJobAction, Work};
 pub use metrics::WorkMetrics;
 pub use task::SuitabilityFn;
-pub use task::run;
+pub use task::{run, run_in_memory};

@@ -36,6 +36,9 @@ struct QueueTask<E: Env> {
     inbox: Inbox,
     queue: Queue,
     suitability: SuitabilityFn,
+    is_durable: bool,
+    /// Starts the body of every message that this queue sends.
+    prefix: &'static [u8],
     /// Submissions that await acceptance, by tag.
     submissions: BTreeMap<u64, Waiting>,
     /// The waiters of each job. Callers limit how many wait for one job.
@@ -61,23 +64,47 @@ pub async fn run<E: Env>(
     let rows::Stored { rows, numbers } = rows::read(env.disk()).await?;
     let own = env.net().local_peer();
     let queue = Queue::new(own, policy, env.prng(), numbers, rows);
-    let task = QueueTask {
-        env,
-        inbox,
-        queue,
-        suitability,
-        submissions: BTreeMap::new(),
-        awaited: BTreeMap::new(),
-        started: BTreeMap::new(),
-        tag: 0,
-        unsaved_reservation: None,
-        sends: Arc::new(Semaphore::new(SENDS_MAX)),
-    };
-    task.run().await;
+    QueueTask::new(env, inbox, queue, suitability).run().await;
     Ok(())
 }
 
+/// Runs a further queue, which stores nothing. Its messages start with `prefix`, by which the
+/// receiver routes them. The receiver removes the prefix.
+pub async fn run_in_memory<E: Env>(
+    env: E,
+    policy: Policy,
+    inbox: Inbox,
+    suitability: SuitabilityFn,
+    prefix: &'static [u8],
+) {
+    let mut prng = env.prng();
+    // Start at a random number, so that a report to an earlier queue matches no lease.
+    let numbers = prng.next_u64() / 2;
+    let queue = Queue::new(env.net().local_peer(), policy, prng, numbers, Vec::new());
+    let mut task = QueueTask::new(env, inbox, queue, suitability);
+    task.is_durable = false;
+    task.prefix = prefix;
+    task.run().await;
+}
+
 impl<E: Env> QueueTask<E> {
+    fn new(env: E, inbox: Inbox, queue: Queue, suitability: SuitabilityFn) -> Self {
+        Self {
+            env,
+            inbox,
+            queue,
+            suitability,
+            is_durable: true,
+            prefix: &[],
+            submissions: BTreeMap::new(),
+            awaited: BTreeMap::new(),
+            started: BTreeMap::new(),
+            tag: 0,
+            unsaved_reservation: None,
+            sends: Arc::new(Semaphore::new(SENDS_MAX)),
+        }
+    }
+
     async fn run(mut self) {
         loop {
             let deadline = self.queue.next_deadline();
@@ -204,7 +231,7 @@ impl<E: Env> QueueTask<E> {
         let (changes, rest): (Vec<_>, Vec<_>) = out.into_iter().partition(is_change);
         let owed = self.unsaved_reservation.take().into_iter();
         let changes: Vec<Change> = owed.chain(changes.into_iter().filter_map(change_of)).collect();
-        let is_stored = changes.is_empty() || self.store(&changes).await?;
+        let is_stored = !self.is_durable || changes.is_empty() || self.store(&changes).await?;
         if !is_stored {
             // Job numbers must never be reused after a crash, so retry the reservation later.
             let is_numbers = |change: &&Change| matches!(change, Change::Numbers(_));
@@ -311,7 +338,8 @@ impl<E: Env> QueueTask<E> {
 
     fn send(&self, to: PeerId, message: &Message) {
         let lost = self.inbox.metrics.messages_lost.clone();
-        let frame = message.encode().map(|body| Wire::Work { body }.encode());
+        let body = message.encode().map(|body| [self.prefix, &body[..]].concat());
+        let frame = body.map(|body| Wire::Work { body: body.into() }.encode());
         let Ok(Ok(frame)) = frame else {
             lost.inc();
             return warn!(peer = %to, "cannot encode job queue message");

@@ -2,7 +2,7 @@
 
 use protocol_base::Cid;
 
-use super::{Collect, JobSpec};
+use super::{Collect, ExtractJob, JobSpec};
 use crate::repair::Restore;
 use crate::transfer::ForwardJob;
 
@@ -17,6 +17,8 @@ pub enum JobAction {
     Restore(Cid, Restore),
     /// Deletes one peer's unreferenced blocks.
     Collect(Collect),
+    /// Extracts the text of a file.
+    Extract(ExtractJob),
 }
 
 impl JobAction {
@@ -27,6 +29,7 @@ impl JobAction {
         forward
             .or_else(|| Restore::of(spec).map(|(cid, job)| Self::Restore(cid, job)))
             .or_else(|| Collect::of(spec).map(Self::Collect))
+            .or_else(|| ExtractJob::of(spec).map(Self::Extract))
     }
 }
 

@@ -22,6 +22,7 @@ mod action;
 mod borrow;
 mod collect;
 mod compare;
+mod extract;
 mod grant;
 mod hints;
 mod interface;
@@ -41,6 +42,7 @@ mod waiters;
 
 pub use action::JobAction;
 pub use collect::Collect;
+pub use extract::ExtractJob;
 pub use interface::{Affinity, AffinityFn, Change, Input, Output, Policy, StealAmount};
 pub(crate) use job::BlockCopy;
 #[cfg(test)]

@@ -5,10 +5,16 @@
 
 mod candidate;
 mod extraction;
+mod message;
 mod snippet;
+mod stored;
+mod window;
 
 pub use candidate::Candidate;
 pub use extraction::{
     EXTRACTOR_VERSION, Extraction, PAGE_BREAK, SkipReason, Text, TextState, Tools,
 };
+pub use message::{REQUEST_ROOTS_MAX, TEXT_MESSAGE_PREFIX, TextCall, TextReply, TextRequest};
 pub use snippet::Snippet;
+pub use stored::{StoredText, TextHeader};
+pub use window::{TextLane, TextWindow};

@@ -26,7 +26,7 @@ use super::RepairContext;
 
 pub(crate) use executor::run_executor;
 pub(super) use restore::{RestoreOutcome, restore};
-pub(super) use source::read_block;
+pub(crate) use source::read_block;
 
 /// Concurrent foreground jobs. They are I/O-bound and hold one block each.
 const FOREGROUND_SLOTS: usize = 8;
