@@ -13,7 +13,7 @@ use super::consensus;
 use super::oracle::Stats;
 use super::properties::{Property, Violation};
 use super::scenario::storage::Workload;
-use super::scenario::{InjectedBug, Options, Outcome, catalogs, run, storage};
+use super::scenario::{InjectedBug, Options, Outcome, catalogs, run, storage, texts};
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -36,6 +36,8 @@ pub enum ScenarioName {
     Federation,
     /// Changes of storage class under faults, joins, drains and disaster recovery. Seeded.
     Erasure,
+    /// Text extraction jobs and the exchange of texts under faults. Seeded.
+    Texts,
 }
 
 /// A defect that some scenario can find.
@@ -206,6 +208,10 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         ScenarioName::Catalogs => run_catalogs(args, out),
         ScenarioName::Storage => run_storage(args, Workload::Storage, out),
         ScenarioName::Erasure => run_storage(args, Workload::Erasure, out),
+        ScenarioName::Texts => match args.plant {
+            Some(bug) => Err(unsupported_bug(bug)),
+            None => run_storage(args, Workload::default(), out),
+        },
     }
 }
 
@@ -255,9 +261,10 @@ fn run_storage(args: &SimArgs, workload: Workload, out: &mut impl Write) -> io::
     let bug = args.plant.map(|bug| bug.for_storage(workload).ok_or_else(|| unsupported_bug(bug)));
     let (peers, bug, verbose) = (args.peers, bug.transpose()?, args.trace);
     let options = storage::Options { workload, peers, bug, verbose, ..storage::Options::default() };
+    let run_seed = if args.scenario == ScenarioName::Texts { texts::run } else { storage::run };
     let (mut failed, mut totals) = (Vec::new(), BTreeMap::<&str, u64>::new());
     for seed in args.seed..args.seed.saturating_add(args.count) {
-        let outcome = storage::run(seed, &options)?;
+        let outcome = run_seed(seed, &options)?;
         for line in outcome.lines.iter().chain([&outcome.summary]) {
             writeln!(out, "{line}")?;
         }

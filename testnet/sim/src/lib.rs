@@ -11,6 +11,7 @@ mod command;
 mod compat;
 pub mod consensus;
 mod disk;
+mod extractor;
 pub mod federation;
 pub mod history;
 mod lock;
@@ -35,6 +36,8 @@ pub use command::{BugName, SimArgs, main};
 #[doc(hidden)]
 pub use compat::root::*;
 pub use disk::{Device, DiskProfile, MetadataBackup, SimDisk, SimFile, SimView};
+#[doc(hidden)]
+pub use extractor::FakeExtractor;
 pub use machine::{CrashKind, Machine, SimEnv};
 pub use net::{LinkProfile, Network, SimNet};
 pub use oracle::{Object, Oracle, Stats};

@@ -12,12 +12,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node_runtime::env::{Env, WebhookClient};
+use node_runtime::env::{Env, Extractor, WebhookClient};
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
 use super::clock::Clock;
 use super::disk::{Device, SimDisk};
+use super::extractor::FakeExtractor;
 use super::lock::lock;
 use super::net::SimNet;
 use super::rng::{SharedRng, nanos};
@@ -54,6 +55,7 @@ pub struct Machine {
     /// How far its wall clock is ahead of the true date.
     skew_millis: Arc<AtomicI64>,
     rng: SharedRng,
+    extractor: Mutex<Option<FakeExtractor>>,
     process: Mutex<Option<Arc<SimProcess>>>,
 }
 
@@ -65,6 +67,7 @@ pub(crate) struct SimProcess {
     origin: u64,
     skew_millis: Arc<AtomicI64>,
     rng: SharedRng,
+    extractor: Option<FakeExtractor>,
     running: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -90,6 +93,7 @@ impl Machine {
                 prng.below(2 * SKEW_MILLIS_MAX.unsigned_abs()).cast_signed() - SKEW_MILLIS_MAX,
             )),
             rng: SharedRng::new(prng),
+            extractor: Mutex::default(),
             process: Mutex::default(),
         }
     }
@@ -110,6 +114,17 @@ impl Machine {
     #[must_use]
     pub fn device(&self) -> &Device {
         &self.device
+    }
+
+    /// Sets the document parser of the processes that start from now on.
+    #[doc(hidden)]
+    pub fn set_extractor(&self, extractor: FakeExtractor) {
+        *lock(&self.extractor) = Some(extractor);
+    }
+
+    #[doc(hidden)]
+    pub fn extractor(&self) -> Option<FakeExtractor> {
+        lock(&self.extractor).clone()
     }
 
     /// Moves its wall clock, as an operator or a time server does.
@@ -144,6 +159,7 @@ impl Machine {
             origin: clock_offset.wrapping_sub(nanos(self.world.elapsed())),
             skew_millis: Arc::clone(&self.skew_millis),
             rng: SharedRng::new(self.rng.fork()),
+            extractor: self.extractor(),
             running: AtomicBool::new(true),
             tasks: Mutex::default(),
         });
@@ -316,5 +332,10 @@ impl Env for SimEnv {
 
     fn webhooks(&self) -> Option<Arc<dyn WebhookClient>> {
         self.world().webhooks()
+    }
+
+    fn extractor(&self) -> Option<Arc<dyn Extractor>> {
+        let extractor = self.process.extractor.clone()?;
+        Some(Arc::new(extractor))
     }
 }

@@ -104,6 +104,10 @@ fn run_seed(args: &SimArgs, seed: u64) -> io::Result<(Vec<String>, Vec<Violation
             let options = catalogs::Options { verbose, believe_lagging: false };
             catalogs::run(seed, &options).map(|it| (it.lines, it.violations))
         }
+        ScenarioName::Texts => {
+            let options = storage::Options { peers, verbose, ..Default::default() };
+            scenario::texts::run(seed, &options).map(|it| (it.lines, it.violations))
+        }
         ScenarioName::Placement
         | ScenarioName::Steal
         | ScenarioName::Overlay

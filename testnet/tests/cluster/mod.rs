@@ -4,6 +4,7 @@ mod batch;
 mod cache;
 mod catalogs;
 mod compat;
+mod content_search;
 mod encryption;
 mod erasure;
 mod faults;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use node_peer::{Node, NodeSettings, StartMode, StartOptions};
 use node_runtime::env::Env as _;
-use node_services::index::Id;
+use node_services::index::{ContentIndex, Id, Index};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::topology::Zone;
 use protocol_base::{ClusterId, Fault};
@@ -38,6 +38,8 @@ struct State {
     entry: Option<StartMode>,
     options: StartOptions,
     node: Option<Node<SimEnv>>,
+    /// The indexes of names and contents. They survive crashes, like a synced disk.
+    indexes: Option<(Index, ContentIndex)>,
     compresses: bool,
     is_member: bool,
     /// Whether its disk was lost. A retired machine never restarts.
@@ -111,6 +113,11 @@ impl Host {
         lock(&self.state).compresses = compresses;
     }
 
+    /// Gives the peer search indexes from the next start on.
+    pub fn set_indexes(&self, names: Index, contents: ContentIndex) {
+        lock(&self.state).indexes = Some((names, contents));
+    }
+
     /// Makes the peer a witness from the next start on.
     pub fn set_witness(&self) {
         lock(&self.state).options.witness = true;
@@ -142,10 +149,14 @@ impl Host {
         if options.witness {
             settings.store.capacity_bytes = 0;
         }
+        let (names, contents) = lock(&self.state).indexes.clone().unzip();
+        settings.index = names.or(settings.index);
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {
-            match Box::pin(Node::start_with(env.clone(), settings, options)).await {
+            match Box::pin(Node::start_with_contents(env.clone(), settings, options, contents))
+                .await
+            {
                 Ok(node) => {
                     host.on_started(node.clone());
                     let reason = node.failed().await;

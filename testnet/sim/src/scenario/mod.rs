@@ -22,6 +22,8 @@ mod redundancy;
 #[doc(hidden)]
 pub mod requests;
 pub mod storage;
+#[doc(hidden)]
+pub mod texts;
 
 #[doc(hidden)]
 pub use super::compat::scenario::*;

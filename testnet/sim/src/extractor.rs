@@ -1,0 +1,120 @@
+//! A document parser for simulated peers. Its result depends only on a file's bytes and its tools.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use node_runtime::env::Extractor;
+use protocol_base::{Fault, Kind, Prng};
+use protocol_federation::text::{Extraction, SkipReason, Text, Tools};
+
+use crate::lock::lock;
+use crate::{Clock, World};
+
+/// The parser of one machine. Clones share it.
+#[derive(Clone, Debug)]
+pub struct FakeExtractor {
+    clock: Clock,
+    tools: Tools,
+    state: Arc<Mutex<ParserState>>,
+}
+
+#[derive(Debug)]
+struct ParserState {
+    prng: Prng,
+    delay: Duration,
+    failure_percent: u64,
+    started: usize,
+    finished: usize,
+}
+
+impl FakeExtractor {
+    /// Starts a file that has no text without [`Tools::OCR`].
+    pub const SCAN: &str = "%scan ";
+    /// Starts a file of which a peer without [`Tools::PDFTOTEXT`] reads only the first line.
+    pub const PDF: &str = "%pdf ";
+
+    #[must_use]
+    pub fn new(world: &World, tools: Tools) -> Self {
+        let delay = Duration::from_millis(20);
+        let state =
+            ParserState { prng: world.prng(), delay, failure_percent: 0, started: 0, finished: 0 };
+        Self { clock: world.clock(), tools, state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// Returns what a parser with `tools` makes of a file. Plain UTF-8 is its own text.
+    #[must_use]
+    pub fn expected(content: &[u8], tools: Tools) -> Extraction {
+        let text = |body: &str| Ok(Text { body: body.to_owned(), is_truncated: false });
+        let (outcome, lacked) = match str::from_utf8(content) {
+            Err(_) => (Err(SkipReason::Damaged), Tools::NONE),
+            Ok(body) if body.trim().is_empty() => (Err(SkipReason::NoText), Tools::NONE),
+            Ok(body) if body.starts_with(Self::SCAN) && !tools.contains(Tools::OCR) => {
+                (Err(SkipReason::NeedsOcr), Tools::OCR)
+            }
+            Ok(body) if body.starts_with(Self::PDF) && !tools.contains(Tools::PDFTOTEXT) => {
+                (text(body.lines().next().unwrap_or(body)), Tools::PDFTOTEXT)
+            }
+            Ok(body) => (text(body), Tools::NONE),
+        };
+        Extraction { outcome, lacked }
+    }
+
+    /// Sets about how long a file takes.
+    pub fn set_delay(&self, delay: Duration) {
+        lock(&self.state).delay = delay;
+    }
+
+    /// Sets how often the parser cannot run.
+    pub fn set_failure_percent(&self, percent: u64) {
+        lock(&self.state).failure_percent = percent;
+    }
+
+    /// Returns how many extractions have started.
+    #[must_use]
+    pub fn started(&self) -> usize {
+        lock(&self.state).started
+    }
+
+    /// Returns how many extractions have given a result.
+    #[must_use]
+    pub fn finished(&self) -> usize {
+        lock(&self.state).finished
+    }
+
+    /// Counts an extraction, and draws its duration or its failure.
+    fn start(&self) -> Result<Duration, Fault> {
+        let mut state = lock(&self.state);
+        let ParserState { prng, delay, failure_percent, started, .. } = &mut *state;
+        *started += 1;
+        if prng.chance(*failure_percent, 100) {
+            return Err(Fault::new(Kind::Unavailable, "cannot start the simulated parser"));
+        }
+        Ok(prng.about(*delay))
+    }
+}
+
+impl Extractor for FakeExtractor {
+    fn tools(&self) -> Tools {
+        self.tools
+    }
+
+    fn extract<'a>(
+        &'a self,
+        mut content: BoxStream<'a, Result<Bytes, Fault>>,
+    ) -> BoxFuture<'a, Result<Extraction, Fault>> {
+        Box::pin(async move {
+            let delay = self.start()?;
+            let mut file = Vec::new();
+            while let Some(piece) = content.next().await {
+                file.extend_from_slice(&piece?);
+            }
+            self.clock.sleep(delay).await;
+            lock(&self.state).finished += 1;
+            Ok(Self::expected(&file, self.tools))
+        })
+    }
+}
