@@ -10,7 +10,7 @@ use protocol_federation::search::Query;
 use super::Node;
 use crate::federation;
 use crate::objects::Download;
-use crate::search::{Scope, Searched};
+use crate::search::{ContentScope, ContentSearch, Scope, Searched};
 
 impl<E: Env> Node<E> {
     /// Like [`Self::search`]. With `visible`, other local objects affect neither hits nor scores.
@@ -25,8 +25,8 @@ impl<E: Env> Node<E> {
         scope: Scope,
         page: Page,
     ) -> Result<Searched, Fault> {
-        let context = &self.subsystems.search;
-        self.search.search(context, &self.catalogs, query, scope, visible, page).await
+        let search = ContentSearch { query, scope, contents: ContentScope::Off, page };
+        Ok(self.search_contents(visible, search).await?.searched)
     }
 
     /// Downloads what another cluster published, without looking at this cluster's blocks.

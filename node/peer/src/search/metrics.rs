@@ -1,6 +1,8 @@
 //! Search metrics.
 
+use node_services::index::ContentCounts;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 /// Search counters. Clones share the same values.
@@ -43,5 +45,31 @@ impl IndexerMetrics {
         registry.register("search_index_commits", help, self.commits.clone());
         let help = "Comparisons of the whole search index with the metadata";
         registry.register("search_index_comparisons", help, self.comparisons.clone());
+    }
+}
+
+/// The objects in the content index at its last commit. Clones share the same values.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ContentMetrics {
+    pending: Gauge,
+    indexed: Gauge,
+    skipped: Gauge,
+}
+
+impl ContentMetrics {
+    /// Adds these metrics to a registry.
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let help = "Objects whose contents are waiting to be indexed";
+        registry.register("content_pending_objects", help, self.pending.clone());
+        let help = "Objects whose contents are searchable";
+        registry.register("content_indexed_objects", help, self.indexed.clone());
+        let help = "Objects in indexed buckets that have no readable text";
+        registry.register("content_skipped_objects", help, self.skipped.clone());
+    }
+
+    pub(super) fn set(&self, counts: ContentCounts) {
+        self.pending.set(counts.pending.cast_signed());
+        self.indexed.set(counts.indexed.cast_signed());
+        self.skipped.set(counts.skipped.cast_signed());
     }
 }

@@ -59,8 +59,7 @@ impl<E: Env> IndexUpdater<E> {
         let read = self.context.meta.read(Freshness::Local, move |state| {
             let change = |name: &ObjectName| {
                 let now = query::object(state, &name.bucket, &name.key)?;
-                let id = Id::of(name.bucket.as_str(), name.key.as_str());
-                let Some(mut version) = now else { return Ok(IndexChange::Remove(id)) };
+                let Some(mut version) = now else { return Ok(IndexChange::Remove(id_of(name))) };
                 version.public = query::is_object_public(state, &name.bucket, &version)?;
                 Ok(put(name, &version))
             };
@@ -101,9 +100,8 @@ impl<E: Env> IndexUpdater<E> {
                     Ok(page)
                 });
                 let page = page.await?;
-                let id = |name: &ObjectName| Id::of(name.bucket.as_str(), name.key.as_str());
                 let current: BTreeMap<Id, NamedObject> =
-                    page.objects.into_iter().map(|named| (id(&named.name), named)).collect();
+                    page.objects.into_iter().map(|named| (id_of(&named.name), named)).collect();
                 if let Some(last) = current.keys().next_back().cloned() {
                     written += self.compare(before.take(), Some(last.clone()), current).await?;
                     before = Some(last);
@@ -148,16 +146,12 @@ impl<E: Env> IndexUpdater<E> {
                     Some(NamedObject { object, .. })
                         if (object.version, object.public) == (version, public) => {}
                     Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
-                    None => {
-                        let (bucket, key) = id.parts();
-                        match (BucketName::new(bucket), ObjectKey::new(key)) {
-                            (Ok(bucket), Ok(key)) => {
-                                names.insert(ObjectName { bucket, key });
-                            }
-                            // Not a valid object name.
-                            (Err(_), _) | (_, Err(_)) => changes.push(IndexChange::Remove(id)),
+                    None => match name_of(&id) {
+                        Some(name) => {
+                            names.insert(name);
                         }
-                    }
+                        None => changes.push(IndexChange::Remove(id)),
+                    },
                 }
             }
             touched += changes.len() + names.len();
@@ -177,8 +171,22 @@ impl<E: Env> IndexUpdater<E> {
 }
 
 fn put(name: &ObjectName, version: &ObjectVersion) -> IndexChange {
+    IndexChange::Put(Box::new(document_of(name, version)))
+}
+
+pub(super) fn id_of(name: &ObjectName) -> Id {
+    Id::of(name.bucket.as_str(), name.key.as_str())
+}
+
+/// Returns `None` if the id is not a valid object name.
+pub(super) fn name_of(id: &Id) -> Option<ObjectName> {
+    let (bucket, key) = id.parts();
+    Some(ObjectName { bucket: BucketName::new(bucket).ok()?, key: ObjectKey::new(key).ok()? })
+}
+
+pub(super) fn document_of(name: &ObjectName, version: &ObjectVersion) -> Document {
     let content = version.content.as_ref();
-    IndexChange::Put(Box::new(Document {
+    Document {
         listed: None,
         bucket: name.bucket.as_str().to_owned(),
         key: name.key.as_str().to_owned(),
@@ -190,5 +198,5 @@ fn put(name: &ObjectName, version: &ObjectVersion) -> IndexChange {
         modified_ms: version.modified.as_unix_millis(),
         version: version.version,
         public: version.public,
-    }))
+    }
 }

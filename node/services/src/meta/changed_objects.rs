@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::Env;
 use protocol_federation::search::Backlog;
-use protocol_metadata::metadata::Effect;
+use protocol_metadata::metadata::{Effect, ObjectName};
 use tokio::sync::Notify;
 
 use super::handle::Meta;
@@ -31,7 +31,7 @@ impl ChangedObjects {
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn update(&self, change: impl FnOnce(&mut Backlog)) {
+    pub(super) fn update(&self, change: impl FnOnce(&mut Backlog)) {
         let mut backlog = self.backlog();
         let was_empty = backlog.is_empty();
         change(&mut backlog);
@@ -40,10 +40,12 @@ impl ChangedObjects {
         }
     }
 
-    pub(super) fn record(&self, effects: &[Effect]) {
+    pub(super) fn record(&self, effects: &[Effect], wants: impl Fn(&ObjectName) -> bool) {
         self.update(|backlog| {
             for effect in effects {
-                if let Effect::ObjectChanged { name } = effect {
+                if let Effect::ObjectChanged { name } = effect
+                    && wants(name)
+                {
                     backlog.note(name.clone());
                 }
             }
@@ -59,6 +61,11 @@ impl ChangedObjects {
     /// before this call.
     pub fn take(&self) -> Backlog {
         self.backlog().take()
+    }
+
+    /// Returns a copy of the changes.
+    pub fn peek(&self) -> Backlog {
+        self.backlog().clone()
     }
 
     pub fn is_empty(&self) -> bool {

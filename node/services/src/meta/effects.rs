@@ -12,6 +12,7 @@ use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::Effect;
 use tokio::sync::mpsc;
 
+use super::changed_contents::ChangedContents;
 use super::changed_objects::ChangedObjects;
 
 /// A notification for a subscriber.
@@ -81,6 +82,7 @@ struct Subscriber {
 pub(super) struct EffectPublisher {
     subscribers: Arc<Mutex<Vec<Subscriber>>>,
     pub(super) changed_objects: Arc<ChangedObjects>,
+    pub(super) changed_contents: Arc<ChangedContents>,
 }
 
 impl EffectPublisher {
@@ -95,7 +97,8 @@ impl EffectPublisher {
 
     /// Sends effects to every subscriber, in subscription order.
     pub(super) fn publish(&self, effects: &[Effect]) {
-        self.changed_objects.record(effects);
+        self.changed_objects.record(effects, |_| true);
+        self.changed_contents.record(effects);
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         subscribers.retain(|subscriber| !subscriber.queue.is_closed());
         for subscriber in subscribers.iter() {
@@ -112,6 +115,7 @@ impl EffectPublisher {
     /// Tells every subscriber to reread the state.
     pub(super) fn publish_missed(&self) {
         self.changed_objects.add(Backlog::All);
+        self.changed_contents.objects.add(Backlog::All);
         let subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         for subscriber in subscribers.iter() {
             subscriber.missed.store(true, Ordering::Release);

@@ -10,6 +10,7 @@
 mod backup;
 mod bucket_scan;
 mod change_feed;
+mod changed_contents;
 mod changed_objects;
 mod class_scan;
 mod clock;
@@ -58,6 +59,7 @@ mod watch;
 mod webhooks;
 
 pub use backup::Backup;
+pub use changed_contents::ChangedContents;
 pub use changed_objects::ChangedObjects;
 pub use effects::{EffectEvent, Effects};
 pub use handle::Meta;

@@ -1,0 +1,261 @@
+//! Appends the hits inside documents to the hits in names: first local ones, then remote ones.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use node_runtime::env::Env;
+use node_services::index::{
+    ContentIndex, Document, Hit, Index, Page, SearchResults, Visible, guarded, snippet,
+};
+use node_services::meta::Freshness;
+use protocol_base::limits::SEARCH_DEPTH_MAX;
+use protocol_base::{Fault, Kind};
+use protocol_federation::catalog::ClusterStatus;
+use protocol_federation::search::{Backlog, Clause, Condition, Query};
+use protocol_federation::text::Snippet;
+use protocol_metadata::metadata::{Source, SourceError};
+use tokio::sync::SemaphorePermit;
+use tracing::warn;
+
+use super::coverage::{CoveredBuckets, IndexView, IndexingStatus};
+use super::object::CurrentObject;
+use super::paging::{on_page, select};
+use super::state::IndexedBuckets;
+use crate::search::names::NameResults;
+use crate::search::remote_cache::RemoteQueryKey;
+use crate::search::remote_contents::{RemoteContents, search_remote_contents};
+use crate::search::run::SearchRun;
+use crate::search::updater::name_of;
+use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit, remote};
+
+/// The reported score of every hit inside a document. Scores from different indexes are not
+/// comparable, and no name hit on any page scores less.
+const CONTENT_SCORE: f64 = 0.0;
+
+/// What this peer's content index and text cache add to a page.
+#[derive(Default)]
+struct LocalContents {
+    name_snippets: Vec<Option<Snippet>>,
+    hits: Vec<(Hit, Option<Snippet>)>,
+    total: u64,
+    progress: IndexingStatus,
+}
+
+impl<E: Env> SearchRun<'_, E> {
+    /// Releases `name_permit` as soon as the names have been searched.
+    pub(in crate::search) async fn search_names_and_contents(
+        &self,
+        own: Index,
+        name_permit: SemaphorePermit<'_>,
+        buckets: CoveredBuckets,
+    ) -> Result<ContentResults, Fault> {
+        let query = &self.request.query;
+        let index = self.search.contents().filter(|_| !buckets.indexed.is_empty());
+        let indexed_buckets = if index.is_some() { buckets.indexed.len() as u64 } else { 0 };
+        let unindexed_buckets = buckets.total.saturating_sub(indexed_buckets);
+        let can_match_remotely = has_words(query) && query.for_others().is_some();
+        let others: &[ClusterStatus] = if can_match_remotely { &self.wanted.others } else { &[] };
+        let asked = match self.request.contents {
+            ContentScope::Everywhere => others.to_vec(),
+            ContentScope::Local => remote::oversized(others),
+            ContentScope::Off => Vec::new(),
+        };
+        let has_contents = index.is_some() || !asked.is_empty();
+        let _open = has_contents.then(|| admit(&self.search.content_state.open)).transpose()?;
+        let local = async {
+            let names = self.search_names(own).await?;
+            drop(name_permit);
+            let local = match index {
+                Some(index) => {
+                    self.local_contents(index, buckets.indexed, &names).await.or_else(degraded)?
+                }
+                None => LocalContents::default(),
+            };
+            Ok::<_, Fault>((names, local))
+        };
+        let (local, mut remote) = tokio::join!(local, self.remote_contents(asked));
+        let (NameResults { mut found, positions, parts }, local) = local?;
+
+        let name_hits = found.hits.len();
+        let mut snippets = local.name_snippets;
+        snippets.resize(name_hits, None);
+        found.total += local.total + remote.hits.len() as u64;
+        let remote_positions = on_page(self.request.page, positions + local.total);
+        for (hit, snippet) in local.hits.into_iter().chain(select(remote.hits, remote_positions)) {
+            found.hits.push(Hit { score: CONTENT_SCORE, ..hit });
+            snippets.push(snippet);
+        }
+        let (searched, snippets) = self.describe(found, snippets, &parts);
+        self.note_used(&searched, name_hits);
+        remote.parts.retain(|_, outcome| *outcome != QueryOutcome::Late);
+        let coverage = Coverage {
+            pending: local.progress.counts.pending,
+            indexed_buckets,
+            unindexed_buckets,
+            building: local.progress.building,
+            unasked_clusters: others.len().saturating_sub(remote.parts.len()) as u64,
+        };
+        Ok(ContentResults { searched, snippets, coverage: Some(coverage) })
+    }
+
+    async fn remote_contents(&self, clusters: Vec<ClusterStatus>) -> RemoteContents {
+        if clusters.is_empty() {
+            return RemoteContents::default();
+        }
+        let state = &self.search.content_state;
+        let query = &self.request.query;
+        let key = RemoteQueryKey::new(&query.text, &clusters);
+        let ask =
+            search_remote_contents(self.context, self.catalogs, &state.running, query, clusters);
+        let is_next_page = self.request.page.after > 0;
+        let found = state.remote.get_or(key, self.context.env.now(), is_next_page, Box::pin(ask));
+        found.await.unwrap_or_else(|err| {
+            warn!(%err, "remote search of contents failed");
+            RemoteContents::default()
+        })
+    }
+
+    async fn local_contents(
+        &self,
+        index: &ContentIndex,
+        buckets: IndexedBuckets,
+        names: &NameResults,
+    ) -> Result<LocalContents, Fault> {
+        let view = IndexView::new(self.search, self.context, self.visible.clone(), buckets);
+        let is_searchable = view.has_searchable_bucket();
+        // Filter inside the query, so that these buckets do not count towards the total.
+        let mut query = self.request.query.clone();
+        for bucket in view.excluded_buckets() {
+            query
+                .clauses
+                .push(Clause { excludes: true, wanted: Condition::Bucket(bucket.to_string()) });
+        }
+        let counted = index.clone();
+        let progress = self.compute(move || view.pending(&counted)).await?;
+        let mut local = LocalContents { progress, ..LocalContents::default() };
+        if !is_searchable || !has_words(&query) {
+            return Ok(local);
+        }
+        let (hits, total) =
+            self.current_hits(index, &query, on_page(self.request.page, names.positions)).await?;
+        local.total = total;
+        for object in self.recheck(&names.found.hits).await? {
+            let snippet = match object {
+                Some(mut object) => self.snippet_of(&mut object).await?,
+                None => None,
+            };
+            local.name_snippets.push(snippet);
+        }
+        for (hit, mut object) in hits {
+            let snippet = self.snippet_of(&mut object).await?;
+            if !object.has_cached_text() {
+                // The cache has lost the text. Indexing the object again requests it.
+                self.context
+                    .meta
+                    .changed_contents()
+                    .objects
+                    .add(Backlog::Some([object.name].into()));
+            }
+            local.hits.push((hit, snippet));
+        }
+        Ok(local)
+    }
+
+    /// Returns the hits at `positions`, and the total. The hits on earlier pages are checked too, so
+    /// that an outdated document neither shortens a page nor shifts the next one.
+    async fn current_hits(
+        &self,
+        index: &ContentIndex,
+        query: &Query,
+        positions: Range<usize>,
+    ) -> Result<(Vec<(Hit, CurrentObject)>, u64), Fault> {
+        let mut limit = positions.end.max(1);
+        loop {
+            let index = index.clone();
+            let query = query.clone();
+            let visible = self.visible.clone();
+            let wall = self.wall;
+            let search =
+                move || index.search(visible.as_ref(), &query, Page { after: 0, limit }, wall);
+            let SearchResults { hits, total } = self.compute(search).await?;
+            let unchecked = total.saturating_sub(hits.len() as u64);
+            let objects = self.recheck(&hits).await?;
+            let current: Vec<_> = hits
+                .into_iter()
+                .zip(objects)
+                .filter_map(|(hit, object)| Some((hit, object?)))
+                .collect();
+            if current.len() >= positions.end || unchecked == 0 || limit >= SEARCH_DEPTH_MAX {
+                let total = current.len() as u64 + unchecked;
+                return Ok((select(current, positions), total));
+            }
+            limit = SEARCH_DEPTH_MAX.min(4 * limit);
+        }
+    }
+
+    /// Returns the object of each hit whose contents may be shown.
+    async fn recheck(&self, hits: &[Hit]) -> Result<Vec<Option<CurrentObject>>, Fault> {
+        if hits.is_empty() {
+            return Ok(Vec::new());
+        }
+        let hits = hits.to_vec();
+        let visible = self.visible.clone();
+        let read = self.context.meta.read(Freshness::Local, move |state| {
+            hits.iter().map(|hit| readable_object(state, visible.as_ref(), &hit.document)).collect()
+        });
+        read.await
+    }
+
+    async fn snippet_of(&self, object: &mut CurrentObject) -> Result<Option<Snippet>, Fault> {
+        // Take the permit first, so that waiting searches hold no text in memory.
+        let permit = Arc::clone(&self.search.content_state.running).acquire_owned().await;
+        let Some(text) = object.text(self.context).await? else { return Ok(None) };
+        let query = self.request.query.clone();
+        let find = move || {
+            let _permit = permit;
+            guarded(|| Ok(snippet(&query, &text.body)))
+        };
+        self.context.env.compute(find).await
+    }
+
+    async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Fault> {
+        self.search.content_state.compute(&self.context.env, work).await
+    }
+}
+
+/// Keeps a damaged content index from failing the search of names.
+fn degraded(err: Fault) -> Result<LocalContents, Fault> {
+    if err.kind == Kind::Invalid {
+        return Err(err);
+    }
+    warn!(%err, "cannot search the contents of documents");
+    let progress = IndexingStatus { building: true, ..IndexingStatus::default() };
+    Ok(LocalContents { progress, ..LocalContents::default() })
+}
+
+/// Returns whether the query asks for anything that a body can contain.
+fn has_words(query: &Query) -> bool {
+    query.clauses.iter().any(|Clause { excludes, wanted }| {
+        !excludes
+            && matches!(wanted, Condition::Word(_) | Condition::Prefix(_) | Condition::Phrase(_))
+    })
+}
+
+/// Returns a document's object if it is local, visible, unchanged and in an indexed bucket.
+fn readable_object(
+    state: &dyn Source,
+    visible: Option<&Visible>,
+    document: &Document,
+) -> Result<Option<CurrentObject>, SourceError> {
+    if document.listed.is_some()
+        || visible.is_some_and(|it| !it.allows(&document.bucket, &document.key))
+    {
+        return Ok(None);
+    }
+    let Some(name) = name_of(&document.id()) else { return Ok(None) };
+    let object = CurrentObject::read_indexed(state, &name)?;
+    Ok(object.filter(|object| object.version.version == document.version))
+}
