@@ -165,7 +165,8 @@ impl Group {
         else {
             return;
         };
-        let meta = match Meta::start(env.clone(), self.settings(host.number), rpc.clone()).await {
+        let start = Meta::start(env.clone(), self.settings(host.number), rpc.clone());
+        let meta = match Box::pin(start).await {
             Ok(meta) => meta,
             Err(fault) => {
                 let number = host.number;
