@@ -81,7 +81,10 @@ class References:
                 return self.office_text(path.read_bytes(), kind)
 
     def mail_text(self, path: Path) -> str:
-        message = email.message_from_bytes(path.read_bytes(), policy=email.policy.default)
+        content = path.read_bytes()
+        if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            content = content.decode("utf-16").encode()
+        message = email.message_from_bytes(content, policy=email.policy.default)
         texts = [str(message.get(name, "")) for name in ("From", "To", "Cc", "Subject")]
         for part in message.walk():
             if part.get_content_type() == "text/plain":

@@ -161,9 +161,19 @@ fn content_warnings(coverage: ContentCoverage, args: &Search, is_empty: bool) ->
             count(coverage.unindexed_buckets, "bucket")
         ));
     }
+    if is_empty && coverage.skipped > 0 {
+        warnings.push(format!(
+            "no text could be read from {}; `shoal stat BUCKET/KEY` says why",
+            count(coverage.skipped, "file")
+        ));
+    }
     if coverage.unasked_clusters > 0 && (is_empty || args.contents) {
         let clusters = count(coverage.unasked_clusters, "other cluster");
-        let remedy = if args.contents { "" } else { "; add --contents to send the query there" };
+        let remedy = if args.contents {
+            "; `shoal catalog clusters` shows which are reachable"
+        } else {
+            "; add --contents to send the query there"
+        };
         warnings.push(format!("the contents of {clusters} were not searched{remedy}"));
     }
     warnings

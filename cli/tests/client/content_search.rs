@@ -143,6 +143,7 @@ fn an_empty_result_says_which_contents_were_not_searched() {
         (json!({ "unindexed_buckets": 2 }), "shoal bucket set BUCKET --index-contents true"),
         (json!({ "pending": 1 }), "1 file are not indexed yet"),
         (json!({ "building": true, "indexed_buckets": 1 }), "still being indexed"),
+        (json!({ "skipped": 4 }), "no text could be read from 4 files"),
         (json!({ "unasked_clusters": 3 }), "add --contents"),
     ] {
         respond(&f, "GET search", &page(&[], &contents));

@@ -226,6 +226,7 @@ export interface Coverage {
   unindexed_buckets: number;
   building: boolean;
   unasked_clusters: number;
+  skipped: number;
 }
 
 export interface Indexing {

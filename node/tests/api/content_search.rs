@@ -94,6 +94,7 @@ async fn text_is_inert_and_a_skipped_file_has_a_reason() {
     admin.request("GET text/box/walrus.pdf").expect(409).await;
     let counts = json!({ "indexed": 1, "pending": 0, "skipped": 1, "building": false });
     assert_eq!(get(&admin, "indexing?bucket=box").await, counts);
+    assert_eq!(get(&admin, "search?q=narwhal").await["contents"]["skipped"], 1);
     admin.request("GET indexing?bucket=missing").expect(404).await;
     admin.request("GET search?contents=maybe").expect(400).await;
 }

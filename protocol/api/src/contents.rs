@@ -74,6 +74,8 @@ pub struct ContentCoverage {
     pub building: bool,
     /// Other clusters whose contents were not searched.
     pub unasked_clusters: u64,
+    /// Objects that gave no text. They are counted only if the search found nothing.
+    pub skipped: u64,
 }
 
 /// Whether an object's text is searchable. Response to `GET text-status/{bucket}/{key}`.

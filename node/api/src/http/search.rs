@@ -122,6 +122,7 @@ fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPag
             unindexed_buckets: coverage.unindexed_buckets,
             building: coverage.building,
             unasked_clusters: coverage.unasked_clusters,
+            skipped: coverage.skipped,
         }),
     }
 }

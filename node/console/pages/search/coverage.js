@@ -23,6 +23,15 @@ export function pendingNote(coverage) {
   </p>`;
 }
 
+/** @param {Coverage | undefined} coverage */
+export function skippedNote(coverage) {
+  if (!coverage?.skipped) return nothing;
+  return html`<p class="coverage muted">
+    Shoal could read no text from ${count(coverage.skipped, "file")}. That is usual for photos and
+    scans; a file's page gives the reason.
+  </p>`;
+}
+
 /**
  * @param {Coverage | undefined} coverage
  * @param {Bucket[]} buckets

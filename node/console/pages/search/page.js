@@ -13,7 +13,13 @@ import { card, emptyState, loaded, pageHeader } from "../../ui/elements.js";
 import { pager } from "../../ui/table.js";
 import { BACKLOG_POLL_MS } from "./backlog.js";
 import { catalogTable, incompleteNotice } from "./catalogs.js";
-import { isReading, otherClustersNote, pendingNote, unindexedNote } from "./coverage.js";
+import {
+  isReading,
+  otherClustersNote,
+  pendingNote,
+  skippedNote,
+  unindexedNote,
+} from "./coverage.js";
 import { hitView } from "./hit.js";
 
 const EXAMPLES = [
@@ -55,6 +61,7 @@ export function searchPage(params, signal) {
   const resultsWithNotes = (results) => [
     resultsView(results),
     pendingNote(results.contents),
+    skippedNote(results.contents),
     results.total ? nothing : unindexedNote(results.contents, buckets.value?.buckets ?? []),
     otherClustersNote(results.contents, Boolean(results.hasAsked), askOthers),
   ];

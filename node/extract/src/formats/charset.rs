@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, ISO_2022_JP, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, ISO_2022_JP, ISO_8859_2, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1250};
 
 use super::{SNIFF_BYTES, prefix};
 
@@ -98,5 +98,9 @@ fn guessed(bytes: &[u8]) -> &'static Encoding {
     let words = bytes.split_inclusive(u8::is_ascii_whitespace).filter(|word| !word.is_ascii());
     let sample: Vec<u8> = words.flatten().copied().take(SAMPLE_BYTES).collect();
     detector.feed(&sample, sample.len() < SAMPLE_BYTES);
-    detector.guess(None, Utf8Detection::Deny)
+    let guess = detector.guess(None, Utf8Detection::Deny);
+    // The detector can take the Polish `ą` of Windows for the `š` of Latin-2, which Polish lacks.
+    let text = guess.decode(&sample).0;
+    let is_misread_polish = text.contains(['ł', 'ę']) && text.contains('š') && !text.contains('ą');
+    if guess == ISO_8859_2 && is_misread_polish { WINDOWS_1250 } else { guess }
 }

@@ -1,6 +1,8 @@
 //! Reads e-mail messages and mbox files: the headers that a mail client shows, the bodies and the
 //! attachments.
 
+use std::collections::BTreeSet;
+
 use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 use mail_parser::parsers::MessageStream;
@@ -101,7 +103,7 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
         return;
     }
     read_headers(message, output);
-    // All alternatives of a body are read, because senders often make one a mere placeholder.
+    let mut plain = "";
     for part in &message.parts {
         if output.is_full() {
             break;
@@ -110,10 +112,14 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
         match &part.body {
             PartType::Text(text) => match misdecoded_body(message, part, text) {
                 Some(bytes) => read_attachment(&bytes, depth + 1, budget, output),
-                None => output.push(text),
+                None => {
+                    plain = text;
+                    output.push(text);
+                }
             },
             PartType::Html(text) => match misdecoded_body(message, part, text) {
                 Some(bytes) => html::read(&charset::decode_markup(&bytes), output),
+                None if repeats(text, std::mem::take(&mut plain)) => {}
                 None => html::read(text, output),
             },
             PartType::Binary(bytes) | PartType::InlineBinary(bytes) => {
@@ -124,6 +130,20 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
         }
         output.separate('\n');
     }
+}
+
+/// Returns whether an HTML body has no word that the plain one lacks. It cannot be skipped unread,
+/// because senders often make the plain body a mere placeholder.
+fn repeats(markup: &str, plain: &str) -> bool {
+    fn words(text: &str) -> BTreeSet<&str> {
+        text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
+    }
+    if plain.is_empty() {
+        return false;
+    }
+    let mut rendered = Output::new(false);
+    html::read(markup, &mut rendered);
+    rendered.finish().is_ok_and(|text| words(&text.body).is_subset(&words(plain)))
 }
 
 fn read_headers(message: &Message<'_>, output: &mut Output) {

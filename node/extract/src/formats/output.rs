@@ -39,7 +39,11 @@ impl Output {
             let mut rest = rest.chars();
             let Some(character) = rest.next() else { break };
             text = rest.as_str();
-            if character != '\r' || !text.starts_with('\n') {
+            if character == '\x1b'
+                && let Some(rest) = after_terminal_code(text)
+            {
+                text = rest;
+            } else if character != '\r' || !text.starts_with('\n') {
                 self.push_char(character);
             }
         }
@@ -51,7 +55,9 @@ impl Output {
             // Invisible characters that would split a word.
             SOFT_HYPHEN | '\u{2060}' | '\u{feff}' => {}
             // Marks of the writing direction.
-            '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {}
+            '\u{200e}' | '\u{200f}' | '\u{2066}'..='\u{2069}' => {}
+            // pdftotext may put nothing else between words that run in opposite directions.
+            '\u{202a}'..='\u{202e}' => self.separate(' '),
             // Ligatures, Kangxi radicals, presentation forms and mathematical letters. Queries are
             // not folded, so the compatibility characters that people type must stay.
             '\u{132}'..='\u{133}'
@@ -156,4 +162,10 @@ fn without_hyphen<'a>(line: &'a str, next: &str) -> Option<&'a str> {
     let before = start.chars().next_back().filter(|letter| letter.is_alphabetic())?;
     let after = next.trim_start().chars().next().filter(|letter| letter.is_alphabetic())?;
     (before.is_uppercase() || !after.is_uppercase()).then_some(start)
+}
+
+/// Skips the rest of an escape sequence such as `[31m`, which would join the next word of a log.
+fn after_terminal_code(text: &str) -> Option<&str> {
+    let command = text.strip_prefix('[')?.trim_start_matches(|c| matches!(c, '0'..='?'));
+    command.strip_prefix(|c: char| c.is_ascii_alphabetic())
 }

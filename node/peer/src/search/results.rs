@@ -86,4 +86,6 @@ pub struct Coverage {
     pub building: bool,
     /// Other clusters in scope whose contents were not searched.
     pub unasked_clusters: u64,
+    /// Objects that gave no text. They are counted only if the search found nothing.
+    pub skipped: u64,
 }

@@ -155,6 +155,7 @@ fn filters_match_their_own_field() {
         ("-tag:place", vec!["none"]),
         ("type:image", vec!["large", "none"]),
         ("type:text/plain", vec!["text"]),
+        ("type:plain", vec!["text"]),
         ("type:text", vec!["text"]),
         ("size:>1MB", vec!["large"]),
         ("size:1000", vec!["none", "text"]),

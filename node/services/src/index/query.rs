@@ -181,7 +181,12 @@ impl Compiler<'_> {
                 }
             }
             Condition::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
-            Condition::Type(text) => exact(fields.content_type, text),
+            Condition::Type(text) if text.contains('/') => exact(fields.content_type, text),
+            // A single word is a main type or a subtype.
+            Condition::Type(text) => {
+                any(["", "application/", "audio/", "image/", "text/", "video/"]
+                    .map(|main| exact(fields.content_type, &format!("{main}{text}"))))
+            }
             Condition::Owner(text) => exact(self.owner, text),
             Condition::Bucket(text) => exact(fields.bucket, text),
             Condition::Size { least, most } => {

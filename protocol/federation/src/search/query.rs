@@ -41,7 +41,8 @@ pub enum Condition {
         /// The tag's required value. `None` matches any value.
         value: Option<String>,
     },
-    /// The content type. A main type such as `image` matches all of `image/*`.
+    /// The content type. A main type such as `image` matches all of `image/*`, and a subtype such
+    /// as `pdf` needs no main type.
     Type(String),
     /// The content length in bytes is within this inclusive range.
     Size { least: u64, most: u64 },
@@ -172,6 +173,14 @@ impl<'a> QueryParser<'a> {
                 Self::error(at, NO_WORD_ERROR)
             };
         }
+        // Phones and word processors replace straight quotes as they are typed.
+        if let Some(opened) = self.rest.strip_prefix(['“', '”', '„'])
+            && let Some((phrase, rest)) = opened.split_once(['“', '”'])
+            && has_word(phrase)
+        {
+            self.take(self.rest.len() - rest.len());
+            return Ok(Condition::Phrase(phrase.to_owned()));
+        }
         let name_bytes = self.rest.find(|c: char| c == ':' || c == '"' || c.is_whitespace());
         if let Some(bytes) = name_bytes
             && self.rest[bytes..].starts_with(':')
@@ -211,7 +220,7 @@ impl<'a> QueryParser<'a> {
     fn property(&mut self, start: usize, field: &str) -> Result<Condition, QueryError> {
         let at = self.at;
         let value = if self.rest.starts_with('"') { self.quoted()? } else { self.bare() };
-        if value.is_empty() {
+        if value.is_empty() && FILTER_NAMES.split(", ").any(|name| name == field) {
             return Self::error(at, format!("expected a value after {field}:"));
         }
         let text = value.to_owned();

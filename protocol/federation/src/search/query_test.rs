@@ -125,3 +125,12 @@ proptest! {
         prop_assert_eq!(one(&format!("\"{text}\"")), Condition::Phrase(text));
     }
 }
+
+#[test]
+fn pasted_text_is_a_phrase_or_gets_advice() {
+    let straight = Query::parse("-\"notice period\" lease").unwrap();
+    for text in ["-“notice period” lease", "-„notice period“ lease"] {
+        assert_eq!(Query::parse(text).unwrap().clauses, straight.clauses);
+    }
+    assert!(Query::parse("Re: order").unwrap_err().detail.contains("quote the text"));
+}

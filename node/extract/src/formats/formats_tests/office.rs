@@ -117,3 +117,12 @@ fn expansion_is_bounded_whatever_size_a_part_declares() {
     assert_eq!(extract(docx(&"<a>".repeat(1000))), Err(SkipReason::TooLarge));
     assert_eq!(body(docx("<!DOCTYPE t [<!ENTITY e 'expanded'>]><t>a&e;b</t>")), "a b");
 }
+
+#[test]
+fn a_formatted_cell_also_gives_its_value() {
+    let sheet = r#"<?xml version="1.0"?><office:document><office:spreadsheet><table:table-row>
+        <table:table-cell office:value="110912"><text:p>110,912</text:p></table:table-cell>
+        <table:table-cell office:value="7"><text:p>7</text:p></table:table-cell>
+        </table:table-row></office:spreadsheet></office:document>"#;
+    assert_eq!(body(sheet), "110,912\t110912\t7\n");
+}

@@ -112,3 +112,20 @@ fn nested_messages_are_read_to_a_bounded_depth() {
     assert_eq!(text.body, "Subject: forwarded\n".repeat(8));
     assert!(text.is_truncated);
 }
+
+#[test]
+fn terminal_colours_and_changes_of_direction_do_not_hide_words() {
+    assert_eq!(body("\x1b[1;31mERROR\x1b[0m\x1b[K disk"), "ERROR disk");
+    assert_eq!(body("port\u{202c}ميناء"), "port ميناء");
+}
+
+#[test]
+fn an_html_alternative_is_kept_only_if_it_adds_a_word() {
+    for (plain, expected) in [("Low tide", "Low tide\n"), ("See below", "See below\nLow tide\n")] {
+        let message = format!(
+            "MIME-Version: 1.0\nContent-Type: multipart/alternative; boundary=b\n\n--b\n\n{plain}\n--b\n\
+             Content-Type: text/html\n\n<p>Low <b>tide</b></p>\n--b--\n"
+        );
+        assert_eq!(body(message), expected);
+    }
+}

@@ -45,6 +45,9 @@ struct TextReader {
     open_paragraphs: usize,
     is_text_document: bool,
     is_in_spreadsheet: bool,
+    /// The current cell's unformatted value, unless its text already shows that. People search for
+    /// `110912` as well as `110,912`.
+    cell_value: String,
 }
 
 impl TextReader {
@@ -68,6 +71,10 @@ impl TextReader {
                     self.open_paragraphs += 1;
                     output.separate(paragraph_end);
                 }
+                b"table-cell" => {
+                    self.cell_value =
+                        [":value", ":date-value"].map(|name| attribute(tag, name)).concat();
+                }
                 b"s" | b"annotation" | b"frame" | b"desc" => output.separate(' '),
                 b"tab" => output.separate('\t'),
                 b"line-break" => output.separate('\n'),
@@ -79,11 +86,20 @@ impl TextReader {
                     output.separate(paragraph_end);
                 }
                 b"creator" | b"frame" => output.separate(' '),
+                b"table-cell" if !self.cell_value.is_empty() => {
+                    output.push(&std::mem::take(&mut self.cell_value));
+                    output.separate(paragraph_end);
+                }
                 b"table-row" => output.separate('\n'),
                 b"spreadsheet" => self.is_in_spreadsheet = false,
                 _ => {}
             },
-            Item::Text(text) if self.open_paragraphs > 0 => output.push_collapsed(text),
+            Item::Text(text) if self.open_paragraphs > 0 => {
+                if text == self.cell_value {
+                    self.cell_value.clear();
+                }
+                output.push_collapsed(text);
+            }
             Item::Text(_) => {}
         }
         Flow::until_full(output)

@@ -39,6 +39,8 @@ struct LocalContents {
     hits: Vec<(Hit, Option<Snippet>)>,
     total: u64,
     progress: IndexingStatus,
+    /// Counted only to explain an empty result, because that takes a pass over the index.
+    skipped: u64,
 }
 
 impl<E: Env> SearchRun<'_, E> {
@@ -94,6 +96,7 @@ impl<E: Env> SearchRun<'_, E> {
             unindexed_buckets,
             building: local.progress.building,
             unasked_clusters: others.len().saturating_sub(remote.parts.len()) as u64,
+            skipped: local.skipped,
         };
         Ok(ContentResults { searched, snippets, coverage: Some(coverage) })
     }
@@ -131,7 +134,7 @@ impl<E: Env> SearchRun<'_, E> {
                 .push(Clause { excludes: true, wanted: Condition::Bucket(bucket.to_string()) });
         }
         let counted = index.clone();
-        let progress = self.compute(move || view.pending(&counted)).await?;
+        let (progress, view) = self.compute(move || Ok((view.pending(&counted)?, view))).await?;
         let mut local = LocalContents { progress, ..LocalContents::default() };
         if !is_searchable || !has_words(&query) {
             return Ok(local);
@@ -139,6 +142,10 @@ impl<E: Env> SearchRun<'_, E> {
         let (hits, total) =
             self.current_hits(index, &query, on_page(self.request.page, names.positions)).await?;
         local.total = total;
+        if total == 0 && names.found.total == 0 {
+            let index = index.clone();
+            local.skipped = self.compute(move || view.progress(&index)).await?.counts.skipped;
+        }
         for object in self.recheck(&names.found.hits).await? {
             let snippet = match object {
                 Some(mut object) => self.snippet_of(&mut object).await?,

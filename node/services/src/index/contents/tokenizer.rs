@@ -1,8 +1,9 @@
 //! Splits bodies and queries into terms.
 //!
 //! A term is a word in lower case and without accents. In a script that is written without spaces,
-//! each character is a term, so a query is a phrase of characters, as it is for names. Unlike
-//! names, bodies are not split at capitals or digits.
+//! each character is a term, so a query is a phrase of characters, as it is for names. A run
+//! of digits is a term of its own, so `2031` finds `INV2031`. Unlike names, bodies are not split at
+//! capitals.
 
 use std::ops::Range;
 
@@ -17,7 +18,7 @@ use crate::index::parts::{is_continuation, is_unspaced};
 /// The name is in the schema, so raising its number rebuilds existing indexes.
 pub(super) const BODY_TOKENIZER: &str = "shoal_body_1";
 
-/// A longer word is indexed and searched by its start. A SHA-256 digest in hexadecimal fits.
+/// A longer word is indexed and searched by its start.
 const TERM_CHARS_MAX: usize = 64;
 /// The most code points into which one character decomposes.
 const DECOMPOSITION_MAX: usize = 4;
@@ -103,9 +104,11 @@ impl Iterator for WordRanges<'_> {
         self.at += first.len_utf8();
         if is_unspaced(first) {
             self.skip_chars(|_| false, is_continuation);
+        } else if first.is_ascii_digit() {
+            self.skip_chars(|byte| byte.is_ascii_digit(), |_| false);
         } else {
             self.skip_chars(
-                |byte| byte.is_ascii_alphanumeric(),
+                |byte| byte.is_ascii_alphabetic(),
                 |c| (is_alphanumeric(c) && !is_unspaced(c)) || is_continuation(c),
             );
         }
@@ -118,7 +121,7 @@ fn is_plain(c: char) -> bool {
     matches!(c,
         '\u{410}'..='\u{44f}' // Cyrillic
         | '\u{5d0}'..='\u{5ea}' // Hebrew
-        | '\u{621}'..='\u{64a}' // Arabic
+        | '\u{627}'..='\u{63a}' | '\u{641}'..='\u{64a}' // Arabic
         | '\u{e01}'..='\u{e30}' // Thai
         | '\u{3041}'..='\u{3096}' // hiragana
         | '\u{30a1}'..='\u{30fa}' // katakana
@@ -129,7 +132,11 @@ fn is_plain(c: char) -> bool {
 
 /// Whether `c` is an accent to remove. The breve stays, because `й` is a letter of its own.
 fn is_accent(c: char) -> bool {
-    matches!(c, '\u{300}'..='\u{305}' | '\u{307}'..='\u{344}')
+    matches!(c,
+        '\u{300}'..='\u{305}' | '\u{307}'..='\u{344}'
+        | '\u{591}'..='\u{5c7}' // Hebrew points
+        | '\u{640}' | '\u{64b}'..='\u{65f}' | '\u{670}' // Arabic tatweel, vowels and hamza
+    )
 }
 
 /// Turns words into terms.
@@ -168,6 +175,10 @@ impl Normalizer {
         self.composed.clear();
         // Both forms of sigma have the same capital.
         self.composed.extend(lower.map(|c| if c == 'ς' { 'σ' } else { c }).nfc());
+        // An empty term would be a prefix of every term.
+        if self.composed.is_empty() {
+            self.composed.extend(word.chars().next());
+        }
         let mut folded = self.folding.token_stream(&self.composed);
         if folded.advance() {
             term.extend(folded.token().text.chars().take(TERM_CHARS_MAX));
@@ -226,7 +237,9 @@ mod tests {
     #[test]
     fn terms_are_stable() {
         for (text, terms) in [
-            ("YouTube h2o, a-b_c", "youtube h2o a b c"),
+            ("YouTube h2o, a-b_c", "youtube h 2 o a b c"),
+            ("RE20310077 99EUR", "re 20310077 99 eur"),
+            ("العَقْد أحمد שָׁלוֹם ــ", "العقد احمد שלום ـ"),
             ("RÉSUMÉ Re\u{301}sume\u{301} \u{301}", "resume resume"),
             ("Straße \u{fb01}nal İstanbul dağ", "strasse final istanbul dag"),
             ("ΟΔΟΣ οδός Ёлка МОЙ", "οδοσ οδοσ елка мой"),
