@@ -43,7 +43,8 @@ struct Overlay {
 impl Overlay {
     /// Starts both clusters. A publishing cluster of two peers also gets a witness.
     async fn start(world: World, peers: usize) -> Self {
-        let clusters = form_clusters(&world, &mut world.prng(), &[peers, 1]).await;
+        // The publisher is last, so that the next machine number is free for its witness.
+        let clusters = form_clusters(&world, &mut world.prng(), &[1, peers]).await;
         for cluster in &clusters {
             for host in cluster.hosts() {
                 host.crash(CrashKind::Process);
@@ -53,15 +54,15 @@ impl Overlay {
                 wait_until(cluster, "the peer restarts", || host.node().is_some()).await;
             }
         }
-        let publishers = clusters[0].hosts();
+        let publishers = clusters[1].hosts();
         if peers == 2 {
             world.clock().sleep(TIMEOUT).await;
-            let witness = clusters[0].add(clusters[0].plan.zones[0].clone());
+            let witness = clusters[1].add(clusters[1].plan.zones[0].clone());
             witness.set_witness();
-            join(&clusters[0], &witness).await;
+            join(&clusters[1], &witness).await;
         }
         world.clock().sleep(ANNOUNCEMENT).await;
-        Self { world, publishers, reader: clusters[1].hosts().remove(0) }
+        Self { world, publishers, reader: clusters[0].hosts().remove(0) }
     }
 
     /// Returns the publishing cluster as the reader knows it.

@@ -1,4 +1,4 @@
-//! Limits the lifetime, priority, CPU time and memory of the child process.
+//! Limits the lifetime, CPU time and memory of the child process.
 
 use std::path::Path;
 use std::{fs, io};
@@ -6,17 +6,13 @@ use std::{fs, io};
 use anyhow::{Context, ensure};
 use protocol_base::limits::EXTRACT_MEMORY_BYTES_MAX;
 use rustix::process::{
-    Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setpriority_process,
-    setrlimit,
+    Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit,
 };
-
-const LOWEST_PRIORITY: i32 = 19;
 
 /// Applies the limits. All of them last across `exec`.
 pub(super) fn limit(parent: u32, cpu_seconds: u64) -> anyhow::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     ensure!(std::os::unix::process::parent_id() == parent, "the daemon has exited");
-    setpriority_process(None, LOWEST_PRIORITY)?;
     fs::write("/proc/self/oom_score_adj", "1000").context("cannot set oom_score_adj")?;
 
     // A core dump would put the document on disk unencrypted. The kernel ignores a limit of 0 when

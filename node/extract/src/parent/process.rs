@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::try_join3;
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{SkipReason, Text};
+use rustix::process::{Pid, setpriority_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
@@ -21,6 +22,8 @@ pub(super) const RAW_TEXT_BYTES_MAX: usize = TEXT_BYTES_MAX + (1 << 20);
 
 /// How much of the end of standard error is kept, to find out why a parser failed.
 const MESSAGES_BYTES_MAX: usize = 4096;
+
+const LOWEST_PRIORITY: i32 = 19;
 
 /// What a child process is to run.
 pub(super) struct Parser {
@@ -67,7 +70,12 @@ impl Parser {
             return Err(Failure::Skip(SkipReason::Timeout));
         }
         let mut child = self.spawn(*time_left)?;
-        let mut watchdog = Watchdog::new(child.id().expect("the child is not reaped"), *time_left);
+        let pid = child.id().expect("the child is not reaped");
+        // Loading the executable costs more than parsing a small file, so the child would lower its
+        // own priority too late.
+        setpriority_process(Pid::from_raw(pid.cast_signed()), LOWEST_PRIORITY)
+            .map_err(std::io::Error::from)?;
+        let mut watchdog = Watchdog::new(pid, *time_left);
         let stdout = child.stdout.take().expect("standard output is piped");
         let stderr = child.stderr.take().expect("standard error is piped");
         let finished = try_join3(

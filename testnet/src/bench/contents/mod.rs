@@ -123,7 +123,7 @@ pub(super) async fn run(
         "the extraction part needs --contents-pdfs"
     );
     if cfg!(debug_assertions) {
-        progress("this test build optimises neither the index nor SQLite; use a release build");
+        progress("a test build optimises the index and SQLite only with testnet/search-build.toml");
     }
     let mut flags = flags.to_vec();
     flags.extend(["--memory".to_owned(), format!("{}MiB", args.memory_mib)]);

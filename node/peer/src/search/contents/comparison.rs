@@ -16,6 +16,9 @@ use super::on_index;
 use crate::search::SearchContext;
 use crate::search::updater::name_of;
 
+/// Objects per page while the peer serves clients, whose metadata reads wait behind a page.
+const BUSY_PAGE_OBJECTS: usize = 32;
+
 /// The comparisons in progress. Buckets take turns, so that a large one does not delay the others.
 #[derive(Default)]
 pub(super) struct Comparison {
@@ -43,15 +46,16 @@ impl Comparison {
     ) -> Result<Differences, Fault> {
         let mut differences = Differences::default();
         let Some((bucket, after)) = self.next_turn() else { return Ok(differences) };
+        let limit = if context.texts.has_clients() { BUSY_PAGE_OBJECTS } else { LIST_ROWS_MAX };
         let first = Id::of(bucket.as_str(), after.as_deref().unwrap_or_default());
-        let read = move |index: &ContentIndex| index.stamps(Some(&first), None, LIST_ROWS_MAX);
+        let read = move |index: &ContentIndex| index.stamps(Some(&first), None, limit);
         let mut held: BTreeMap<ObjectName, Stamp> = on_index(&context.env, index, read)
             .await?
             .into_iter()
             .filter_map(|(id, stamp)| Some((name_of(&id)?, stamp)))
             .filter(|(name, _)| name.bucket == bucket)
             .collect();
-        let listed = ListQuery { after, ..ListQuery::default() };
+        let listed = ListQuery { after, limit, ..ListQuery::default() };
         let listed_bucket = bucket.clone();
         let read = context.meta.read(Freshness::Local, move |state| {
             let page = query::list(state, &listed_bucket, &listed)?;
@@ -63,7 +67,7 @@ impl Comparison {
         check_cache(context, &mut objects).await?;
 
         // The page ends where the first of the two lists was cut off.
-        let held_end = held.keys().nth(LIST_ROWS_MAX - 1).map(|name| name.key.as_str().to_owned());
+        let held_end = held.keys().nth(limit - 1).map(|name| name.key.as_str().to_owned());
         let end = held_end.into_iter().chain(listed_end).min();
         let is_in_page =
             |name: &ObjectName| end.as_deref().is_none_or(|end| name.key.as_str() <= end);
