@@ -66,8 +66,8 @@ can_boot_containers() { [ "$(id -u)" -eq 0 ] && unshare --net --pid --fork --mou
 
 # Installs the Debian system that testnet/machines boots. After a change, raise its number here and in containers.py.
 need_machine_tree() {
-    local tree=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/machine-bookworm-1
-    local packages=systemd-sysv,dbus,dbus-user-session,avahi-daemon,libnss-mdns,adduser,ca-certificates,curl,sudo
+    local tree=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/machine-bookworm-2
+    local packages=systemd-sysv,dbus,dbus-user-session,avahi-daemon,libnss-mdns,adduser,ca-certificates,curl,sudo,poppler-utils
     [ ! -d "$tree" ] || return 0
     need_programs debootstrap:debootstrap
     say "Installing Debian into $tree"

@@ -13,7 +13,7 @@ from fixture import REPOSITORY
 from processes import eventually, run, transcript
 
 # `need_machine_tree` in lib.sh creates this directory in the cache.
-TREE = "shoal/machine-bookworm-1"
+TREE = "shoal/machine-bookworm-2"
 SUBNET = "192.168.77"
 PACKAGE = "/media/shoal.deb"
 

@@ -13,6 +13,17 @@ CLUSTER = "family"
 KILLS = 3
 # It is large enough to go to a blocks directory.
 LETTER = random.Random(1).randbytes(100_000).hex()
+# It has no cross-reference table, so only pdftotext can read it.
+LEASE = """%PDF-1.4
+1 0 obj <</Type /Catalog /Pages 2 0 R>> endobj
+2 0 obj <</Type /Pages /Count 1 /Kids [3 0 R]>> endobj
+3 0 obj <</Type /Page /Parent 2 0 R /Contents 4 0 R /Resources <</Font <</F 5 0 R>>>>>> endobj
+4 0 obj <</Length 36>> stream
+BT /F 12 Tf 50 50 Td (harbour) Tj ET
+endstream endobj
+5 0 obj <</Type /Font /Subtype /Type1 /BaseFont /Helvetica>> endobj
+trailer <</Root 1 0 R>>
+"""
 
 
 def test_three_machines(fixture):
@@ -40,6 +51,7 @@ def test_three_machines(fixture):
     check_failover(hosts, welcome, browser)
     for host in hosts:
         check_rerun(host, joins.get(host, []))
+    check_content_search(browser)
     check_disk_replacement(cellar)
     check_sync_unit(study, welcome)
     token = attic.path("/var/lib/shoal/admin-token").read_text().strip()
@@ -86,6 +98,13 @@ def check_rerun(host, flags):
     assert state() == before, state() ^ before
     assert "invitation?secret" not in output, "setup invited an administrator who has a password"
     print(f"a second set-up changed nothing on {host.name}")
+
+
+def check_content_search(browser):
+    for name, content in {"lease.pdf": LEASE, "memo.txt": "the harbour"}.items():
+        browser.step("upload", name, content)
+        wait_until(f"a word in {name}", lambda name=name: name in run("shoal", "search", "harbour").stdout, 0.5)
+    print("pdftotext and the built-in parsers work under the systemd unit")
 
 
 def check_disk_replacement(host):
