@@ -21,6 +21,13 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Coordinators that one round asks at once. Each response may hold a megabyte.
 const CALLS_MAX: usize = 8;
 
+/// The outcome of asking each coordinator once.
+pub(crate) struct TextRound {
+    cached: Vec<Cid>,
+    /// Whether a coordinator is working towards a missing text, so that it is worth waiting.
+    pub(crate) is_in_progress: bool,
+}
+
 impl<E: Env> Texts<E> {
     /// Fetches the wanted texts that exist, and has the others extracted. Returns the roots whose
     /// text is now cached and cannot improve. The caller repeats the request for the rest.
@@ -28,7 +35,7 @@ impl<E: Env> Texts<E> {
     /// # Errors
     /// There are more than [`REQUEST_ROOTS_MAX`] files, or the disk cannot be read.
     pub async fn request(&self, wanted: &[TextRequest]) -> Result<Vec<Cid>, Fault> {
-        Box::pin(self.request_round(wanted, false)).await
+        Ok(Box::pin(self.request_round(wanted, false)).await?.cached)
     }
 
     /// Like [`Self::request`], for files that were just written. They go ahead of a backlog.
@@ -36,14 +43,14 @@ impl<E: Env> Texts<E> {
     /// # Errors
     /// As [`Self::request`].
     pub async fn request_recent(&self, wanted: &[TextRequest]) -> Result<Vec<Cid>, Fault> {
-        Box::pin(self.request_round(wanted, true)).await
+        Ok(Box::pin(self.request_round(wanted, true)).await?.cached)
     }
 
-    async fn request_round(
+    pub(crate) async fn request_round(
         &self,
         wanted: &[TextRequest],
         is_recent: bool,
-    ) -> Result<Vec<Cid>, Fault> {
+    ) -> Result<TextRound, Fault> {
         if wanted.len() > REQUEST_ROOTS_MAX {
             let detail = format!("cannot request more than {REQUEST_ROOTS_MAX} texts at once");
             return Err(Fault::new(Kind::Invalid, detail));
@@ -61,45 +68,55 @@ impl<E: Env> Texts<E> {
             };
             missing.insert(request.root, TextRequest { needs, ..*request });
         }
+        let mut is_in_progress = false;
         if is_ready && !missing.is_empty() && self.has_room().await {
-            self.ask_coordinators(missing.into_values().collect(), is_recent).await;
+            is_in_progress =
+                self.ask_coordinators(missing.into_values().collect(), is_recent).await;
             states = self.states(&roots).await?;
         }
         let pairs = roots.into_iter().zip(states);
         let done = pairs.filter(|(_, state)| state.is_some_and(|state| !state.can_improve(tools)));
-        Ok(done.map(|(root, _)| root).collect())
+        Ok(TextRound { cached: done.map(|(root, _)| root).collect(), is_in_progress })
     }
 
-    async fn ask_coordinators(&self, missing: Vec<TextRequest>, is_recent: bool) {
+    /// Returns whether any of the texts is on its way.
+    async fn ask_coordinators(&self, missing: Vec<TextRequest>, is_recent: bool) -> bool {
         let mut by_coordinator: BTreeMap<PeerId, Vec<TextRequest>> = BTreeMap::new();
         for request in missing {
             if let Some(peer) = self.coordinator_of(&request) {
                 by_coordinator.entry(peer).or_default().push(request);
             }
         }
+        let mut is_in_progress = false;
         let mut calls = FuturesUnordered::new();
         for (peer, wanted) in by_coordinator {
             if calls.len() >= CALLS_MAX {
-                calls.next().await;
+                is_in_progress |= calls.next().await == Some(true);
             }
             calls.push(self.ask_coordinator(peer, wanted, is_recent));
         }
-        while calls.next().await.is_some() {}
+        calls.collect::<Vec<bool>>().await.contains(&true) || is_in_progress
     }
 
-    async fn ask_coordinator(&self, peer: PeerId, wanted: Vec<TextRequest>, is_recent: bool) {
+    async fn ask_coordinator(
+        &self,
+        peer: PeerId,
+        wanted: Vec<TextRequest>,
+        is_recent: bool,
+    ) -> bool {
         let asked = async {
             if peer == self.context().peers.view().own() {
                 return self.obtain(&wanted, is_recent).await;
             }
             let reply =
                 self.call(peer, TextCall::Obtain { wanted: wanted.clone(), is_recent }).await?;
-            self.receive(&wanted, reply.texts).await
+            self.receive(&wanted, reply.texts).await.map(|()| reply.has_more)
         };
-        if let Err(fault) = asked.await {
+        asked.await.unwrap_or_else(|fault| {
             debug!(%peer, err = %fault, "cannot get texts from their coordinator");
             lock(&self.shared.members).avoid(self.env().now(), peer);
-        }
+            false
+        })
     }
 
     /// Verifies and stores texts from another peer.

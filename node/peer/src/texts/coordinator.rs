@@ -23,17 +23,17 @@ const JOB_WAIT: Duration = Duration::from_millis(250);
 const SOURCES_MAX: usize = 8;
 
 impl<E: Env> Texts<E> {
-    /// Starts to obtain the wanted texts that are not cached, and waits briefly for them. An error
-    /// sends the requester to the next coordinator.
+    /// Starts to obtain the wanted texts that are not cached, and waits briefly for them. Returns
+    /// whether any is on its way. An error sends the requester to the next coordinator.
     pub(super) async fn obtain(
         &self,
         wanted: &[TextRequest],
         is_recent: bool,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let missing = self.shared.cache.missing(wanted).await?;
         // This peer may learn that a bucket is indexed a little later than the requester.
         let Some(queue) = self.queue().filter(|_| self.is_ready() && !missing.is_empty()) else {
-            return Ok(());
+            return Ok(false);
         };
         self.shared.cache.require_room().await?;
         let now = self.env().now();
@@ -43,7 +43,9 @@ impl<E: Env> Texts<E> {
             self.env().spawn("texts.obtain", self.clone().complete(Arc::clone(&queue), admitted));
         }
         self.env().within(JOB_WAIT, queue.wait_for(&missing)).await;
-        queue.require_parser(self.env().now())
+        let now = self.env().now();
+        queue.require_parser(now)?;
+        Ok(queue.expects_any(now, &missing))
     }
 
     /// Obtains admitted files, and removes each from the window when it is done or has failed.

@@ -30,7 +30,7 @@ const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
 const CLIENTS_LINGER: Duration = Duration::from_secs(1);
 
 /// While a peer serves clients, it rests this many times as long as a job of the backlog took.
-const REST_FACTOR: u32 = 4;
+const REST_FACTOR: u32 = 19;
 
 /// The longest rest, because a recently written file waits for it too.
 const REST_MAX: Duration = Duration::from_secs(1);

@@ -64,6 +64,12 @@ impl TextQueue {
         self.ended.notify_waiters();
     }
 
+    /// Returns whether any of these files is not waiting for a retry.
+    pub(super) fn expects_any(&self, now: Instant, wanted: &[TextRequest]) -> bool {
+        let window = lock(&self.window);
+        wanted.iter().any(|request| !window.is_backing_off(now, request))
+    }
+
     /// Waits until none of these files is in the window. Cancel-safe.
     pub(super) async fn wait_for(&self, wanted: &[TextRequest]) {
         loop {

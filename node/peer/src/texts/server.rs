@@ -50,11 +50,12 @@ impl<E: Env, H: Handler> Handler for TextHandler<E, H> {
 
 impl<E: Env> Texts<E> {
     async fn serve(&self, call: TextCall) -> Result<TextReply, Fault> {
+        let mut is_obtaining = false;
         let wanted = match call {
             TextCall::Tools => Vec::new(),
             TextCall::Fetch { wanted } => wanted,
             TextCall::Obtain { wanted, is_recent } => {
-                self.obtain(&wanted, is_recent).await?;
+                is_obtaining = self.obtain(&wanted, is_recent).await?;
                 wanted
             }
             TextCall::Deliver { request, text } => {
@@ -67,7 +68,8 @@ impl<E: Env> Texts<E> {
                 Vec::new()
             }
         };
-        self.reply_with(&wanted).await
+        let reply = self.reply_with(&wanted).await?;
+        Ok(TextReply { has_more: reply.has_more || is_obtaining, ..reply })
     }
 
     /// Returns a response with as many of the wanted texts as are cached and fit.

@@ -72,7 +72,8 @@ pub struct TextReply {
     pub tools: Option<Tools>,
     /// The requested texts that the peer has, each as a [`StoredText`](super::StoredText).
     pub texts: Vec<Blob>,
-    /// Whether the peer has more of the requested texts than fit in the response.
+    /// Whether the peer has more of the requested texts than fit in the response, or is still
+    /// obtaining some as their coordinator.
     pub has_more: bool,
 }
 

@@ -62,8 +62,7 @@ impl TextWindow {
         is_recent: bool,
     ) -> Option<TextLane> {
         let key = key_of(request);
-        let is_backing_off = self.failed.get(&key).is_some_and(|backoff| now < backoff.until);
-        if is_backing_off || self.is_active(request) {
+        if self.is_backing_off(now, request) || self.is_active(request) {
             return None;
         }
         let lane = if is_recent && self.recent < RECENT_FILES_MAX {
@@ -76,6 +75,11 @@ impl TextWindow {
         };
         self.active.insert(key, lane);
         Some(lane)
+    }
+
+    #[must_use]
+    pub fn is_backing_off(&self, now: Instant, request: &TextRequest) -> bool {
+        self.failed.get(&key_of(request)).is_some_and(|backoff| now < backoff.until)
     }
 
     #[must_use]

@@ -42,6 +42,22 @@ fn a_new_document_overtakes_a_backfill() {
 }
 
 #[test]
+fn a_slow_backfill_indexes_texts_as_they_arrive() {
+    on_library(1, async |library| {
+        for number in 0..1_000 {
+            library.put(&format!("other/{number}"), &format!("archive {number}")).await;
+        }
+        library.extractor.set_delay(Duration::from_secs(8));
+        library.set_indexed("other", true).await;
+        library.sleep(14).await;
+        let extracted = library.extractor.finished() as u64;
+        library.sleep(5).await;
+        assert!(extracted > 0);
+        assert!(library.search("archive").await.searched.total >= extracted);
+    });
+}
+
+#[test]
 fn copies_and_renames_on_several_pages_are_indexed_from_the_cache() {
     on_library(2, async |library| {
         library.put("docs/a", "walrus").await;

@@ -34,13 +34,15 @@ const BACKFILL_BATCHES_MAX: usize = 4;
 
 /// How long a batch of new writes lasts.
 const RECENT_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a backfill batch waits without progress, for each text that it lacks. A few unreadable
-/// files therefore hold it only briefly.
+/// How long a backfill batch waits for each missing text while no coordinator works on any. A few
+/// unreadable files therefore hold it only briefly, and slow jobs are not left to the next pass.
 const PATIENCE_PER_OBJECT: Duration = Duration::from_millis(100);
 
 /// Bounds of the pause between the requests of a batch. It grows while no text arrives.
 const POLL_MIN: Duration = Duration::from_millis(50);
 const POLL_MAX: Duration = Duration::from_millis(500);
+/// The pause between the requests of a backfill batch while the peer serves clients.
+const BUSY_POLL: Duration = Duration::from_millis(1_500);
 
 /// The pause between passes over the pending documents, unless there is a commit.
 const PASS_PAUSE: Duration = Duration::from_secs(5);
@@ -123,6 +125,7 @@ impl<E: Env> TextFetcher<'_, E> {
     ) -> Result<(), Fault> {
         let env = &self.context.env;
         let mut progress_at = env.now();
+        let mut expected_at = env.now();
         loop {
             // Reread the objects, so that a deletion or a change of the setting stops the requests.
             let read = self.context.meta.read(Freshness::Local, move |state| {
@@ -132,30 +135,34 @@ impl<E: Env> TextFetcher<'_, E> {
             let mut objects: Vec<CurrentObject> = read.await?;
             let before = objects.len();
             self.report_ready(&mut objects).await?;
-            if !objects.is_empty() {
-                self.request(&mut objects).await?;
+            if !objects.is_empty() && self.request(&mut objects).await? {
+                expected_at = env.now();
             }
             if objects.len() < before {
                 progress_at = env.now();
             }
-            let stalled = env.now().since(progress_at);
+            let stalled = env.now().since(progress_at.max(expected_at));
             if stalled >= patience_per_object * u32::try_from(objects.len()).unwrap_or(u32::MAX) {
                 return Ok(());
             }
             names = objects.into_iter().map(|object| object.name).collect();
-            self.sleep(stalled.clamp(POLL_MIN, POLL_MAX)).await;
+            let pause = env.now().since(progress_at).clamp(POLL_MIN, POLL_MAX);
+            let yields = !self.is_recent && self.context.texts.has_clients();
+            self.sleep(if yields { BUSY_POLL } else { pause }).await;
         }
     }
 
-    /// Makes one round of requests, and reports the texts that arrive.
-    async fn request(&self, objects: &mut Vec<CurrentObject>) -> Result<(), Fault> {
+    /// Makes one round of requests, and reports the texts that arrive. Returns whether more are on
+    /// their way.
+    async fn request(&self, objects: &mut Vec<CurrentObject>) -> Result<bool, Fault> {
         let wanted = requests_of(objects);
-        tokio::select! {
+        let is_in_progress = tokio::select! {
             biased; // the cache is checked once more below
-            () = self.send(wanted) => {}
-            outcome = self.bypass_slow_peer(objects) => outcome?,
-        }
-        self.report_ready(objects).await
+            is_in_progress = self.send(wanted) => is_in_progress,
+            outcome = self.bypass_slow_peer(objects) => outcome.map(|()| false)?,
+        };
+        self.report_ready(objects).await?;
+        Ok(is_in_progress)
     }
 
     /// Collects the texts of other peers while a round waits for a slow one.
@@ -171,16 +178,11 @@ impl<E: Env> TextFetcher<'_, E> {
         Ok(())
     }
 
-    async fn send(&self, wanted: Vec<TextRequest>) {
-        let texts = &self.context.texts;
-        let outcome = if self.is_recent {
-            texts.request_recent(&wanted).await
-        } else {
-            texts.request(&wanted).await
-        };
-        if let Err(err) = outcome {
-            debug!(%err, "cannot request the texts of documents; will retry");
-        }
+    async fn send(&self, wanted: Vec<TextRequest>) -> bool {
+        let round = Box::pin(self.context.texts.request_round(&wanted, self.is_recent)).await;
+        round
+            .inspect_err(|err| debug!(%err, "cannot request the texts of documents; will retry"))
+            .is_ok_and(|round| round.is_in_progress)
     }
 
     /// Moves the objects that are no longer pending to the indexer. Cancel-safe.

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 /// A pause is this many times as long as the work before it.
-const PAUSE_FACTOR: u32 = 9;
+const PAUSE_FACTOR: u32 = 19;
 
 /// The least pause for each byte of text, which allows 1 MB/s. The time that the work took is not
 /// enough, because other threads tokenize and merge.
@@ -27,7 +27,7 @@ mod tests {
     #[test]
     fn a_pause_grows_with_time_and_text_up_to_a_limit() {
         let took = Duration::from_millis(10);
-        assert_eq!(pause_after(took, 0), Duration::from_millis(90));
+        assert_eq!(pause_after(took, 0), Duration::from_millis(190));
         assert_eq!(pause_after(took, 500_000), Duration::from_millis(500));
         assert_eq!(pause_after(took, usize::MAX), PAUSE_MAX);
     }
