@@ -96,6 +96,8 @@ class Container:
         command += [f"--directory={self.root}", f"--machine={self.name}", f"--network-namespace-path={self.network}"]
         command += ["--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--settings=no"]
         command += ["--console=passive", f"--bind-ro={self.fixture.directory}/media:/media"]
+        # A real machine has Landlock, which older versions of nspawn filter out.
+        command.append("--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self")
         self.nspawn = self.fixture.start(f"{self.name}-nspawn", *command)
 
         def has_booted():
