@@ -112,6 +112,15 @@ impl BlocksDir {
 
 /// Refuses a `blocks-dir` setting that does not fit the data directory. Changes nothing.
 pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
+    let data_dir = &config.settings.data_dir;
+    // The caller has no lock, so a starting daemon may record each new directory during the check.
+    for _ in &config.blocks_dirs {
+        let records = read_records(data_dir)?;
+        let verified = verify(config);
+        if read_records(data_dir)? == records {
+            return verified.map(drop);
+        }
+    }
     verify(config).map(drop)
 }
 
@@ -191,12 +200,16 @@ pub(super) fn check_unused(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
         !path.canonicalize()?.starts_with(resolved.join(SEGMENTS)),
         "the blocks directory {shown} must not be in the data directory's {SEGMENTS} directory"
     );
-    if leftovers::contains(data_dir, path)? {
-        return Ok(());
-    }
+    // A starting daemon writes its note before the marker, so the note must be read last.
+    let unclaimed = check_unclaimed(path);
+    if leftovers::contains(data_dir, path)? { Ok(()) } else { unclaimed }
+}
+
+fn check_unclaimed(path: &Path) -> anyhow::Result<()> {
     ensure!(
         read_id(path)?.is_none(),
-        "the blocks directory {shown} belongs to another peer or is already in use; choose an empty directory"
+        "the blocks directory {} belongs to another peer or is already in use; choose an empty directory",
+        path.display()
     );
     check_empty(path)
 }

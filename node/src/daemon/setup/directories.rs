@@ -60,8 +60,13 @@ pub(super) fn prepare_for_blocks(
 ) -> anyhow::Result<()> {
     let data_dir = &config.settings.data_dir;
     let shown = path.display();
-    if path.symlink_metadata().is_ok() {
-        blocks_dir::check_unused(data_dir, path)?;
+    if path.symlink_metadata().is_ok()
+        && let Err(error) = blocks_dir::check_unused(data_dir, path)
+    {
+        // A daemon that an interrupted run started may have claimed the directory by now.
+        let records = blocks_dir::read_records(data_dir)?;
+        let is_own = records.iter().any(|record| blocks_dir::problem(record, path).is_none());
+        return if is_own { Ok(()) } else { Err(error) };
     }
     ensure!(
         files::parent(path).is_dir(),

@@ -80,6 +80,19 @@ fn one_of_several_disks_is_drained_despite_an_interruption_at_each_step() {
 }
 
 #[test]
+fn the_daemon_may_claim_the_new_disk_while_setup_is_planning() {
+    const RECORDS: &str = "data/shoal/blocks-dir";
+    let home = peer_with_two_disks();
+    let records_before = home.read(RECORDS);
+    assert!(home.interrupt(REPLACE, 4));
+    assert!(home.path("new/blocks-id").exists());
+    home.write("late-records", &home.read(RECORDS));
+    home.write(RECORDS, &records_before);
+    home.set_up(REPLACE);
+    assert_replaced(&home);
+}
+
+#[test]
 fn a_failed_disk_is_given_up_only_with_confirmation() {
     for new in ["new", "old"] {
         for home in [peer_with_object("--blocks-dir=old"), peer_with_two_disks()] {

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Stands in for systemctl, loginctl and journalctl, with one user unit. It kills its caller after
-# the action whose number is in the file `interrupt`.
+# the action whose number is in the file `interrupt`. The file `late-records` replaces the peer's
+# disk records while setup is planning.
 cd "$HOME" || exit 1
 state=state/shoal
 is_active() { grep -qsF "$HOME" "/proc/$(cat unit.pid)/cmdline"; }
@@ -11,7 +12,11 @@ case "${0##*/} $1 $2" in
     'loginctl enable-linger '*) touch lingering ;;
     'systemctl --user show-environment' | 'systemctl --user reset-failed') exit 0 ;;
     'systemctl --user is-enabled') exec test -e enabled ;;
-    'systemctl --user is-active') is_active; exit ;;
+    'systemctl --user is-active')
+        if [ -e late-records ]; then mv late-records data/shoal/blocks-dir; fi
+        is_active
+        exit
+        ;;
     'systemctl --user daemon-reload') cp config/systemd/user/shoald.service loaded ;;
     'systemctl --user enable') touch enabled ;;
     'systemctl --user stop')
