@@ -83,6 +83,8 @@ test("a console without its peer offers the others until it recovers", async ({
   await ui.open("folder", { bucket: "trip" });
   await expect.poll(links).toEqual(origins.map((origin) => `${origin}/#/folder?bucket=trip`));
   await ui.capture("disconnected");
+  // The check could otherwise leave after the network returns, and the peer would refuse the secret.
+  await page.route("**/api/v1/invitation/check", (route) => route.abort());
   await ui.open("invitation", { secret: "private" });
   await expect.poll(links).toEqual(origins.map((origin) => `${origin}/`));
   await context.setOffline(false);
