@@ -46,7 +46,9 @@ export class ResumableUpload {
     try {
       const upload = (this.#id ??= await begin(signal));
       onProgress(this.storedBytes);
-      while (this.storedBytes < this.#file.size) await this.#sendPart(upload, options);
+      while (this.storedBytes < this.#file.size) {
+        await this.#sendPart(upload, name.bucket, options);
+      }
       /** @type {Stored} */
       const { cid, size } = (this.#joined ??= await join(upload, this.#parts, options));
       const body = { op: "name", cid, size, upload, content_type: this.#file.type || undefined };
@@ -60,15 +62,16 @@ export class ResumableUpload {
 
   /**
    * @param {string} upload
+   * @param {string} bucket
    * @param {UploadOptions} options
    */
-  async #sendPart(upload, { signal, onProgress, onSingleCopy }) {
+  async #sendPart(upload, bucket, { signal, onProgress, onSingleCopy }) {
     const start = this.storedBytes;
     const part = this.#file.slice(start, start + this.#partBytes);
     /** @type {Stored} */
     const { cid, size } = await sendFile(apiUrl(["content"], { upload }), part, {
       method: "POST",
-      headers: {},
+      headers: { "X-Shoal-Bucket": bucket },
       signal,
       onSingleCopy,
       onProgress: (sentBytes) => onProgress(start + sentBytes),

@@ -146,3 +146,37 @@ async fn a_conversion_reports_its_progress_and_why_it_waits() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_part_is_coded_only_for_a_bucket_that_its_user_can_see() {
+    let [a0, _a1, _a2] = &three_peers().await;
+    let ann = a0.restricted("ann").await;
+    let coded = json!({ "class": "2+1" });
+    a0.admin("PUT /api/v1/buckets/hidden").json(&coded).expect(201).await;
+    ann.request("PUT buckets/box").json(&coded).expect(201).await;
+    let begun = ann.request("POST uploads").expect(201).await.json();
+    let route = format!("POST content?upload={}", begun["upload"].as_str().unwrap());
+    let send = |bucket: &str| {
+        ann.request(&route).header("x-shoal-bucket", bucket).body(bucket.repeat(1 << 16))
+    };
+    // On a busy machine, a holder can look slow or offline.
+    let attempts = async || {
+        let text = a0.guest("GET /metrics").expect(200).await.body;
+        let count = |kind| text.matches(&format!("shoal_coding_{kind}_blocks_total 1\n")).count();
+        count("direct") + count("fallback")
+    };
+    send("/").expect(400).await;
+    send("hidden").expect(201).await;
+    assert_eq!(attempts().await, 0);
+    let part = send("box").expect(201).await.json();
+    assert_eq!(attempts().await, 1);
+    let name = json!({ "op": "name", "cid": part["cid"], "size": part["size"], "upload": begun["upload"] });
+    ann.request("POST objects/box/key")
+        .json(&name)
+        .send()
+        .await
+        .unwrap()
+        .error_for_status()
+        .unwrap();
+    assert_eq!(ann.request("GET objects/box/key").expect(200).await.body, "box".repeat(1 << 16));
+}

@@ -96,9 +96,9 @@ pub use object::{
 };
 pub use peer_details::{DetailedStatus, PeerDetails, PeerReport};
 pub use permissions::{
-    AuditLog, AuditRecord, BucketDetails, BucketList, Grant, GrantAccess, GrantDetails, Grants,
-    NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails, SetGrant, SetUser,
-    TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
+    AuditLog, AuditRecord, BUCKET_HEADER, BucketDetails, BucketList, Grant, GrantAccess,
+    GrantDetails, Grants, NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails,
+    SetGrant, SetUser, TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
 };
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};
 pub use queue::{DeadLetter, Moved, Queue};

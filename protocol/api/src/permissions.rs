@@ -11,6 +11,9 @@ use super::{Bucket, Secret, Token, User};
 /// The header of a block request that names the block's object, as percent-encoded `BUCKET/KEY`.
 pub const OBJECT_HEADER: &str = "x-shoal-object";
 
+/// The header of a block or part upload that names the bucket for which the content is meant.
+pub const BUCKET_HEADER: &str = "x-shoal-bucket";
+
 /// The header that carries an object's version.
 pub const VERSION_HEADER: &str = "x-shoal-version";
 

@@ -81,6 +81,8 @@ pub enum Bug {
     ForgetInterruptedUploads,
     /// A peer clears its single-copy mark before another peer has its blocks.
     ForgetSingleCopies,
+    /// An upload is acknowledged once enough fragments for a read are synced.
+    AckBeforeFragments,
 }
 
 /// A set of bugs, empty by default.

@@ -1,6 +1,7 @@
 //! Tests of storage classes in the metadata.
 
 mod conversion;
+mod direct;
 mod golden;
 mod guards;
 mod random;
@@ -9,8 +10,8 @@ use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::topology::Zone;
 use protocol_base::{OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::{
-    Actor, ClassOp, Content, ContentType, Label, Member, MemberState, ObjectName, Op,
-    PendingVersion, Precondition, Refusal, Tags, UploadState, query,
+    Actor, ClassOp, Content, ContentType, ControlOp, FeatureLevel, Label, Member, MemberState,
+    ObjectName, Op, PendingVersion, Precondition, Refusal, Tags, UploadState, query,
 };
 
 use crate::cluster::{Applied, Cluster, name, object, root};
@@ -55,6 +56,18 @@ fn cluster(peers: u8) -> Cluster {
         join(&mut cluster, number.into(), PeerId::from_public_key([number; 32]), "z").unwrap();
     }
     cluster
+}
+
+/// Like [`cluster`], at level 4.
+fn upgraded_cluster(peers: u8) -> Cluster {
+    let mut cluster = cluster(peers);
+    let members = (1..=u64::from(peers)).collect();
+    cluster.admin(Op::Control(ControlOp::RaiseLevel { level: FeatureLevel::FILES, members }));
+    cluster
+}
+
+fn announce(upload: OwnerId, class: &str, is_mixed: bool) -> Op {
+    Op::Class(ClassOp::Announce { upload, coding: coding(class), is_mixed })
 }
 
 fn put_op(target: &str, size: u64, upload: OwnerId) -> Op {

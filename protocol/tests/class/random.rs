@@ -57,6 +57,19 @@ fn random_op(cluster: &Cluster, prng: &mut Prng) -> Option<Op> {
     })
 }
 
+/// Announces codings, which may be unused, and then commits or abandons the upload.
+fn put_direct(cluster: &mut Cluster, prng: &mut Prng) {
+    let upload = cluster.upload();
+    for _ in 0..=prng.below(2) {
+        let op = announce(upload, pick(prng, &["2+1", "4+2"]), prng.chance(1, 3));
+        drop(cluster.apply(Actor::System, op));
+    }
+    if prng.chance(3, 4) {
+        drop(cluster.run("admin", put_op(&target(prng), MIB, upload)));
+    }
+    cluster.apply(Actor::System, Op::EndUpload { upload }).unwrap();
+}
+
 fn check(cluster: &Cluster) {
     let state = &cluster.state;
     let class_of = |bucket| query::bucket_class(state, &bucket).unwrap().class;
@@ -90,9 +103,14 @@ fn check(cluster: &Cluster) {
 
 #[test]
 fn the_tables_stay_consistent_and_end_empty() {
-    for seed in 0..40 {
-        let (mut cluster, mut prng) = (cluster(6), Prng::new(seed));
+    for seed in 0..60 {
+        let is_upgraded = seed >= 40;
+        let mut cluster = if is_upgraded { upgraded_cluster(6) } else { cluster(6) };
+        let mut prng = Prng::new(seed);
         for _ in 0..150 {
+            if is_upgraded && prng.chance(1, 8) {
+                put_direct(&mut cluster, &mut prng);
+            }
             if let Some(op) = random_op(&cluster, &mut prng) {
                 // Many commands name objects that do not exist.
                 drop(cluster.run("admin", op));

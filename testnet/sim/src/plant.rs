@@ -32,6 +32,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         property: Property::Permitted,
     },
     NamedBug {
+        name: "ack-before-fragments",
+        help: "An upload is acknowledged before all its fragments are synced (erasure)",
+        bug: Bug::AckBeforeFragments,
+        scenario: ScenarioName::Erasure,
+        property: Property::Synced,
+    },
+    NamedBug {
         name: "forget-single-copies",
         help: "Degraded writes count as repaired before they have a second copy (storage)",
         bug: Bug::ForgetSingleCopies,

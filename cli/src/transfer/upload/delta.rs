@@ -60,7 +60,8 @@ impl Uploader<'_> {
         if resumable::applies(self, source) {
             self.preflight(name, conditions, operation).await?;
         }
-        let staged = match resumable::stage_except(self, source, &reused, operation).await {
+        let staged = resumable::stage_except(self, source, Some(name), &reused, operation).await;
+        let staged = match staged {
             // The short lease of an older peer can expire while unchanged blocks are hashed.
             Err(fault) if fault.kind == Kind::Conflict && !source.has_changed() => return Ok(None),
             staged => staged?,

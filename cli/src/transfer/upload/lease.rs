@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol_api::UploadBegun;
+use protocol_api::{BUCKET_HEADER, UploadBegun};
 use protocol_base::dag::{Block, Root};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
@@ -11,7 +11,7 @@ use super::journal::RESUME_WINDOW;
 use super::send::StreamUpload;
 use super::source::Source;
 use super::store::Uploader;
-use crate::args::target::segment;
+use crate::args::target::{Name, segment};
 use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
 
@@ -26,9 +26,27 @@ pub(crate) fn commit_timeout(blocks: u64) -> Duration {
 #[derive(Clone, Debug)]
 pub(crate) struct Lease {
     pub(crate) id: String,
+    /// The bucket that the content is for, so that peers can store it in that bucket's class.
+    bucket: Option<String>,
 }
 
 impl Lease {
+    pub(crate) const fn with_id(id: String) -> Self {
+        Self { id, bucket: None }
+    }
+
+    /// Sets the object that the content is for. Content that will be pinned has none.
+    pub(crate) fn for_object(self, name: Option<&Name>) -> Self {
+        Self { bucket: name.map(|name| name.bucket.clone()), ..self }
+    }
+
+    fn with_bucket(&self, request: ApiRequest) -> ApiRequest {
+        match &self.bucket {
+            Some(bucket) => request.header(BUCKET_HEADER, bucket),
+            None => request,
+        }
+    }
+
     /// Begins an upload that expires `ttl` after its last request. If `ttl` is `None`, the peer
     /// uses its default, unless uploads are limited: a block may then wait hours for its turn.
     pub(crate) async fn begin(
@@ -44,7 +62,7 @@ impl Lease {
             Err(fault) if fault.kind == Kind::Invalid => request.send(endpoints).await?,
             response => response?,
         };
-        Ok(Self { id: response.upload })
+        Ok(Self::with_id(response.upload))
     }
 
     /// Streams a source into the upload and verifies the CID that the peer computed.
@@ -58,6 +76,7 @@ impl Lease {
             ApiRequest::write(Method::POST, "content", format!("upload {}", source.name()))
                 .header("content-type", "application/octet-stream")
                 .parameter("upload", &self.id);
+        let request = self.with_bucket(request);
         let (request, chunker) = (&storage.apply(request), Some(storage.chunker()));
         let sent = StreamUpload { endpoints, source, request, chunker, progress }.run().await?;
         Ok(sent.root.expect("a chunker was given"))
@@ -75,7 +94,7 @@ impl Lease {
             .timeout(BLOCK_TIMEOUT)
             .bytes(block.bytes.clone());
         uploader.endpoints.pace_upload(block.bytes.len()).await;
-        uploader.endpoints.put_block(&request).await
+        uploader.endpoints.put_block(&self.with_bucket(request)).await
     }
 
     /// Returns the request that pins `cid` with the blocks of this upload.

@@ -74,7 +74,7 @@ impl Uploader<'_> {
                         .pin(root.cid, root.size, operation)
                         .timeout(commit_timeout(root.size >> 20)))
                 };
-                self.stage_and_commit(source, operation, commit).boxed_local().await?
+                self.stage_and_commit(source, None, operation, commit).boxed_local().await?
             }
         };
         Ok(root)
@@ -110,7 +110,7 @@ impl Uploader<'_> {
             Some(stored) => stored,
             None => {
                 self.preflight(name, conditions, operation).await?;
-                self.stage_and_commit(source, operation, commit).boxed_local().await?
+                self.stage_and_commit(source, Some(name), operation, commit).boxed_local().await?
             }
         };
         let object = serde_json::from_value(response).map_err(|error| {
@@ -162,6 +162,7 @@ impl Uploader<'_> {
     async fn stage_and_commit(
         self,
         source: &Source,
+        name: Option<&Name>,
         operation: &str,
         request: impl Fn(&Lease, Root) -> Result<ApiRequest, Fault>,
     ) -> Result<(Root, Value), Fault> {
@@ -170,14 +171,14 @@ impl Uploader<'_> {
             Ok((root, request.send(self.endpoints).await?))
         };
         if !source.is_rereadable() {
-            let lease = Lease::begin(self.endpoints, operation, None).await?;
+            let lease = Lease::begin(self.endpoints, operation, None).await?.for_object(name);
             let committed = async { commit(&lease, lease.stream(self, source).await?).await }.await;
             lease.end(self.endpoints).await;
             return committed;
         }
         let mut may_restart = true;
         loop {
-            let staged = resumable::stage(self, source, operation).await?;
+            let staged = resumable::stage(self, source, name, operation).await?;
             let response = staged.commit::<Value>(self.endpoints, operation, &request).await;
             let committed = response.map(|response| (staged.root, response));
             let is_outdated =

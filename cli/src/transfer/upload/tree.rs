@@ -63,15 +63,17 @@ pub(crate) async fn upload(
     if let Some(object) = object {
         uploader.preflight(object.name, object.conditions, operation).await?;
     }
+    let name = object.map(|object| object.name);
     let mut may_restart = true;
     loop {
-        let lease = Lease::begin(uploader.endpoints, operation, None).await?;
+        let lease = Lease::begin(uploader.endpoints, operation, None).await?.for_object(name);
         let tree = TreeUpload {
             uploader,
             path,
             scan,
             report,
             operation,
+            name,
             lease,
             staged: RefCell::default(),
         };
@@ -111,6 +113,8 @@ struct TreeUpload<'a> {
     scan: &'a Scan,
     report: &'a Report,
     operation: &'a str,
+    /// The object that the tree becomes, unless it is pinned.
+    name: Option<&'a Name>,
     lease: Lease,
     /// Large files that were uploaded separately. Pinning the tree references their blocks.
     staged: RefCell<Vec<StagedFile>>,
@@ -211,7 +215,7 @@ impl TreeUpload<'_> {
                 return self.lease.stream(self.uploader, source).await;
             }
             let operation = format!("upload {}", source.name());
-            let mut staged = resumable::stage(self.uploader, source, &operation).await?;
+            let mut staged = resumable::stage(self.uploader, source, self.name, &operation).await?;
             staged.close_journal();
             let root = staged.root;
             self.staged.borrow_mut().push(staged);

@@ -10,7 +10,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
-use node_peer::objects::{block_at_path, join_parts};
+use node_peer::objects::{block_at_path, join_parts, put_block_for};
 use node_runtime::env::{Disk, Env};
 use percent_encoding::percent_decode;
 use protocol_api as api;
@@ -18,7 +18,7 @@ use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX, DISK_RESERVE
 use protocol_base::{Cid, Fault, Kind, OwnerId};
 use protocol_metadata::metadata::{ObjectName, Source};
 
-use super::content::{CidPath, options, parse_cid, stored_document, upload_of};
+use super::content::{CidPath, intended_bucket, options, parse_cid, stored_document, upload_of};
 use super::named;
 use super::objects::{name_of, version_of};
 use crate::common::auth::{Caller, GUARDED};
@@ -156,12 +156,15 @@ async fn read_restricted(
 ///
 /// Responds once a write quorum has stored the block durably.
 #[utoipa::path(put, path = "/api/v1/blocks/{cid}", request_body = Vec<u8>,
-    params(("upload" = String, Query), ("replicas" = Option<u8>, Query)), responses((status = 201)))]
+    params(("upload" = String, Query), ("replicas" = Option<u8>, Query),
+        ("X-Shoal-Bucket" = Option<String>, Header, description = "The bucket that the upload is for. If it is coded, fragments are written directly")),
+    responses((status = 201)))]
 pub(super) async fn store(
     State(api): State<Arc<Api>>,
     caller: Caller,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
     body: Body,
 ) -> Result<StatusCode, Failure> {
     // Wrap the body first, so that it is drained even if the request is rejected early.
@@ -173,8 +176,10 @@ pub(super) async fn store(
     let upload = upload.ok_or_else(|| {
         Failure::invalid("upload=ID is required; start an upload with POST /api/v1/uploads")
     })?;
+    let bucket = intended_bucket(&headers)?;
     let bytes = body::whole(pieces, BLOCK_BYTES_MAX as usize).await?;
-    api.node.put_block(&caller.actor(), upload, (cid, bytes), options).await?;
+    put_block_for(api.node.objects(), &caller.actor(), upload, bucket, (cid, bytes), options)
+        .await?;
     Ok(StatusCode::CREATED)
 }
 

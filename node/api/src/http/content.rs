@@ -8,13 +8,13 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use node_peer::objects::{Root, UploadOptions, Uploaded, refer, within_quota};
+use node_peer::objects::{Root, UploadOptions, Uploaded, refer, upload_part_for, within_quota};
 use protocol_api as api;
 use protocol_base::dag::Chunker;
 use protocol_base::limits::REPLICAS_MAX;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Kind, OwnerId};
-use protocol_metadata::metadata::{Op, Outcome, Source, UserName, query};
+use protocol_metadata::metadata::{BucketName, Op, Outcome, Source, UserName, query};
 
 use super::{documents, info, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
@@ -62,6 +62,13 @@ pub(super) fn upload_of(params: &mut Params) -> Result<Option<OwnerId>, Failure>
     }
 }
 
+/// Returns the bucket for which a part of an upload is meant. It is a header because older peers
+/// reject unknown parameters.
+pub(super) fn intended_bucket(headers: &HeaderMap) -> Result<Option<BucketName>, Failure> {
+    let Some(value) = headers.get(api::BUCKET_HEADER) else { return Ok(None) };
+    Ok(Some(named(String::from_utf8_lossy(value.as_bytes()).parse::<BucketName>())?))
+}
+
 pub(super) fn stored_document(Uploaded { root, blocks }: Uploaded) -> api::Stored {
     api::Stored { cid: root.cid.to_string(), size: root.size, dag_bytes: root.dag_bytes, blocks }
 }
@@ -71,7 +78,8 @@ pub(super) fn stored_document(Uploaded { root, blocks }: Uploaded) -> api::Store
 /// Responds once the content is durable. Without `upload`, the content stays pinned until it is
 /// deleted.
 #[utoipa::path(post, path = "/api/v1/content", request_body = Vec<u8>,
-    params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query), ("upload" = Option<String>, Query)),
+    params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query), ("upload" = Option<String>, Query),
+        ("X-Shoal-Bucket" = Option<String>, Header, description = "The bucket that the upload is for. If it is coded, fragments are written directly")),
     responses((status = 201, body = api::Stored)))]
 pub(super) async fn store(
     State(api): State<Arc<Api>>,
@@ -86,7 +94,11 @@ pub(super) async fn store(
     let options = options(&mut params)?;
     let upload = upload_of(&mut params)?;
     let stored = match upload {
-        Some(upload) => api.node.upload_part(&caller.actor(), upload, pieces, options).await?,
+        Some(upload) => {
+            let bucket = intended_bucket(&headers)?;
+            upload_part_for(api.node.objects(), &caller.actor(), upload, bucket, pieces, options)
+                .await?
+        }
         None => {
             let request = request_id(&api, &headers)?;
             let pieces = within_quota(api.node.objects(), &caller.actor(), None, pieces);

@@ -95,7 +95,8 @@ impl Payload {
             }
             None => pieces.boxed(),
         };
-        let (staged, mut digests) = join(s3::stage_for(objects, source), hashing).await;
+        let (staged, mut digests) =
+            join(s3::stage_for(objects, &call.bucket, source), hashing).await;
         if let Ok(error) = failed.try_recv() {
             return Err(error);
         }

@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cluster::{self, LocalMember};
 use crate::federation::{self, Catalogs};
+use crate::objects::coded::FragmentHandler;
 use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, OutageHandler, TransferState};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::search::{self, PublicIndex, Search};
@@ -88,6 +89,8 @@ impl<E: Env> Node<E> {
         stats.update_details(|details| details.witness = options.witness);
         let peer_table = Arc::new(OnceLock::new());
         let handler = OutageHandler { peers: Arc::clone(&peer_table), inner: handler };
+        let data_path = Arc::new(OnceLock::<ObjectContext<E>>::new());
+        let handler = FragmentHandler { objects: Arc::clone(&data_path), inner: handler };
         let texts = Arc::new(OnceLock::new());
         let handler = TextHandler { texts: Arc::clone(&texts), inner: handler };
         let conversion_space = repair::ConversionSpace::default();
@@ -143,6 +146,7 @@ impl<E: Env> Node<E> {
             bugs: settings.bugs(),
             state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
         };
+        data_path.get_or_init(|| objects.clone());
         let mut subsystems = Subsystems::new(objects, &settings, options.witness);
         texts.get_or_init(|| subsystems.search.texts.clone());
         subsystems.repair.conversion_space = conversion_space;

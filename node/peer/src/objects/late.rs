@@ -17,7 +17,7 @@ use protocol_metadata::metadata::{
 use tokio::sync::oneshot;
 
 use super::staged::Staged;
-use super::upload::{Piece, UploadOptions};
+use super::upload::{LeafForm, Piece, UploadOptions};
 use super::write::written;
 use super::{ObjectContext, new_request};
 
@@ -48,7 +48,8 @@ pub async fn put_object_late<E: Env, R: From<Fault>>(
         drop(reading.take());
         Poll::Ready(None)
     }));
-    let store = Staged::store(context, source.map_ok(Piece::Bytes), UploadOptions::default());
+    let form = LeafForm::of_bucket(context, &bucket).await?;
+    let store = Staged::store(context, source.map_ok(Piece::Bytes), UploadOptions::default(), form);
     let decide = async {
         // The sender signals by being dropped.
         ended.await.ok();

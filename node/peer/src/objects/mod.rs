@@ -49,6 +49,7 @@ pub use download::block_of;
 pub use join::join_parts;
 pub use late::WriteTerms;
 pub use late::put_object_late;
+pub use multipart::{put_block_for, upload_part_for};
 pub use path::block_at_path;
 pub use propose::dry_run;
 pub use propose::new_request;

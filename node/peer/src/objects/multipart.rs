@@ -15,9 +15,10 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_base::dag::Content;
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId};
+use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::{
-    Actor, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, RequestParams, Source,
-    UserName, query, recall,
+    Actor, BucketName, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, RequestParams,
+    Source, UserName, query, recall,
 };
 
 use super::idempotency::request_of;
@@ -25,7 +26,7 @@ use super::propose::{COMMIT_TIMEOUT, submit, was_refused};
 use super::provenance::{Base, require_uploaded};
 use super::quota::UploadMeter;
 use super::upload::{
-    OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
+    LeafForm, OnFailure, Piece, UploadOptions, Uploaded, adopt, upload_block, upload_pieces,
 };
 use super::{ObjectContext, release, write};
 
@@ -117,13 +118,31 @@ pub async fn upload_part<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
+    upload_part_for(context, actor, upload, None, source, options).await
+}
+
+/// Like [`upload_part`], in the class of `bucket` if possible.
+///
+/// # Errors
+/// As [`upload_part`].
+pub async fn upload_part_for<E: Env>(
+    context: &ObjectContext<E>,
+    actor: &Actor,
+    upload: OwnerId,
+    bucket: Option<BucketName>,
+    source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
+    options: UploadOptions,
+) -> Result<Uploaded, Fault> {
     let storing = async {
+        let form = form_for(context, actor, bucket).await?;
         let source = match UploadMeter::of(context, actor, upload).await? {
             Some(meter) => meter.charging(source),
             None => source.boxed(),
         };
         let source = source.map(|piece| piece.map(Piece::Bytes));
-        Ok(upload_pieces(context, upload, source, options, OnFailure::Keep).await?.settled().await)
+        let durable =
+            upload_pieces(context, upload, source, options, form, OnFailure::Keep).await?;
+        Ok(durable.settled().await)
     };
     while_renewed(context, actor, upload, storing).await
 }
@@ -136,6 +155,21 @@ pub async fn put_block<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
     upload: OwnerId,
+    block: (Cid, Bytes),
+    options: UploadOptions,
+) -> Result<(), Fault> {
+    put_block_for(context, actor, upload, None, block, options).await
+}
+
+/// Like [`put_block`], in the class of `bucket` if possible.
+///
+/// # Errors
+/// As [`put_block`].
+pub async fn put_block_for<E: Env>(
+    context: &ObjectContext<E>,
+    actor: &Actor,
+    upload: OwnerId,
+    bucket: Option<BucketName>,
     (cid, bytes): (Cid, Bytes),
     options: UploadOptions,
 ) -> Result<(), Fault> {
@@ -143,7 +177,57 @@ pub async fn put_block<E: Env>(
     if let Some(meter) = UploadMeter::of(context, actor, upload).await? {
         meter.charge(cid, bytes.len() as u64, false).await?;
     }
-    upload_block(context, cid, bytes, upload, options).await
+    let form = form_for(context, actor, bucket).await?;
+    upload_block(context, cid, bytes, upload, options, form).await
+}
+
+/// Returns the form for leaves that are meant for `bucket`. A bucket that is hidden from the actor
+/// behaves like one that does not exist.
+async fn form_for<E: Env>(
+    context: &ObjectContext<E>,
+    actor: &Actor,
+    bucket: Option<BucketName>,
+) -> Result<LeafForm, Fault> {
+    let Some(bucket) = bucket else { return Ok(LeafForm::Replicas) };
+    let Some(coding) = LeafForm::of_bucket(context, &bucket).await?.coding() else {
+        return Ok(LeafForm::Replicas);
+    };
+    let actor = actor.clone();
+    let client = write::client_of(context);
+    let read = move |state: &dyn Source| {
+        let rights = write::rights(state, &actor, &client, &bucket)?;
+        let is_visible = actor.user().is_none() || rights.is_some_and(|it| it.is_visible());
+        Ok(if is_visible { LeafForm::Partial(coding) } else { LeafForm::Replicas })
+    };
+    context.meta.read(Freshness::Local, read).await
+}
+
+/// Returns the form in which a commit first looks for its leaves: the one in which they were
+/// uploaded, even if the bucket's class has changed since.
+async fn form_to_commit<E: Env>(
+    context: &ObjectContext<E>,
+    actor: &Actor,
+    op: &Op,
+    reference: Reference,
+) -> Result<LeafForm, Fault> {
+    let mut form = LeafForm::of_uploads(context, vec![reference.upload]).await?;
+    let bucket = if let Op::Put { bucket, .. } = op {
+        bucket
+    } else if let Op::S3(S3Op::NativePut(put)) = op {
+        &put.name.bucket
+    } else if form == LeafForm::Replicas {
+        return Ok(form);
+    } else {
+        // Nothing converts a pin, so its fragments would keep their class in use.
+        let detail =
+            "this upload has fragments for a coded bucket; pin its content with a new upload";
+        return Err(Fault::new(Kind::Invalid, detail));
+    };
+    if form == LeafForm::Replicas {
+        form = form_for(context, actor, Some(bucket.clone())).await?;
+    }
+    let coding = form.coding().filter(|it| it.applies_to(reference.size));
+    Ok(coding.map_or(LeafForm::Replicas, LeafForm::Partial))
 }
 
 /// Commits or pins multipart content, after verifying that the upload in `op` references every
@@ -205,7 +289,8 @@ pub async fn refer_with_base<E: Env>(
                     }
                 }
             }
-            adopt(context, reference.upload, reference.root).await
+            let form = form_to_commit(context, &actor, &op, reference).await?;
+            adopt(context, reference.upload, reference.root, form).await
         };
         let audited = while_renewed(context, &actor, reference.upload, Box::pin(adopting)).await?;
         if audited.content == Content::Directory && Reference::names_directory(&op) {

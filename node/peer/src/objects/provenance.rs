@@ -11,6 +11,7 @@ use futures::future::{join_all, try_join_all};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_base::dag::pb::Node;
+use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{
     AUDIT_NODES_MAX, BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, READ_LINKS_MAX, REFERENCED_OWNERS_MAX,
 };
@@ -20,7 +21,7 @@ use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
 use protocol_metadata::metadata::{Source, UserName, query};
 
 use super::replica::unexpected_reply;
-use super::{ObjectContext, Root, block, presence};
+use super::{ObjectContext, Root, block, coded, presence};
 
 /// Blocks that are read concurrently to learn their sizes.
 const SIZE_READS_MAX: usize = 8;
@@ -192,25 +193,43 @@ fn refuse(unsent: &BTreeSet<Cid>, failure: Option<Fault>) -> Result<(), Fault> {
     Err(failure.unwrap_or_else(|| Fault::new(Kind::Conflict, detail)))
 }
 
-/// Asks one replica about each block, then all online peers about the blocks that remain. Returns
-/// the blocks that none of `uploads` is known to reference, and the last failed request.
+/// Asks one replica about each block, then all online peers about the blocks that remain and their
+/// fragments. Returns the blocks that none of `uploads` is known to reference, and the last failed
+/// request.
 async fn unreferenced<E: Env>(
     context: &ObjectContext<E>,
     uploads: &[OwnerId],
     cids: &[Cid],
 ) -> (BTreeSet<Cid>, Option<Fault>) {
     let mut missing: BTreeSet<Cid> = cids.iter().copied().collect();
-    let mut failure = None;
-    for query_all in [false, true] {
-        let requests = plan(context, &missing, query_all);
+    let codings = coded::codings(context).await;
+    let mut failure = codings.as_ref().err().cloned();
+    let mut classes = vec![StorageClass::Replicated];
+    classes.extend(codings.unwrap_or_default().into_iter().map(StorageClass::Coded));
+    classes.push(StorageClass::Replicated);
+    for (round, class) in classes.into_iter().enumerate() {
+        let keys: BTreeSet<Cid> = missing.iter().map(|cid| cid.in_class(class)).collect();
+        let requests = plan(context, &keys, round > 0);
+        let mut holders: BTreeMap<Cid, BTreeSet<PeerId>> = BTreeMap::new();
         for owners in uploads.chunks(REFERENCED_OWNERS_MAX) {
             let calls =
                 requests.iter().map(|(peer, cids)| referenced(context, *peer, cids, owners));
-            for response in join_all(calls).await {
+            let responses = join_all(calls).await;
+            for (peer, response) in requests.keys().zip(responses) {
                 match response {
-                    Ok(found) => found.iter().for_each(|cid| _ = missing.remove(cid)),
+                    Ok(found) => {
+                        for key in found {
+                            holders.entry(key).or_default().insert(*peer);
+                        }
+                    }
                     Err(fault) => failure = Some(fault),
                 }
+            }
+        }
+        for (key, peers) in holders {
+            // A failed request can leave too few fragments to restore the block.
+            if peers.len() >= key.class().coding().map_or(1, Coding::needed) {
+                missing.remove(&key.block());
             }
         }
     }

@@ -6,34 +6,42 @@ use protocol_api::s3::customer_key::{Nonce, SealedManifest};
 use protocol_base::dag::{DagError, LeafStep, Leaves};
 use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
 use protocol_metadata::metadata::s3::{Manifest, Part, PartSummary};
-use protocol_metadata::metadata::{Actor, Op, Outcome, Refusal};
+use protocol_metadata::metadata::{Actor, BucketName, Op, Outcome, Refusal};
 
 use super::propose::{decide, new_request};
 pub use super::staged::Staged;
 use node_runtime::env::Env;
 
-use super::upload::{Piece, UploadOptions, upload_block};
+use super::upload::{LeafForm, Piece, UploadOptions, upload_block};
 use super::{ObjectContext, Root, block};
 
 /// Parts whose DAG nodes are read concurrently during assembly.
 const PART_READS_MAX: usize = 4;
 
-/// Stores a byte stream. If the stream fails, its blocks are released.
+/// Stores a byte stream as replicas. If the stream fails, its blocks are released.
 pub async fn stage<E: Env>(
     context: &ObjectContext<E>,
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
 ) -> Result<Staged, Fault> {
-    Staged::store(context, source.map_ok(Piece::Bytes), UploadOptions::default()).await
+    Staged::store(
+        context,
+        source.map_ok(Piece::Bytes),
+        UploadOptions::default(),
+        LeafForm::Replicas,
+    )
+    .await
 }
 
-/// Like [`stage`], for a stream that depends on the id of its upload.
+/// Like [`stage`], in the class of `bucket` if possible. The stream may depend on the id of its upload.
 pub async fn stage_for<E: Env, S: Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static>(
     context: &ObjectContext<E>,
+    bucket: &BucketName,
     source: impl FnOnce(OwnerId) -> S,
 ) -> Result<Staged, Fault> {
+    let form = LeafForm::of_bucket(context, bucket).await?;
     let upload = context.sessions.begin().await?;
     let pieces = source(upload.owner()).map_ok(Piece::Bytes);
-    Staged::store_as(context, upload, pieces, UploadOptions::default()).await
+    Staged::store_as(context, upload, pieces, UploadOptions::default(), form).await
 }
 
 /// Builds one file from the leaves of `parts`, without reading or copying them. Also stores the
@@ -67,9 +75,19 @@ pub async fn assemble_as<E: Env>(
         .map_ok(stream::iter)
         .try_flatten()
         .boxed();
-    let staged = Staged::store(context, pieces, UploadOptions::default()).await?;
+    let uploads = parts.iter().map(|part| part.upload).collect();
+    let form = LeafForm::of_uploads(context, uploads).await?;
+    let staged = Staged::store(context, pieces, UploadOptions::default(), form).await?;
     let cid = Cid::of(Codec::Raw, &manifest);
-    upload_block(context, cid, manifest, staged.owner(), UploadOptions::default()).await?;
+    upload_block(
+        context,
+        cid,
+        manifest,
+        staged.owner(),
+        UploadOptions::default(),
+        LeafForm::Replicas,
+    )
+    .await?;
     Ok((staged, cid))
 }
 

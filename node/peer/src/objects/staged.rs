@@ -16,7 +16,7 @@ use tracing::debug;
 
 use super::propose::{decide, was_refused};
 use super::upload::{
-    Durable, OnFailure, Piece, RemainingReplicas, UploadOptions, Uploaded, upload_pieces,
+    Durable, LeafForm, OnFailure, Piece, RemainingReplicas, UploadOptions, Uploaded, upload_pieces,
 };
 use super::{ObjectContext, release};
 
@@ -34,8 +34,9 @@ impl Staged {
         context: &ObjectContext<E>,
         pieces: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
+        form: LeafForm,
     ) -> Result<Self, Fault> {
-        Self::store_as(context, context.sessions.begin().await?, pieces, options).await
+        Self::store_as(context, context.sessions.begin().await?, pieces, options, form).await
     }
 
     /// Like [`Self::store`], under an upload that the caller has begun.
@@ -44,9 +45,11 @@ impl Staged {
         upload: sessions::Upload,
         pieces: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
         options: UploadOptions,
+        form: LeafForm,
     ) -> Result<Self, Fault> {
         let Durable { value: uploaded, remaining } =
-            upload_pieces(context, upload.owner(), pieces, options, OnFailure::Release).await?;
+            upload_pieces(context, upload.owner(), pieces, options, form, OnFailure::Release)
+                .await?;
         Ok(Self { upload, uploaded, remaining })
     }
 

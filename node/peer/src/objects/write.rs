@@ -17,7 +17,7 @@ use protocol_metadata::metadata::{
 use super::ObjectContext;
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::staged::Staged;
-use super::upload::{Piece, UploadOptions, Uploaded};
+use super::upload::{LeafForm, Piece, UploadOptions, Uploaded};
 
 /// The target, author and precondition of a write.
 #[derive(Clone, Debug)]
@@ -93,7 +93,8 @@ pub async fn put_object_with_metadata<E: Env>(
             None => {}
         }
     }
-    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options).await?;
+    let form = LeafForm::of_bucket(context, &change.name.bucket).await?;
+    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options, form).await?;
     let op = put_op(change.name, change.precondition, description, &staged).with_metadata(metadata);
     let written = written(staged.commit(context, request, op, change.actor).await??)?;
     // A duplicate of this request may have committed first. If its result has expired in the
@@ -176,7 +177,8 @@ pub async fn pin_content<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
-    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options).await?;
+    let staged =
+        Staged::store(context, source.map_ok(Piece::Bytes), options, LeafForm::Replicas).await?;
     let root = staged.root();
     let request = request_of(request, &actor, &RequestParams::Pin { root })?;
     let op = Op::Pin { root, size: staged.size(), upload: staged.owner() };

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use super::class::Coding;
-use super::polynomial::{LANE_BYTES, Point, evaluate, interpolate};
+use super::polynomial::{LANE_BYTES, Point, evaluate, has_value, interpolate};
 use crate::Cid;
 use crate::limits::BLOCK_BYTES_MAX;
 use crate::record::checksum;
@@ -102,6 +102,21 @@ impl Fragment {
     #[must_use]
     pub const fn point(&self) -> Point {
         self.header.point
+    }
+
+    /// Returns the length of the whole block.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn block_bytes(&self) -> u32 {
+        self.header.block_bytes
+    }
+
+    /// Computes the fragment of `block` again, and returns whether it equals this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_derived_from(&self, block: &[u8]) -> bool {
+        block.len() == self.header.block_bytes as usize
+            && has_value(block, self.point(), self.bytes[HEADER_BYTES..].as_chunks().0)
     }
 
     /// Returns the stored form.

@@ -54,11 +54,35 @@ pub(super) fn evaluate(block: &[u8], point: Point, value: &mut [Lane]) {
         if step > 0 {
             engine.mul(value, factor);
         }
-        let (lanes, rest) = coefficient.as_chunks::<LANE_BYTES>();
-        let (whole, partial) = value.split_at_mut(lanes.len());
-        xor(whole, lanes);
-        partial.as_flattened_mut().iter_mut().zip(rest).for_each(|(sum, byte)| *sum ^= byte);
+        add(value, coefficient);
     }
+}
+
+/// Returns whether [`evaluate`] gives `value`, which must not be empty. It allocates nothing.
+pub(super) fn has_value(block: &[u8], point: Point, value: &[Lane]) -> bool {
+    let engine = DefaultEngine::new();
+    let factor = logarithm(point.0);
+    let mut scratch = [[0; LANE_BYTES]; STRIPE_LANES];
+    value.chunks(STRIPE_LANES).enumerate().all(|(stripe, expected)| {
+        let sum = &mut scratch[..expected.len()];
+        sum.fill([0; LANE_BYTES]);
+        for (step, coefficient) in block.chunks(value.len() * LANE_BYTES).rev().enumerate() {
+            if step > 0 {
+                engine.mul(sum, factor);
+            }
+            let rest = coefficient.get(stripe * STRIPE_LANES * LANE_BYTES..).unwrap_or_default();
+            add(sum, &rest[..rest.len().min(expected.len() * LANE_BYTES)]);
+        }
+        sum.as_flattened() == expected.as_flattened()
+    })
+}
+
+/// Adds `bytes` to the start of `vector`.
+fn add(vector: &mut [Lane], bytes: &[u8]) {
+    let (lanes, rest) = bytes.as_chunks::<LANE_BYTES>();
+    let (whole, partial) = vector.split_at_mut(lanes.len());
+    xor(whole, lanes);
+    partial.as_flattened_mut().iter_mut().zip(rest).for_each(|(sum, byte)| *sum ^= byte);
 }
 
 /// Replaces the values at `points`, which must be distinct, with the polynomial's coefficients.

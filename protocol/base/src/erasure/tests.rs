@@ -216,3 +216,20 @@ fn a_widened_table_follows_the_rank_order() {
         }
     }
 }
+
+#[test]
+fn a_fragment_is_derived_only_from_its_own_block() {
+    let point = Point::new(777).unwrap();
+    for (k, len) in [(2, 1), (2, 16_384), (2, 16_385), (3, 50_001), (7, 57_345)] {
+        let block: Vec<u8> = (0..=250).cycle().take(len).collect();
+        let cid = Cid::of(Codec::Raw, &block);
+        let fragment = Fragment::derive(&cid, &block, Coding::new(k, 1).unwrap(), point).unwrap();
+        assert!(fragment.is_derived_from(&block));
+        assert!(!fragment.is_derived_from(&block[..len - 1]));
+        for at in [0, len / 2, len - 1] {
+            let mut other = block.clone();
+            other[at] ^= 1;
+            assert!(!fragment.is_derived_from(&other), "byte {at} of {len}");
+        }
+    }
+}

@@ -57,7 +57,8 @@ pub enum Request {
         /// The receiver verifies the bytes against this CID.
         cid: Cid,
         owner: OwnerId,
-        /// Whether the block is the root of the owner's upload.
+        /// Whether the block is the root of the owner's upload. With a fragment key, from level 4,
+        /// it means that `bytes` is the whole block, whose fragments the receiver distributes.
         root: bool,
         /// The block's content, sent as the frame's body.
         bytes: Bytes,
@@ -67,7 +68,8 @@ pub enum Request {
         /// The blocks to reference; at most [`crate::limits::HAS_CIDS_MAX`].
         cids: Vec<Cid>,
         owner: OwnerId,
-        /// Whether the blocks are roots of the owner's upload.
+        /// Whether the blocks are roots of the owner's upload. With a single fragment key, from
+        /// level 4, it asks for the length of the whole block instead of the fragment's.
         root: bool,
     },
     /// Requests a block.

@@ -1,6 +1,6 @@
 //! Commands and records for storage classes. They need feature level 3.
 //!
-//! Uploads are always replicated. A version whose upload is not in its bucket's class is *pending*.
+//! A version whose upload is not in its bucket's class is *pending*.
 //! The leader then stores the same blocks in that class under a new upload, and swaps the two.
 
 use std::collections::BTreeSet;
@@ -49,6 +49,17 @@ pub enum ClassOp {
     Mix {
         /// At most [`protocol_base::limits::MIXED_UPLOADS_MAX`], each with the codings of its fragments.
         uploads: Vec<(OwnerId, BTreeSet<Coding>)>,
+    },
+    /// Records that an uncommitted upload is about to reference fragments. For peers, from feature
+    /// level 4.
+    Announce {
+        /// An open upload.
+        upload: OwnerId,
+        /// A coding that is in use.
+        coding: Coding,
+        /// Whether the upload may differ from what a conversion would store. A mixed upload stays
+        /// mixed, so the order of its announcements does not matter.
+        is_mixed: bool,
     },
 }
 

@@ -1,5 +1,6 @@
 //! The feature level that each command requires.
 
+use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
 use super::notification::NotificationOp;
@@ -34,6 +35,7 @@ impl Op {
                 | SettingOp::MarkSingleCopies { .. }
                 | SettingOp::ClearSingleCopies { .. },
             ) => FeatureLevel::FILES,
+            Self::Class(ClassOp::Announce { .. }) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,

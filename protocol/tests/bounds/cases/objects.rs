@@ -192,6 +192,11 @@ fn measure_writes(world: &mut World, large: &NewObject, version: u64) {
                 to: world.upload(),
                 class: coded(),
             }),
+            Op::Class(ClassOp::Announce {
+                upload: world.upload(),
+                coding: coded().coding().expect("the class is coded"),
+                is_mixed: true,
+            }),
         ],
     );
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_services::meta::Freshness;
 use protocol_base::dag::pb::Node;
-use protocol_base::erasure::StorageClass;
+use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::placement::{Partition, Placement};
 use protocol_base::{Cid, Codec, OwnerId};
@@ -79,6 +79,26 @@ impl Holding {
                 return Err(format!("{key} is durable on {} of {wanted} peers", copies.len()));
             }
             check_fragments(key, &copies)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that each block is synced as a replica, or as all fragments of one of `codings`.
+    pub(super) fn check_mixed(
+        &self,
+        cluster: &Cluster,
+        codings: &BTreeSet<Coding>,
+        lost_disks: usize,
+    ) -> Result<(), String> {
+        let hosts = cluster.hosts();
+        let synced = |key: Cid| hosts.iter().filter(|host| is_intact(host, &key)).count();
+        for cid in blocks(cluster, self.root, self.size)?.into_keys() {
+            let is_complete = |coding: &Coding| {
+                synced(cid.in_class(StorageClass::Coded(*coding))) + lost_disks >= coding.holders()
+            };
+            if synced(cid) == 0 && !codings.iter().any(is_complete) {
+                return Err(format!("{cid} has neither a replica nor all its fragments"));
+            }
         }
         Ok(())
     }

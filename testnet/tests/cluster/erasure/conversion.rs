@@ -134,7 +134,7 @@ async fn put_parts(cluster: &Cluster, sizes: &[usize]) -> (File, Cid) {
     let (mut parts, mut whole) = (Vec::new(), Vec::new());
     for (number, len) in (1..).zip(sizes) {
         let bytes = random(cluster, *len);
-        let staged = s3::stage(node.objects(), body(&bytes)).await.unwrap();
+        let staged = s3::stage_for(node.objects(), &name.bucket, |_| body(&bytes)).await.unwrap();
         let (root, size, upload, modified) =
             (staged.root(), staged.size(), staged.owner(), WallTime::default());
         let part = Part { number, root, size, upload, md5: [0; 16], checksum: None, modified };
@@ -159,6 +159,9 @@ fn multipart_object_keeps_its_part_list() {
         coded_files(cluster, "2+1", &[100]).await;
         let sizes = [ONE_LEAF, 1_000, ONE_LEAF];
         let (file, manifest) = put_parts(cluster, &sizes).await;
+        for leaf in file.large_leaves(cluster) {
+            assert!(holders(cluster, &leaf).is_empty(), "the parts and the object share fragments");
+        }
         for class in ["2+1", "replicated"] {
             set_class(cluster, BUCKET, class).await;
             settle(cluster).await;

@@ -1,10 +1,12 @@
 //! Erasure coding on simulated clusters: directed tests, and the seeded `erasure` scenario.
 
 mod conversion;
+mod direct;
 mod healing;
 mod reads;
 mod repair;
 mod scenario;
+mod scrub;
 mod space;
 
 use std::sync::Arc;

@@ -31,10 +31,19 @@ fn runs_repeat_and_reach_conversions_decoded_reads_and_recoveries() {
 
 #[test]
 fn detects_early_release_of_replicas() {
-    let options = Options { bug: Some(Bug::ReleaseEarly), ..options() };
+    assert_detected(Bug::ReleaseEarly);
+}
+
+#[test]
+fn detects_an_acknowledgement_before_all_fragments() {
+    assert_detected(Bug::AckBeforeFragments);
+}
+
+fn assert_detected(bug: Bug) {
+    let options = Options { bug: Some(bug), ..options() };
     let is_detected = |seed: u64| {
         let violations = run(seed, &options).unwrap().violations;
-        violations.iter().any(|found| Some(found.property) == violated_by(Bug::ReleaseEarly))
+        violations.iter().any(|found| Some(found.property) == violated_by(bug))
     };
     assert!(seeds_from(1, 20).any(is_detected));
 }

@@ -265,6 +265,7 @@ impl<'a> Copier<'a> {
         let is_slow =
             source.size >= RESUMABLE_BYTES_MIN || self.mirror.source.endpoints.has_download_limit();
         let lease = Lease::begin(endpoints, operation, is_slow.then_some(RESUME_WINDOW)).await?;
+        let lease = lease.for_object(Some(new.name));
         let counted = Cell::new(0);
         let dag = Dag {
             endpoints: self.mirror.source.endpoints,

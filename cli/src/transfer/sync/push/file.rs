@@ -155,6 +155,7 @@ impl FileUpload<'_> {
         let history = interim::history(endpoints, &self.name, old.size, bytes).await?;
         if let History::Full { previous } = &history {
             let lease = Lease::begin(endpoints, &format!("upload {}", source.name()), None).await?;
+            let lease = lease.for_object(Some(&self.name));
             let swapped =
                 Box::pin(self.swap(&lease, source, labels, old, previous.as_deref())).await;
             lease.end(endpoints).await;

@@ -113,7 +113,7 @@ async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Re
     let actor = Actor::User(share.creator.clone());
     let content = limited(content, share.room().unwrap_or_default().bytes);
     let content = within_quota(&objects, &actor, Some(share.bucket.clone()), content);
-    let staged = s3::stage(&objects, content).await?;
+    let staged = s3::stage_for(&objects, &share.bucket, |_| content).await?;
     // A visitor's own media type could disguise the file.
     let content_type = file_details::guess_type(name);
     let root = staged.root();

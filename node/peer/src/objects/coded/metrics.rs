@@ -9,6 +9,9 @@ pub(crate) struct CodingMetrics {
     pub(crate) decoded_blocks: Counter,
     pub(crate) wrong_fragments: Counter,
     pub(crate) built_fragments: Counter,
+    pub(crate) direct_blocks: Counter,
+    pub(crate) delegated_blocks: Counter,
+    pub(crate) fallback_blocks: Counter,
     pub(crate) converted_versions: Counter,
     pub(crate) converted_bytes: Counter,
     pub(crate) conversion_failures: Counter,
@@ -25,8 +28,23 @@ impl CodingMetrics {
             ),
             (
                 "coding_built_fragments",
-                "Fragments computed and stored for conversion or repair",
+                "Fragments computed and stored for uploads, conversion or repair",
                 &self.built_fragments,
+            ),
+            (
+                "coding_direct_blocks",
+                "Uploaded blocks that this gateway stored as fragments",
+                &self.direct_blocks,
+            ),
+            (
+                "coding_delegated_blocks",
+                "Uploaded blocks whose fragments a holder distributed for this gateway",
+                &self.delegated_blocks,
+            ),
+            (
+                "coding_fallback_blocks",
+                "Blocks uploaded to coded buckets that this gateway replicated instead",
+                &self.fallback_blocks,
             ),
             (
                 "conversion_versions",

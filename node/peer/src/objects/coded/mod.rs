@@ -1,11 +1,11 @@
-//! The data path for erasure-coded blocks: reading them, and referencing their fragments.
-//!
-//! Uploads never write fragments. `repair::convert` and the repair jobs do.
+//! The data path for erasure-coded blocks: reading, writing and referencing their fragments.
 
 mod claim;
+mod handler;
 mod metrics;
 mod read;
 mod share;
+mod write;
 
 use bytes::Bytes;
 use protocol_base::erasure::{Coding, Fragment, Point};
@@ -13,9 +13,11 @@ use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_metadata::metadata::{Source, query};
 
 pub(crate) use claim::{claim, claim_on_holders, require_holders};
+pub(crate) use handler::FragmentHandler;
 pub(crate) use metrics::CodingMetrics;
-pub(crate) use read::{Reader, decode, decode_any};
+pub(crate) use read::{Collected, Reader, collect, decode, decode_any, replace_wrong};
 pub(super) use share::{SharedLeaves, share_leaves};
+pub(super) use write::{DirectState, FragmentWrite};
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
@@ -35,6 +37,13 @@ pub(super) async fn may_have_unlisted<E: Env>(context: &ObjectContext<E>) -> Res
     context.meta.read(Freshness::Local, read).await
 }
 
+/// Returns the memory that a leaf and its fragments take while they are written.
+pub(super) fn working_bytes(coding: Option<Coding>, leaf_bytes: usize) -> u32 {
+    let coding = coding.filter(|it| it.applies_to(leaf_bytes as u64));
+    let fragments = coding.map_or(0, |it| leaf_bytes / it.needed() * it.holders());
+    u32::try_from(leaf_bytes + fragments).unwrap_or(u32::MAX)
+}
+
 /// Computes the fragment that `holder` stores under `key`, from the verified block.
 ///
 /// # Errors
@@ -46,13 +55,13 @@ pub(crate) async fn derive<E: Env>(
     block: Bytes,
     holder: PeerId,
 ) -> Result<Bytes, Fault> {
-    let derive = move || {
-        let coding = key.class().coding()?;
-        let point = Point::of(holder);
-        let once = Fragment::derive(&key, &block, coding, point)?;
-        Fragment::derive(&key, &block, coding, point).filter(|twice| *twice == once)
-    };
-    env.compute(derive).await.map(Fragment::into_bytes).ok_or_else(|| {
+    env.compute(move || derive_twice(key, &block, holder)).await
+}
+
+fn derive_twice(key: Cid, block: &[u8], holder: PeerId) -> Result<Bytes, Fault> {
+    let derive = |coding| Fragment::derive(&key, block, coding, Point::of(holder));
+    let fragment = key.class().coding().and_then(derive);
+    fragment.filter(|it| it.is_derived_from(block)).map(Fragment::into_bytes).ok_or_else(|| {
         let detail =
             format!("cannot compute fragment {key}: the results differ; test this peer's memory");
         Fault::new(Kind::Internal, detail)

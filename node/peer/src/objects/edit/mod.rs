@@ -28,7 +28,7 @@ use super::coded::share_leaves;
 use super::idempotency::{BodyPosition, body_matches, body_mismatch, recorded_result, request_of};
 use super::propose::{submit, was_refused};
 use super::staged::Staged;
-use super::upload::UploadOptions;
+use super::upload::{LeafForm, UploadOptions};
 use super::write::{Change, Description, check_write, client_of, put_op, rights, written};
 use super::{ObjectContext, Root, download};
 
@@ -206,7 +206,7 @@ async fn attempt<E: Env>(
         })
     };
     let pieces = pieces(context, Edit { root, size, offset }, shared, counted)?;
-    let staged = Staged::store_as(context, upload, pieces, options).await?;
+    let staged = Staged::store_as(context, upload, pieces, options, LeafForm::Replicas).await?;
     let description = Description { content_type, tags: old.tags, public: old.public };
     let name = change.name.clone();
     let op =

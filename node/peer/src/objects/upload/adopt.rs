@@ -1,5 +1,5 @@
 //! Adds an upload's references to content that the cluster already stores, on a write quorum for
-//! every block.
+//! every replicated block and on all holders for every coded one.
 //!
 //! The client's claims are not trusted: [`Audit`] walks the DAG from the root and checks every
 //! block. Leaves are read only if no replica reports their length. A failure leaves existing
@@ -10,14 +10,13 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
 use protocol_base::dag::{Audit, AuditError, AuditResult, AuditStep};
-use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
 use protocol_blocks::transfer::UploadInput;
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use super::finish::Durable;
-use super::{BoxFuture, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
+use super::{BoxFuture, LeafForm, OnFailure, PendingBlock, PutResult, UploadOptions, UploadTask};
 use crate::objects::{ObjectContext, Root, download};
 
 /// A block that was read.
@@ -33,11 +32,12 @@ pub(crate) async fn adopt<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
     root: Cid,
+    form: LeafForm,
 ) -> Result<AuditResult, Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
     let options = UploadOptions::default();
-    let flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
+    let flow = UploadTask::new(context.clone(), permit, owner, options, form, OnFailure::Keep);
     Box::pin(flow.adopt(root)).await
 }
 
@@ -61,17 +61,21 @@ impl<E: Env> UploadTask<E> {
                     acknowledged.await.map_err(stopping)??.settled().await;
                     return Ok(audited);
                 }
-                if !is_ended {
+                if !is_ended && self.direct.is_idle() {
                     is_ended = true;
                     self.step(UploadInput::End);
                     continue;
                 }
             }
             if self.machine.wants_more()
+                && self.direct.has_room()
                 && let Some(step) = audit.next_step().map_err(audit_fault)?
             {
                 let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
-                self.offer(cid, CHUNK_BYTES, PendingBlock { bytes: None, _permit: None });
+                let known_len = self.context.state.direct.take_length(&cid);
+                if self.store(cid, known_len, PendingBlock { bytes: None, _permit: None }) {
+                    continue;
+                }
                 // A recently placed leaf is not claimed again, so no replica will report its
                 // length.
                 if matches!(step, AuditStep::Read(_)) || !self.is_in_flight(&cid) {
@@ -80,7 +84,7 @@ impl<E: Env> UploadTask<E> {
                 continue;
             }
             // `next_step` itself completes the audit if the last leaves were measured before.
-            if !is_ended && audit.found().is_some() {
+            if !is_ended && self.direct.is_idle() && audit.found().is_some() {
                 continue;
             }
             let deadline = self.deadline();
@@ -101,6 +105,14 @@ impl<E: Env> UploadTask<E> {
                         }
                     }
                     self.placed(put);
+                }
+                Some(result) = self.direct.writes.next(), if !self.direct.is_idle() => {
+                    self.on_direct(result);
+                    if let Some(bytes) = result.stored_len {
+                        audit.leaf(result.cid, bytes.into()).map_err(audit_fault)?;
+                    } else if !self.is_in_flight(&result.cid) {
+                        reads.push(read(&self.context, result.cid));
+                    }
                 }
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     self.step(UploadInput::Tick);

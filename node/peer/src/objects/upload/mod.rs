@@ -1,4 +1,4 @@
-//! Splits a byte stream into blocks and replicates them.
+//! Splits a byte stream into blocks and stores them as replicas or fragments (`direct`).
 //!
 //! [`protocol_blocks::transfer::Upload`] chooses the targets and reports the write quorum. Late
 //! replicas continue afterwards. A failed upload releases its blocks. Memory is bounded by the
@@ -7,6 +7,7 @@
 mod adopt;
 mod copy;
 mod diagnosis;
+mod direct;
 mod finish;
 mod lag;
 mod put;
@@ -34,8 +35,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::{Instrument, debug, info};
 
 use super::ObjectContext;
+use super::coded::working_bytes;
 pub(super) use adopt::adopt;
 pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
+use direct::DirectWrites;
+pub(super) use direct::LeafForm;
 pub(super) use finish::{Durable, RemainingReplicas};
 pub(super) use lag::ReplicaLag;
 use relay::RelayPlan;
@@ -124,11 +128,12 @@ pub(super) async fn upload_pieces<E: Env>(
     owner: OwnerId,
     source: impl Stream<Item = Result<Piece, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
+    form: LeafForm,
     on_failure: OnFailure,
 ) -> Result<Durable<Uploaded>, Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
-    let flow = UploadTask::new(context.clone(), permit, owner, options, on_failure);
+    let flow = UploadTask::new(context.clone(), permit, owner, options, form, on_failure);
     let (acknowledge, acknowledged) = oneshot::channel();
     context.env.spawn("upload", flow.run(source, acknowledge).in_current_span());
     acknowledged
@@ -146,6 +151,7 @@ pub(super) async fn upload_block<E: Env>(
     bytes: Bytes,
     owner: OwnerId,
     options: UploadOptions,
+    form: LeafForm,
 ) -> Result<(), Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
@@ -153,11 +159,17 @@ pub(super) async fn upload_block<E: Env>(
     if !context.env.hash(bytes.len(), move || cid.matches(&checked)).await {
         return Err(Fault::new(Kind::Invalid, format!("the bytes do not hash to {cid}")));
     }
-    let mut flow = UploadTask::new(context.clone(), permit, owner, options, OnFailure::Keep);
+    let mut flow = UploadTask::new(context.clone(), permit, owner, options, form, OnFailure::Keep);
+    let mut memory = None;
+    if let Some(coding) = flow.direct.form.coding() {
+        let size = working_bytes(Some(coding), bytes.len());
+        memory = Arc::clone(&context.state.memory).acquire_many_owned(size).await.ok();
+    }
     let (acknowledge, acknowledged) = oneshot::channel();
     let task = async move {
         let bytes_len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        flow.offer(cid, bytes_len, PendingBlock { bytes: Some(bytes), _permit: None });
+        flow.store(cid, Some(bytes_len), PendingBlock { bytes: Some(bytes), _permit: memory });
+        flow.finish_direct().await;
         let result = Root { cid, size: 0, dag_bytes: 0 };
         flow.run_to_end(result, acknowledge).await;
     };
@@ -174,6 +186,7 @@ struct UploadTask<E: Env> {
     owner: OwnerId,
     on_failure: OnFailure,
     machine: Upload,
+    direct: DirectWrites,
     chunker: Chunker,
     held: BTreeMap<Cid, PendingBlock>,
     puts: FuturesUnordered<BoxFuture<Option<PutResult>>>,
@@ -203,8 +216,11 @@ impl<E: Env> UploadTask<E> {
         slot: OwnedSemaphorePermit,
         owner: OwnerId,
         options: UploadOptions,
+        form: LeafForm,
         on_failure: OnFailure,
     ) -> Self {
+        // A client that chooses a replica count gets those replicas.
+        let form = if options.replicas.is_some() { LeafForm::Replicas } else { form };
         let replicas = options
             .replicas
             .unwrap_or_else(|| context.peers.view().placement().topology().copies());
@@ -221,6 +237,7 @@ impl<E: Env> UploadTask<E> {
             owner,
             on_failure,
             machine,
+            direct: DirectWrites::new(form),
             chunker: options.chunker,
             held: BTreeMap::new(),
             puts: FuturesUnordered::new(),
@@ -247,11 +264,12 @@ impl<E: Env> UploadTask<E> {
         let mut builder = FileBuilder::new();
         let mut hashing: FuturesOrdered<BoxFuture<HashedLeaf>> = FuturesOrdered::new();
         while self.failed.is_none() && (splitter.is_some() || !hashing.is_empty()) {
-            let takes = self.machine.wants_more();
+            let takes = self.machine.wants_more() && self.direct.has_room();
             let deadline = self.deadline();
             tokio::select! {
                 biased; // finished writes free memory; then deadlines, hashed chunks and new input
                 Some(put) = self.puts.next(), if !self.puts.is_empty() => self.placed(put),
+                Some(result) = self.direct.writes.next(), if !self.direct.is_idle() => self.on_direct(result),
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
                     self.step(UploadInput::Tick);
                 }
@@ -299,6 +317,7 @@ impl<E: Env> UploadTask<E> {
         let mut blocks = Vec::new();
         let root = builder.finish(&mut blocks);
         self.interior(blocks);
+        self.finish_direct().await;
         self.run_to_end(root, acknowledge).await;
     }
 
@@ -316,10 +335,11 @@ impl<E: Env> UploadTask<E> {
     fn hash(&self, bytes: Bytes) -> BoxFuture<HashedLeaf> {
         let env = self.context.env.clone();
         let memory: Arc<Semaphore> = Arc::clone(&self.context.state.memory);
+        let reserved = working_bytes(self.direct.form.coding(), bytes.len());
         Box::pin(async move {
             let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
             let permit =
-                memory.acquire_many_owned(size).await.expect("the semaphore is never closed");
+                memory.acquire_many_owned(reserved).await.expect("the semaphore is never closed");
             let data = bytes.clone();
             let cid = env.hash(bytes.len(), move || Cid::of(Codec::Raw, &data)).await;
             HashedLeaf { cid, bytes_len: size, bytes: Some((bytes, permit)), is_shared: false }
@@ -333,7 +353,7 @@ impl<E: Env> UploadTask<E> {
         // could deadlock each other.
         let (bytes, permit) = leaf.bytes.unzip();
         if !leaf.is_shared {
-            self.offer(leaf.cid, leaf.bytes_len, PendingBlock { bytes, _permit: permit });
+            self.store(leaf.cid, Some(leaf.bytes_len), PendingBlock { bytes, _permit: permit });
         }
         self.interior(blocks);
     }
@@ -341,18 +361,14 @@ impl<E: Env> UploadTask<E> {
     fn interior(&mut self, blocks: Vec<Block>) {
         for block in blocks {
             let bytes_len = u32::try_from(block.bytes.len()).unwrap_or(u32::MAX);
-            self.offer(
-                block.cid,
-                bytes_len,
-                PendingBlock { bytes: Some(block.bytes), _permit: None },
-            );
+            let held = PendingBlock { bytes: Some(block.bytes), _permit: None };
+            self.store(block.cid, Some(bytes_len), held);
         }
     }
 
     /// Passes a block to the state machine for placement.
     fn offer(&mut self, cid: Cid, bytes_len: u32, held: PendingBlock) {
         let candidates = self.context.peers.view().candidates(&cid);
-        self.blocks += 1;
         if held.bytes.is_some() {
             self.spread.offered(cid, bytes_len);
         }
@@ -409,7 +425,8 @@ impl<E: Env> UploadTask<E> {
                     }
                     self.queue_missing_replicas(cid, bytes_len, stored);
                 }
-                UploadOutput::BlockDone { cid, copies: _ } => {
+                UploadOutput::BlockDone { cid, copies } => {
+                    self.direct.replicated(copies, self.replicas.get());
                     self.spread.done(&cid);
                     self.held.remove(&cid);
                 }
@@ -450,8 +467,7 @@ impl<E: Env> UploadTask<E> {
         }
         self.context.metrics.uploads_failed.inc();
         // Wait for writes in flight, or they could add references after the release.
-        let mut puts = self.puts;
-        while puts.next().await.is_some() {}
+        futures::future::join(self.puts.count(), self.direct.writes.count()).await;
         if self.on_failure == OnFailure::Release {
             super::release::release(&self.context, self.owner, &self.touched).await;
         }

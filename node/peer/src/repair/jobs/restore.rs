@@ -2,11 +2,13 @@
 //! bytes before it stores them.
 
 use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_base::erasure::Coding;
 use protocol_base::wire::{BlockOutcome, Class};
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::Restore;
 use protocol_blocks::transfer::Candidate;
+use protocol_metadata::metadata::{Source, UploadState, query};
 use tracing::debug;
 
 use super::source::block_for;
@@ -61,7 +63,17 @@ pub(crate) async fn restore<E: Env>(
         let (sent, length) = match push_local(context, job, copy()).await {
             Some(pushed) => pushed,
             None => {
-                let block = Box::pin(block_for(context, cid, sources)).await?;
+                let block = Box::pin(block_for(context, cid, sources)).await;
+                // An interrupted upload can leave too few fragments of a block that was never
+                // acknowledged. That is not a failure of repair.
+                if block.is_err()
+                    && cid.is_fragment()
+                    && !is_rewrite
+                    && is_uncommitted(context, *owner).await?
+                {
+                    return Ok((RestoreOutcome::Unwanted, 0));
+                }
+                let block = block?;
                 let needed = cid.class().coding().map_or(1, Coding::needed);
                 let length = block.len().div_ceil(needed) as u64;
                 (copy().send_block(*target, block).await, length)
@@ -89,6 +101,18 @@ pub(crate) async fn restore<E: Env>(
         Kind::Full,
         format!("peer {target} has no room for a replica of block {cid}; free space or add a peer"),
     ))
+}
+
+/// Returns whether `upload` has written fragments directly and is not committed.
+async fn is_uncommitted<E: Env>(
+    context: &RepairContext<E>,
+    upload: OwnerId,
+) -> Result<bool, Fault> {
+    let read = move |state: &dyn Source| {
+        Ok(query::upload_state(state, upload)? == UploadState::InProgress
+            && !query::upload_form(state, upload)?.codings().is_empty())
+    };
+    context.meta.read(Freshness::Local, read).await
 }
 
 /// Sends the local replica to a remote target without hashing it, because the store checks its

@@ -13,6 +13,7 @@ use super::upload::Release;
 use crate::metadata::class::{self, BucketClass, ClassOp, ClassScan, PendingVersion, UploadForm};
 use crate::metadata::command::ObjectName;
 use crate::metadata::lease::LeaseId;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
@@ -22,8 +23,11 @@ use crate::metadata::value::{Due, ObjectVersion};
 use crate::metadata::{keys, s3};
 
 /// How long an upload may stay uncommitted after it has referenced fragments. Nothing else would
-/// remove its record after a crash of its peer.
+/// remove its record after a crash of its peer. From level 4, an upload that is still open is kept.
 const UNCOMMITTED_MS_MAX: u64 = 24 * 60 * 60 * 1000;
+
+/// How often a purge checks whether an uncommitted upload with fragments has ended.
+const UNCOMMITTED_CHECK_MS: u64 = 10 * 60 * 1000;
 
 impl Step<'_> {
     pub(super) fn class(&mut self, op: &ClassOp) -> Result<Outcome, Stop> {
@@ -37,6 +41,9 @@ impl Step<'_> {
                 self.convert(name, *version, *from, *to, *class)?;
             }
             ClassOp::Mix { uploads } => self.mix(uploads)?,
+            ClassOp::Announce { upload, coding, is_mixed } => {
+                self.announce_fragments(*upload, *coding, *is_mixed)?;
+            }
         }
         Ok(Outcome::Done)
     }
@@ -232,6 +239,42 @@ impl Step<'_> {
         // A client that holds a lease may still be using the upload.
         let is_leased = self.draft_has(&keys::lease(&LeaseId::Upload(from)))?;
         self.remove_reference(from, if is_leased { Release::AfterGrace } else { Release::Now })
+    }
+
+    fn announce_fragments(
+        &mut self,
+        upload: OwnerId,
+        coding: Coding,
+        is_mixed: bool,
+    ) -> Result<(), Stop> {
+        if !self.keep_open_upload(upload)? {
+            return Err(Refusal::UploadExpired { upload }.into());
+        }
+        // Only a coding in use is known to fit the cluster.
+        if !query::codings(&self.draft)?.contains(&coding) {
+            let detail = format!("class {coding} is no longer in use");
+            return Err(Refusal::ClassConflict { detail }.into());
+        }
+        let before = query::upload_form(&self.draft, upload)?;
+        let uniform = UploadForm::Uniform(StorageClass::Coded(coding));
+        let form = if !is_mixed && (before == uniform || before == UploadForm::default()) {
+            uniform
+        } else {
+            UploadForm::Mixed(before.codings().into_iter().chain([coding]).collect())
+        };
+        self.set_form(upload, &form).map(drop)
+    }
+
+    /// Returns whether an uncommitted upload keeps its form because it is still open, and if so
+    /// schedules the next check. A client can renew its lease for days.
+    pub(super) fn keep_open_upload(&mut self, upload: OwnerId) -> Result<bool, Stop> {
+        let is_kept = self.level()? >= FeatureLevel::FILES
+            && query::liveness(&self.draft, upload)? == Liveness::Open;
+        if is_kept {
+            let next_check = self.cluster_time().after_millis(UNCOMMITTED_CHECK_MS);
+            self.add_due(Due::Upload(upload), next_check)?;
+        }
+        Ok(is_kept)
     }
 
     fn mix(&mut self, uploads: &[(OwnerId, BTreeSet<Coding>)]) -> Result<(), Stop> {

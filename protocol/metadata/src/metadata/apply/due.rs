@@ -87,11 +87,15 @@ impl Step<'_> {
         match due {
             Due::Upload(id) => {
                 let upload: Option<Upload> = self.get(&keys::upload(*id))?;
+                let is_committed = upload.is_some();
                 let is_unused = match upload {
                     Some(upload) => upload.count == 0,
                     // The upload referenced fragments and was never committed.
                     None => self.draft_has(&class::upload_key(*id))?,
                 };
+                if is_unused && !is_committed && self.keep_open_upload(*id)? {
+                    return Ok((1, false));
+                }
                 if is_unused {
                     self.purge_upload(*id)?;
                 }

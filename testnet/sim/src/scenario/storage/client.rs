@@ -212,6 +212,18 @@ impl Client {
         Ok(staged)
     }
 
+    /// Like [`Self::stage`], in the class of `bucket` if possible.
+    pub(super) async fn stage_for(
+        &self,
+        bucket: &BucketName,
+        bytes: Bytes,
+    ) -> Result<Staged, Fault> {
+        let source = body(bytes.clone());
+        let staged = s3::stage_for(self.node.objects(), bucket, |_| source).await?;
+        self.ledger.record_content(staged.root(), bytes);
+        Ok(staged)
+    }
+
     /// Commits a command, and releases `staged` if it is rejected.
     pub(super) async fn commit(
         &self,

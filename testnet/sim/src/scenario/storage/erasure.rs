@@ -26,7 +26,7 @@ const ZONES_SETTLED: &str = "fragments settled in several zones";
 const SETTLED: &str = "classes settled";
 
 /// Events without which the scenario would prove little.
-pub(super) const EVENTS: [&str; 8] = [
+pub(super) const EVENTS: [&str; 9] = [
     DECODED_READ,
     RECOVERED_ACROSS,
     CLASS_REFUSED,
@@ -35,6 +35,7 @@ pub(super) const EVENTS: [&str; 8] = [
     DISK_LOST,
     SETTLED,
     ZONES_SETTLED,
+    super::wrong_fragment::REPLACED,
 ];
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -163,6 +164,7 @@ pub(super) async fn settle(site: &mut Site) {
                 if zones.iter().any(|it| *it != zones[0]) && !ledger.view().codings.is_empty() {
                     ledger.count(ZONES_SETTLED);
                 }
+                super::wrong_fragment::inject(site).await;
                 return ledger.count(SETTLED);
             }
             (_, Some(host)) => format!("n{} is still draining", host.number),

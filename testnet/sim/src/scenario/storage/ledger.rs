@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_services::meta::{Observed, Observer};
+use protocol_base::erasure::StorageClass;
 use protocol_base::{Cid, OwnerId, WallTime};
 use protocol_metadata::metadata::{
-    ClusterClock, Draft, StampedCommand, feed, query, recall, session_of,
+    ClusterClock, Draft, StampedCommand, UploadForm, feed, query, recall, session_of,
 };
 use protocol_metadata::raft::{Content, Record, decode};
 
@@ -176,7 +177,7 @@ impl Ledger {
                 self.record_violation(property, format!("{detail}, by entry {index}: {command:?}"));
             }
         }
-        if let Err(detail) = self.check_conversion(&change, inner) {
+        if let Err(detail) = self.check_new_upload(&change, inner) {
             let detail = format!("{detail} when entry {index} commits: {command:?}");
             self.record_violation(Property::Synced, detail);
         }
@@ -197,26 +198,37 @@ impl Ledger {
         Ok(())
     }
 
-    /// No peer has applied the conversion yet, so the new form must be complete without the old one.
-    fn check_conversion(
+    /// Checks the disks when a version gets a converted upload or one with fragments. No peer has
+    /// applied the entry yet, so the upload must be complete by itself.
+    fn check_new_upload(
         &self,
         change: &Change<'_>,
         Inner { rebuilds, disk_lost_at, .. }: &Inner,
     ) -> Result<(), String> {
-        let Some((name, number)) = change.converted() else { return Ok(()) };
-        let version = change.after.version(name, number).ok_or("the version is gone")?;
+        let is_new = |upload| !change.before.uploads.contains_key(&upload);
+        let added = change.after.all_versions().find(|(_, it)| upload_of(it).is_some_and(is_new));
+        let Some((name, version)) = added else { return Ok(()) };
         let content = version.object.content.as_ref().ok_or("the version has no content")?;
+        let form = change.after.forms.get(&content.upload).ok_or("the upload is not listed")?;
+        let class = match form.codings().pop_first() {
+            _ if change.converted().is_some() => change.after.buckets[&name.bucket].class,
+            Some(coding) => StorageClass::Coded(coding),
+            None => return Ok(()),
+        };
         let holding = Holding {
             upload: content.upload,
             root: content.root,
             size: content.size,
             manifest: version.attributes.assembly.map(|assembly| assembly.manifest),
-            class: change.after.buckets[&name.bucket].class,
+            class,
         };
         // A session's id is the index of the entry that opened it.
         let began = session_of(content.upload);
         let is_rebuilt = |host: &Host| rebuilds.get(&host.number).is_some_and(|at| *at > began);
         let lost_disks = usize::from(disk_lost_at.is_some_and(|at| at > began));
+        if let UploadForm::Mixed(codings) = form {
+            return holding.check_mixed(&self.cluster(), codings, lost_disks);
+        }
         holding.check_durable(&self.cluster(), is_rebuilt, lost_disks)
     }
 

@@ -18,6 +18,7 @@ mod view;
 mod webhooks;
 mod witness;
 mod workload;
+mod wrong_fragment;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,6 +99,7 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
         Bug::IgnoreDeny => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
+        Bug::AckBeforeFragments => Some(Property::Synced),
         Bug::AckBeforeDelivery => Some(Property::Delivered),
         _ => None,
     }

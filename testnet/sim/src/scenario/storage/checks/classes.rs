@@ -1,16 +1,20 @@
 //! A conversion changes nothing that a user can see.
 
 use protocol_base::erasure::StorageClass;
-use protocol_metadata::metadata::{ClassOp, ObjectName, Op, UploadForm};
+use protocol_metadata::metadata::s3::{Origin, S3Op};
+use protocol_metadata::metadata::{ClassOp, ObjectName, Op, Precondition, UploadForm};
 
 use super::Change;
 
-/// Conversions in each direction, and an edit that reuses fragments.
-pub(in crate::scenario::storage) const EVENTS: [&str; 4] = [
+/// Conversions in each direction, an edit that reuses fragments, and the forms of a coded upload.
+pub(in crate::scenario::storage) const EVENTS: [&str; 7] = [
     "converted to fragments",
     "converted between codings",
     "converted to replicas",
     "edit kept fragments",
+    "uploaded as fragments",
+    "uploaded in mixed form",
+    "upload fell back to replicas",
 ];
 
 impl Change<'_> {
@@ -69,6 +73,18 @@ pub(in crate::scenario::storage) fn event(change: &Change<'_>) -> Option<&'stati
             _ => None,
         };
     }
-    let mut added = after.forms.iter().filter(|(upload, _)| !before.forms.contains_key(upload));
-    added.any(|(_, form)| matches!(form, UploadForm::Mixed(_))).then_some(EVENTS[3])
+    let (_, form) = after.forms.iter().find(|(upload, _)| !before.forms.contains_key(upload))?;
+    let op = &change.command.op;
+    if matches!(form, UploadForm::Mixed(_)) {
+        // In this workload, only edits have a precondition.
+        let is_edit =
+            matches!(op, Op::Put { precondition, .. } if *precondition != Precondition::default());
+        return Some(if is_edit { EVENTS[3] } else { EVENTS[5] });
+    }
+    if !form.codings().is_empty() {
+        return Some(EVENTS[4]);
+    }
+    let Op::S3(S3Op::Put(put)) = op else { return None };
+    let class = after.buckets.get(&put.name.bucket)?.class.for_size(put.size);
+    (matches!(put.origin, Origin::Body) && class.coding().is_some()).then_some(EVENTS[6])
 }

@@ -110,6 +110,7 @@ operations! {
     3 writes::native_copy,
     3 writes::s3_copy,
     2 writes::reuse_blocks,
+    3 writes::leased_put,
     3 writes::rename,
     1 writes::restore,
     1 writes::pin,

@@ -39,7 +39,7 @@ async fn put_part(
     number: u32,
 ) -> Result<(), Fault> {
     let (actor, bytes) = (client.actor(&name.bucket, Access::Write)?, client.content());
-    let staged = client.stage(bytes).await?;
+    let staged = client.stage_for(&name.bucket, bytes).await?;
     let (root, size, upload) = (staged.root(), staged.size(), staged.owner());
     let modified = WallTime::default();
     let part = Part { number, root, size, upload, md5: [0; 16], checksum: None, modified };

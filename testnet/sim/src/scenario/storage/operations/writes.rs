@@ -7,7 +7,7 @@ use node_peer::UploadOptions;
 use node_peer::objects::s3::Staged;
 use node_peer::objects::{
     Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object,
-    refer_with_base,
+    refer_with_base, upload_part_for,
 };
 use protocol_base::{Cid, Fault, OwnerId};
 use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
@@ -100,7 +100,8 @@ pub(super) async fn commit_put(
 }
 
 async fn put_bytes(client: &mut Client, name: ObjectName, bytes: Bytes) -> Result<(), Fault> {
-    let (object, staged) = (new_object(client, &name)?, client.stage(bytes).await?);
+    let object = new_object(client, &name)?;
+    let staged = client.stage_for(&name.bucket, bytes).await?;
     let put = put_of(name, (staged.root(), staged.size(), staged.owner()), object, Origin::Body);
     commit_put(client, put, Some(staged)).await
 }
@@ -168,6 +169,40 @@ pub(super) async fn reuse_blocks(mut client: Client) -> Result<(), Fault> {
     let result = Box::pin(refer_with_base(&objects, actor.clone(), request, op, base)).await;
     if result.is_ok() {
         expect_current(&client, &to, root);
+    }
+    end_upload(&objects, actor, upload).await?;
+    result.map(drop)
+}
+
+/// Stores content under a lease and commits it in another request, as the CLI and the console do.
+pub(super) async fn leased_put(mut client: Client) -> Result<(), Fault> {
+    let name = client.name()?;
+    let bytes = client.content();
+    let Change { actor, request, precondition, .. } = change(&mut client, &name)?;
+    let objects = client.objects();
+    let (upload, _) = begin_upload(&objects, actor.clone()).await?;
+    let bucket = Some(name.bucket.clone());
+    let options = UploadOptions::default();
+    let part = upload_part_for(&objects, &actor, upload, bucket, body(bytes.clone()), options);
+    let root = Box::pin(part).await?.root;
+    client.ledger.record_content(root.cid, bytes);
+    let op = Op::Put {
+        bucket: name.bucket.clone(),
+        key: name.key.clone(),
+        content: Content {
+            root: root.cid,
+            size: root.size,
+            content_type: Default::default(),
+            upload,
+        },
+        tags: Tags::default(),
+        public: false,
+        precondition,
+        create_bucket: false,
+    };
+    let result = Box::pin(refer_with_base(&objects, actor.clone(), request, op, None)).await;
+    if result.is_ok() {
+        expect_current(&client, &name, root.cid);
     }
     end_upload(&objects, actor, upload).await?;
     result.map(drop)
