@@ -1,7 +1,6 @@
 """Certificates from an ACME server, and the limits of the cluster's own root."""
 
 import re
-from pathlib import Path
 
 import certificates
 from pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
@@ -88,8 +87,9 @@ def test_dns_after_failed_order(fixture):
 def test_name_constraints(fixture):
     cluster = Cluster(fixture, "--tls=auto", size=1)
     assert cluster.shoal("cluster", "ca").strip() == CLUSTER_ROOT.read_text().strip()
-    cluster.shoal("cluster", "backup", "backup")
-    keys = set(PKCS8_KEY.findall(Path("backup").read_bytes()))
+    # Unlike the CLI, a plain request gets an uncompressed backup.
+    backup = cluster.peers[0].get("/api/v1/cluster/backup", token=cluster.token)
+    keys = set(PKCS8_KEY.findall(backup))
     assert len(keys) == 1, f"the backup has {len(keys)} P-256 keys"
     CLUSTER_ROOT.with_suffix(".key").write_bytes(keys.pop())
 

@@ -7,7 +7,9 @@ use std::path::Path;
 
 use protocol_base::sealing::{BackupEncryptor, SALT_BYTES, Secret};
 use protocol_base::{Fault, Kind};
-use protocol_metadata::backup::{BackupDecoder, BackupHeader};
+use protocol_metadata::backup::{
+    BackupDecoder, BackupHeader, COMPRESSED_MEDIA_TYPE, DECODE_CHUNK_BYTES,
+};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::timeout;
@@ -108,8 +110,10 @@ async fn download(
     let unwritable =
         |error: io::Error| EndpointError::Final(io_fault("cannot write", path, &error));
     file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
-    let mut response =
-        ApiRequest::get("cluster/backup", OPERATION).send_to(endpoints, peer).await?;
+    let mut response = ApiRequest::get("cluster/backup", OPERATION)
+        .header("accept", COMPRESSED_MEDIA_TYPE)
+        .send_to(endpoints, peer)
+        .await?;
     let mut decoder = BackupDecoder::default();
     let mut encryptor = secret.map(start_encrypting).transpose().map_err(unwritable)?;
     loop {
@@ -119,7 +123,9 @@ async fn download(
             Ok(Err(error)) => return Err(peer.connection_error(OPERATION, &root_cause(&error))),
             Err(_) => return Err(peer.connection_error(OPERATION, &"the transfer stalled")),
         };
-        decoder.push(&chunk).map_err(|error| peer.connection_error(OPERATION, &error))?;
+        for piece in chunk.chunks(DECODE_CHUNK_BYTES) {
+            decoder.push(piece).map_err(|error| peer.connection_error(OPERATION, &error))?;
+        }
         let sealed = encryptor.as_mut().map(|encryptor| encryptor.push(&chunk));
         file.write_all(sealed.as_deref().unwrap_or(&chunk)).map_err(unwritable)?;
     }

@@ -5,10 +5,7 @@ use std::io::Read;
 
 use anyhow::ensure;
 use protocol_base::sealing::{BACKUP_MAGIC, BackupDecryptor, DataKey, Secret};
-use protocol_metadata::backup::{BackupDecoder, BackupHeader, Rows};
-
-/// Bytes read at a time.
-const CHUNK_BYTES: usize = 1 << 20;
+use protocol_metadata::backup::{BackupDecoder, BackupHeader, DECODE_CHUNK_BYTES, Rows};
 
 /// The keys that may decrypt a file.
 #[derive(Debug)]
@@ -34,7 +31,7 @@ pub(super) async fn read(
     );
     let mut decryptor =
         is_encrypted.then(|| BackupDecryptor::new(keys.secret.clone(), keys.data_key.clone()));
-    let (mut input, mut chunk) = (magic.as_slice().chain(file), vec![0; CHUNK_BYTES]);
+    let (mut input, mut chunk) = (magic.as_slice().chain(file), vec![0; DECODE_CHUNK_BYTES]);
     let mut decoder = BackupDecoder::default();
     loop {
         let length = input.read(&mut chunk)?;

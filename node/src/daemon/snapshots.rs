@@ -131,7 +131,7 @@ async fn save(
     let name = format!("metadata-{}.{EXTENSION}", super::timestamp(node.env().wall()));
     let path = directory.join(name);
     let unwritable = || format!("cannot write {}", partial.display());
-    let mut backup = node.meta().backup().await?;
+    let mut backup = node.meta().compressed_backup().await?;
     tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
     let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
     let mut unsynced = 0;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::process::{Daemon, shoald};
-use super::upgrade::released_directory;
+use super::upgrade::{released_directory, snapshot_has};
 
 const ON: &str = r#"{"index_contents": true}"#;
 
@@ -44,7 +44,7 @@ fn contents_stay_searchable_after_a_crash_and_a_restore() {
         let paths = entries.map(|entry| entry.unwrap().path());
         let mut snapshots =
             paths.filter(|path| path.extension().unwrap() == "backup").flat_map(fs::read);
-        let found = snapshots.find(|bytes| bytes.windows(8).any(|key| key == b"note.txt"));
+        let found = snapshots.find(|bytes| snapshot_has(bytes, "note.txt"));
         found.is_some_and(|bytes| fs::write(&backup, bytes).is_ok())
     });
     drop(daemon);

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use protocol_base::compression::compress;
-use protocol_base::sealing::{Cipher, DataKey, Secret};
+use protocol_base::sealing::{BACKUP_MAGIC, Cipher, DataKey, Secret};
 use protocol_base::{Cid, Codec, Prng};
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
@@ -102,6 +102,10 @@ fn revealed_secrets(is_encrypted: bool) -> [BTreeSet<&'static str>; 2] {
 
     let unhex = |at: usize| u8::from_str_radix(&s3_secret[2 * at..2 * at + 2], 16).unwrap();
     dirs.each_ref().map(|dir| {
+        // Compression could hide a secret in a snapshot from the search below.
+        for snapshot in snapshots(dir.path()) {
+            assert_eq!(fs::read(snapshot).unwrap().starts_with(BACKUP_MAGIC), is_encrypted);
+        }
         let secrets: [(&str, Vec<u8>); 7] = [
             ("small", small[..32].into()),
             ("large", large[1_000..1_032].into()),

@@ -6,7 +6,15 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 
+use protocol_metadata::backup::BackupDecoder;
+
 use super::process::{Daemon, shoald};
+
+/// Returns whether a snapshot has a row for the object with this key.
+pub(super) fn snapshot_has(snapshot: &[u8], object_key: &str) -> bool {
+    let rows = BackupDecoder::default().push(snapshot).unwrap();
+    rows.iter().any(|(key, _)| key.ends_with(object_key.as_bytes()))
+}
 
 /// Returns the shell commands that install a directory that a released build wrote.
 pub(super) fn released_directory(format: u32) -> String {
@@ -144,7 +152,7 @@ fn resumed_collection_keeps_blocks_that_only_the_lost_history_referenced() {
         let entries = fs::read_dir(dir.path().join("data/snapshots")).into_iter().flatten();
         let paths = entries.map(|entry| entry.unwrap().path());
         let bytes = paths.filter(|path| path.extension().unwrap() == "backup").flat_map(fs::read);
-        let found = bytes.into_iter().find(|bytes| bytes.windows(4).any(|key| key == b"kept"));
+        let found = bytes.into_iter().find(|bytes| snapshot_has(bytes, "kept"));
         found.is_some_and(|bytes| fs::write(&backup, bytes).is_ok())
     });
     // The same bytes get a second upload, and the first is purged and released.

@@ -7,6 +7,9 @@ use crate::limits::BLOCK_BYTES_MAX;
 /// The fastest zstd level that still uses entropy coding.
 const ZSTD_LEVEL: i32 = 1;
 
+/// The zstd level for metadata. Unlike [`ZSTD_LEVEL`], it finds the short matches between hashes.
+const METADATA_ZSTD_LEVEL: i32 = 3;
+
 /// Compression must save one byte in this many. A smaller saving does not justify decompressing on every read.
 const SAVING_DIVISOR: usize = 8;
 
@@ -36,6 +39,16 @@ pub fn compress(block: &[u8]) -> Option<Bytes> {
     let mut frame = shrink(block, SAVING_DIVISOR)?;
     frame.shrink_to_fit();
     Some(frame.into())
+}
+
+/// Returns metadata as one zstd frame, if that is shorter and [`decompress`] accepts its length.
+#[must_use]
+pub fn compress_metadata(bytes: &[u8]) -> Option<Bytes> {
+    if bytes.len() > BLOCK_BYTES_MAX as usize {
+        return None;
+    }
+    let frame = zstd::bulk::compress(bytes, METADATA_ZSTD_LEVEL).ok()?;
+    (frame.len() < bytes.len()).then(|| frame.into())
 }
 
 /// Returns `None` unless `frame` holds exactly `block_bytes` bytes. It never allocates more than

@@ -3,6 +3,11 @@
 //! A file is [`MAGIC`] followed by frames: one header, pages of rows, and an end marker. A frame is a
 //! length, a payload and a checksum that also covers the previous checksum, so the decoder detects
 //! altered, reordered and missing frames.
+//!
+//! From feature level 4, pages may be compressed. The header is the same, so an older build reports
+//! that it does not support the level.
+
+mod columns;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protocol_base::format::{self, Blob, FormatError};
@@ -11,6 +16,14 @@ use protocol_base::{ClusterId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::{DisplayName, FeatureLevel, UnsupportedLevel};
+use columns::CompressedPage;
+pub use columns::{OBJECT_TABLES, take_aligned};
+
+/// The `Accept` header with which a client asks for a backup with compressed pages.
+pub const COMPRESSED_MEDIA_TYPE: &str = "application/vnd.shoal.backup.v2";
+
+/// The most bytes to pass to a decoder at once, if its memory must stay near that of one page.
+pub const DECODE_CHUNK_BYTES: usize = 64 << 10;
 
 /// The first bytes of every backup.
 pub const MAGIC: &[u8] = b"SHOALBAK";
@@ -44,6 +57,7 @@ enum Frame {
     Header(BackupHeader),
     Rows(Vec<(Blob, Blob)>),
     End,
+    Compressed(Box<CompressedPage>),
 }
 
 /// Keys and values of the metadata.
@@ -99,6 +113,16 @@ impl BackupEncoder {
         self.frame(&Frame::Rows(rows.collect()))
     }
 
+    /// Like [`Self::rows`], but sorts and compresses the page. The header's level must be at least
+    /// [`FeatureLevel::FILES`].
+    ///
+    /// # Errors
+    /// [`FormatError::TooLong`] if the page is too large.
+    #[doc(hidden)]
+    pub fn compressed_rows(&mut self, rows: Rows) -> Result<Bytes, FormatError> {
+        self.frame(&Frame::Compressed(Box::new(CompressedPage::encode(rows)?)))
+    }
+
     /// Returns the last bytes.
     ///
     /// # Errors
@@ -131,7 +155,7 @@ pub struct BackupDecoder {
 
 impl BackupDecoder {
     /// Consumes the next bytes and returns the rows that they complete. The rows are a valid state
-    /// only once [`Self::finish`] succeeds.
+    /// only once [`Self::finish`] succeeds. Those of a compressed backup are not in key order.
     ///
     /// # Errors
     /// Any [`BackupError`] except `Truncated`.
@@ -150,6 +174,8 @@ impl BackupDecoder {
             if self.has_ended && !self.buffer.is_empty() {
                 return Err(corrupt);
             }
+            let may_be_compressed =
+                self.header.as_ref().is_some_and(|header| header.level >= FeatureLevel::FILES);
             match (self.next_frame()?, self.header.is_some()) {
                 (None, _) => return Ok(rows),
                 (Some(Frame::Header(header)), false) => {
@@ -158,6 +184,9 @@ impl BackupDecoder {
                 }
                 (Some(Frame::Rows(page)), true) => {
                     rows.extend(page.into_iter().map(|(Blob(key), Blob(value))| (key, value)));
+                }
+                (Some(Frame::Compressed(page)), true) if may_be_compressed => {
+                    rows.extend(page.decode().ok_or(corrupt)?);
                 }
                 (Some(Frame::End), true) => self.has_ended = true,
                 (Some(_), _) => return Err(corrupt),
@@ -219,7 +248,11 @@ mod tests {
 
     fn frames(level: FeatureLevel) -> Vec<Bytes> {
         let (mut encoder, start) = BackupEncoder::start(header(level)).unwrap();
-        let [first, second] = ["a", "b"].map(|key| encoder.rows(vec![row(key)]).unwrap());
+        let first = encoder.rows(vec![row("a")]).unwrap();
+        let second = match level >= FeatureLevel::FILES {
+            true => encoder.compressed_rows(vec![row("b")]).unwrap(),
+            false => encoder.rows(vec![row("b")]).unwrap(),
+        };
         vec![start, first, second, encoder.finish().unwrap()]
     }
 
@@ -253,6 +286,55 @@ mod tests {
             "0000000201022da0abc8afd921a1",
         ];
         assert_eq!(hex, expected.concat());
+    }
+
+    fn compressed(level: FeatureLevel, rows: Rows) -> Vec<u8> {
+        let (mut encoder, start) = BackupEncoder::start(header(level)).unwrap();
+        [start, encoder.compressed_rows(rows).unwrap(), encoder.finish().unwrap()].concat()
+    }
+
+    fn unhex(lines: &[&str]) -> Vec<u8> {
+        let hex = lines.concat();
+        (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
+            .collect()
+    }
+
+    #[test]
+    fn the_compressed_format_is_fixed() {
+        let row =
+            |key: &[u8], value: &[u8]| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        let rows = vec![
+            row(b"Ob\0k\0\0\0\0\0\0\0\0\x09", b"md5"),
+            row(b"Vb\0k\0\0\0\0\0\0\0\0\0", b"\x01\x09"),
+            row(b"ob\0k", b"\x01\x09x"),
+            row(b"ob\0l", b""),
+            row(b"vb\0k\0\xff\xff\xff\xff\xff\xff\xff\xf6", b"\x01\x09x"),
+        ];
+        let file = unhex(&[
+            "53484f414c42414b",
+            "0000001c010004070707070707070707070707070707070472656566ac02050634b2fbf46a7ca411",
+            "0000001f010302020700090900046f62006b03016c050503010978000404036d6435000e307893813d0d7e",
+            "000000020102312f61a27e88bc8d",
+        ]);
+        assert_eq!(compressed(FeatureLevel::FILES, rows.clone()), file);
+        assert_eq!(read(&file, 7), Ok((header(FeatureLevel::FILES), rows)));
+
+        // The output of zstd depends on its version, so a column that uses it is only decoded.
+        let file = unhex(&[
+            "53484f414c42414b",
+            "0000001c010004070707070707070707070707070707070472656566ac02050634b2fbf46a7ca411",
+            "0000001901030101000303000161790a28b52ffd2079cb030078000000a488b075cf3bb00b",
+            "000000020102c2e6ec9bb3da904e",
+        ]);
+        assert_eq!(read(&file, 7).unwrap().1, [row(b"a", &[b'x'; 120])]);
+    }
+
+    #[test]
+    fn a_compressed_page_below_level_4_is_refused() {
+        let file = compressed(FeatureLevel::DATA_SAFETY, vec![row("a")]);
+        assert!(matches!(read(&file, 64), Err(BackupError::Corrupt { .. })));
     }
 
     #[test]

@@ -1,8 +1,11 @@
-//! `backup::BackupDecoder`: the result does not depend on how the input is split.
+//! `backup::BackupDecoder`: the result does not depend on how the input is split, and
+//! compressed pages round-trip.
 #![no_main]
 
-use protocol_metadata::backup::{BackupDecoder, BackupError, BackupHeader, MAGIC};
-use protocol_base::record::{checksum};
+use protocol_base::record::checksum;
+use protocol_metadata::backup::{
+    BackupDecoder, BackupEncoder, BackupError, BackupHeader, MAGIC, Rows,
+};
 
 fn read(file: &[u8], chunk_bytes: usize) -> Result<BackupHeader, BackupError> {
     let mut decoder = BackupDecoder::default();
@@ -20,8 +23,27 @@ fn sealed(input: &[u8]) -> Vec<u8> {
     file
 }
 
+/// The payload of a header at feature level 4, and the separator that follows it.
+const HEADER: &[u8] = b"\x01\x00\x04cluster-id-bytes\x04reef\x01\x01\x01\xfe";
+
+/// Compresses the pieces between 0xfe bytes as keys and values.
+fn round_trip(input: &[u8]) {
+    let mut pieces = input.split(|byte| *byte == 0xfe).map(<[u8]>::to_vec);
+    let mut rows = Rows::new();
+    while let Some((key, value)) = pieces.next().zip(pieces.next()) {
+        rows.push((key.into(), value.into()));
+    }
+    let header = read(&sealed(&[HEADER, &[1, 2]].concat()), usize::MAX).unwrap();
+    let (mut encoder, start) = BackupEncoder::start(header).unwrap();
+    let Ok(page) = encoder.compressed_rows(rows.clone()) else { return };
+    rows.sort();
+    assert_eq!(BackupDecoder::default().push(&[start, page].concat()), Ok(rows));
+}
+
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    for file in [input, &[MAGIC, input].concat(), &sealed(input)] {
+    round_trip(input);
+    let compressed_page = sealed(&[HEADER, &[1, 3], input].concat());
+    for file in [input, &[MAGIC, input].concat(), &sealed(input), &compressed_page] {
         assert_eq!(read(file, 3), read(file, usize::MAX));
     }
 });

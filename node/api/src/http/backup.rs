@@ -6,13 +6,14 @@ use std::time::Duration;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use futures::stream;
 use node_runtime::env::Env;
 use protocol_api as api;
 use protocol_base::Fault;
 use protocol_base::limits::UNREAD_MAX;
+use protocol_metadata::backup::COMPRESSED_MEDIA_TYPE;
 use tokio::sync::mpsc;
 
 use crate::common::auth::Caller;
@@ -22,18 +23,24 @@ use crate::common::{Api, Services};
 /// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
 ///
 /// It contains no blocks, but does contain the catalog signing key. Requires an administrator.
+/// From feature level 4, `Accept: application/vnd.shoal.backup.v2` selects compressed pages.
 #[utoipa::path(get, path = "/api/v1/cluster/backup", responses(
     (status = 200, body = String, content_type = "application/octet-stream"), (status = 429, body = api::Problem)))]
 pub(super) async fn download(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
+    request_headers: HeaderMap,
 ) -> Result<Response, Failure> {
     caller.must_be_admin()?;
     let slot = Arc::clone(&services.backups).try_acquire_owned().map_err(|_| {
         Fault::busy("this peer is already serving a backup", Duration::from_secs(5))
     })?;
-    let mut backup = api.node.meta().backup().await?;
+    let accept = request_headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    let mut backup = match accept.is_some_and(|types| types.contains(COMPRESSED_MEDIA_TYPE)) {
+        true => api.node.meta().compressed_backup().await?,
+        false => api.node.meta().backup().await?,
+    };
     let (sender, mut receiver) = mpsc::channel(1);
     let env = api.node.env().clone();
     // A task of its own can time out while the connection is not being polled.

@@ -5,20 +5,82 @@ use std::fmt;
 use bytes::Bytes;
 use node_runtime::env::{Database, Disk, DiskError, DiskSnapshot, Env, Map};
 use protocol_base::format::FormatError;
+use protocol_base::limits::META_PAGE_BYTES;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::backup::{BackupEncoder, BackupHeader};
-use protocol_metadata::metadata::{Refusal, Source, query};
+use protocol_metadata::backup::{BackupEncoder, BackupHeader, OBJECT_TABLES, Rows, take_aligned};
+use protocol_metadata::metadata::{FeatureLevel, Refusal, Source, query};
 use protocol_metadata::raft::{Progress, decode};
 
 use super::handle::Meta;
 use super::log::PROGRESS;
 use super::read::Freshness;
 use super::snapshot::Pages;
+use super::source::key_in;
+
+/// Bytes read from one object table at a time, and the size at which a page is complete.
+const TABLE_BYTES: usize = META_PAGE_BYTES / 2;
+
+/// Reads every row of a generation once.
+struct BackupPages<V> {
+    /// Key ranges that are read one after another.
+    ranges: Vec<Pages<V>>,
+    /// Tables that are then read side by side, so that the rows of an object share a page.
+    tables: Vec<Pages<V>>,
+    /// The rows of each of `tables` that have been read but not returned.
+    buffers: Vec<Rows>,
+}
+
+impl<V: DiskSnapshot> BackupPages<V> {
+    fn new(view: &V, generation: u32, aligned_tables: &[u8]) -> Self {
+        let mut rest = Pages::new(view, generation);
+        let mut ranges = Vec::new();
+        let mut tables = Vec::new();
+        for &table in aligned_tables {
+            ranges.push(rest.split_to(key_in(generation, &[table])));
+            tables.push(rest.split_to(key_in(generation, &[table + 1])));
+        }
+        ranges.push(rest);
+        Self { ranges, tables, buffers: vec![Rows::new(); aligned_tables.len()] }
+    }
+
+    /// Returns the next page, which is empty at the end.
+    async fn next(&mut self) -> Result<Rows, DiskError> {
+        let mut page = Rows::new();
+        while bytes_of(&page) < TABLE_BYTES {
+            let rows = self.read().await?;
+            if rows.is_empty() {
+                break;
+            }
+            page.extend(rows);
+        }
+        Ok(page)
+    }
+
+    async fn read(&mut self) -> Result<Rows, DiskError> {
+        for range in &mut self.ranges {
+            let rows = range.next().await?;
+            if !rows.is_empty() {
+                return Ok(rows);
+            }
+        }
+        for (table, buffer) in self.tables.iter_mut().zip(&mut self.buffers) {
+            if bytes_of(buffer) < TABLE_BYTES / 2 {
+                buffer.extend(table.next_within(TABLE_BYTES).await?);
+            }
+        }
+        Ok(take_aligned(&mut self.buffers))
+    }
+}
+
+fn bytes_of(rows: &Rows) -> usize {
+    rows.iter().map(|(key, value)| key.len() + value.len()).sum()
+}
 
 /// A backup in progress. It holds one of the disk's few snapshots until it is dropped.
 pub struct Backup<E: Env> {
     meta: Meta<E>,
-    pages: Pages<<E::Disk as Disk>::View>,
+    pages: BackupPages<<E::Disk as Disk>::View>,
+    is_compressed: bool,
     start: Option<Bytes>,
     encoder: Option<BackupEncoder>,
 }
@@ -35,6 +97,19 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// [`Kind::Unavailable`] while the peer is joining, or a disk error.
     pub async fn backup(&self) -> Result<Backup<E>, Fault> {
+        self.backup_with(false).await
+    }
+
+    /// Like [`Meta::backup`], but with compressed pages if the feature level allows them.
+    ///
+    /// # Errors
+    /// As [`Meta::backup`].
+    #[doc(hidden)]
+    pub async fn compressed_backup(&self) -> Result<Backup<E>, Fault> {
+        self.backup_with(true).await
+    }
+
+    async fn backup_with(&self, may_compress: bool) -> Result<Backup<E>, Fault> {
         let view = self.env().disk().freeze(Database::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
@@ -51,8 +126,16 @@ impl<E: Env> Meta<E> {
             grace_ms: settings.grace_ms,
         };
         let (encoder, start) = BackupEncoder::start(header).map_err(|error| unencodable(&error))?;
-        let pages = Pages::new(&view, progress.generation);
-        Ok(Backup { meta: self.clone(), pages, start: Some(start), encoder: Some(encoder) })
+        let is_compressed = may_compress && level >= FeatureLevel::FILES;
+        let aligned_tables: &[u8] = if is_compressed { &OBJECT_TABLES } else { &[] };
+        let pages = BackupPages::new(&view, progress.generation, aligned_tables);
+        Ok(Backup {
+            meta: self.clone(),
+            pages,
+            is_compressed,
+            start: Some(start),
+            encoder: Some(encoder),
+        })
     }
 }
 
@@ -68,6 +151,13 @@ impl<E: Env> Backup<E> {
         let page = self.pages.next().await.map_err(|error| self.meta.read_failed(&error))?;
         let bytes = if page.is_empty() {
             self.encoder.take().map(BackupEncoder::finish)
+        } else if self.is_compressed
+            && let Some(mut encoder) = self.encoder.take()
+        {
+            let compress = move || (encoder.compressed_rows(page), encoder);
+            let (bytes, encoder) = self.meta.env().compute(compress).await;
+            self.encoder = Some(encoder);
+            Some(bytes)
         } else {
             self.encoder.as_mut().map(|encoder| encoder.rows(page))
         };

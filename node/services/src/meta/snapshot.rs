@@ -53,6 +53,12 @@ impl<V: DiskSnapshot> Pages<V> {
         Self { view: view.clone(), next: key_in(generation, &[]), until: end_of(generation) }
     }
 
+    /// Returns a cursor over the keys below `key`, and leaves this one at `key`.
+    pub(super) fn split_to(&mut self, key: Bytes) -> Self {
+        let next = std::mem::replace(&mut self.next, key.clone());
+        Self { view: self.view.clone(), next, until: key }
+    }
+
     /// Returns the next page without the generation prefix, or an empty page at the end.
     pub(super) async fn next(&mut self) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         self.next_within(META_PAGE_BYTES).await
@@ -63,6 +69,9 @@ impl<V: DiskSnapshot> Pages<V> {
         &mut self,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        if self.next == self.until {
+            return Ok(Vec::new());
+        }
         let from = self.next.clone();
         let until = Some(self.until.clone());
         let page = self.view.scan(Map::Metadata, from, until, PAGE_ENTRIES_MAX, bytes);
@@ -71,6 +80,8 @@ impl<V: DiskSnapshot> Pages<V> {
             let mut next = last.to_vec();
             next.push(0);
             self.next = next.into();
+        } else {
+            self.next = self.until.clone();
         }
         Ok(page.into_iter().map(|(key, value)| (key.slice(PREFIX_BYTES..), value)).collect())
     }

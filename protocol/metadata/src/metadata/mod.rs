@@ -51,6 +51,8 @@ mod value;
 pub mod voters;
 
 #[cfg(test)]
+mod backup_test;
+#[cfg(test)]
 mod cluster_test;
 #[cfg(test)]
 mod control_test;

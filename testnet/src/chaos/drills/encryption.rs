@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, ensure};
+use protocol_metadata::backup::BackupDecoder;
 use rustix::process::Signal;
 
 use super::site::Site;
@@ -62,7 +63,11 @@ async fn restore(ctx: &Ctx, site: &mut Site) -> anyhow::Result<()> {
     let (good, plain) =
         (fs::read(site.files().join("good"))?, fs::read(site.files().join("plain"))?);
     let names_the_bucket = |file: &[u8]| file.windows(5).any(|bytes| bytes == b"drill");
-    ensure!(names_the_bucket(&plain) && !names_the_bucket(&good), "the backup is readable");
+    let rows = BackupDecoder::default().push(&plain)?;
+    ensure!(rows.iter().any(|(key, _)| names_the_bucket(key)), "the backup lacks the bucket");
+    // Compression can hide the bucket's name, but not the start of the header.
+    let shows_header = good.windows(8).any(|bytes| bytes == &plain[..8]);
+    ensure!(!shows_header && !names_the_bucket(&good), "the backup is readable");
     for peer in 0..3 {
         site.stop(peer, Signal::KILL).await?;
         fs::remove_dir_all(site.data_dir(peer).join("metadata"))?;

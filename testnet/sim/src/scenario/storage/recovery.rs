@@ -30,7 +30,7 @@ impl Site {
     pub(super) async fn take_backup(&mut self) {
         let host = self.any_member();
         let backup = host.call(TIMEOUT, async |node| {
-            let (mut backup, mut chunks) = (node.meta().backup().await?, Vec::new());
+            let (mut backup, mut chunks) = (node.meta().compressed_backup().await?, Vec::new());
             while let Some(chunk) = backup.next().await? {
                 chunks.push(chunk);
             }
