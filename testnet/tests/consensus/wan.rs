@@ -221,3 +221,35 @@ fn a_follower_that_never_catches_up_leaves_the_log_bounded() {
     };
     sim::run(1, false, test).expect("the runtime starts");
 }
+
+#[test]
+fn a_peer_joins_while_clients_write_faster_than_its_link() {
+    let test = async |world: World| {
+        let (group, leader, _) = form_with_slow_follower(&world, 20, GIGABIT).await;
+        add_tickets(&leader).await;
+        let joiner = group.add();
+        let profile = LinkProfile { bytes_per_second: TWO_MBIT / 4, ..LinkProfile::default() };
+        world.network().set_profile(leader.machine.peer(), joiner.machine.peer(), profile);
+        group.boot(&joiner);
+        group.join(&joiner).await;
+
+        // Unless they are paced, the writers add entries about twice as fast as the link carries
+        // them. A failed write fails the test.
+        let pause = Duration::from_millis(10);
+        let writers = (0..8).map(|_| add_tickets_every(&leader, 1_500, pause));
+        let writing = Box::pin(futures::future::join_all(writers));
+        let joining = Box::pin(async {
+            while meta(&leader).applied() > meta(&joiner).applied() + 100 {
+                let status = meta(&leader).status();
+                let entries = status.last.unwrap_or(0) - status.purged.unwrap_or(0);
+                assert!(entries < 8_000, "the log grew to {entries} entries");
+                world.clock().sleep(pause).await;
+            }
+        });
+        let first = futures::future::select(joining, writing).await;
+        let has_joined = matches!(first, futures::future::Either::Left(_));
+        assert!(has_joined, "the peer did not catch up while the clients wrote");
+        assert_eq!(meta(&joiner).metrics().snapshots_installed.get(), 1);
+    };
+    sim::run(1, false, test).expect("the runtime starts");
+}

@@ -56,6 +56,8 @@ pub(super) struct MachineView {
     feed: ChangeFeed,
     rows: Arc<RowCache>,
     stall_timer: StallTimer,
+    retention: LogRetention,
+    started_empty: bool,
 }
 
 impl MachineView {
@@ -89,6 +91,14 @@ impl MachineView {
         &self.stall_timer
     }
 
+    pub(super) fn retention(&self) -> &LogRetention {
+        &self.retention
+    }
+
+    pub(super) fn started_empty(&self) -> bool {
+        self.started_empty
+    }
+
     pub(super) fn feed(&self) -> &ChangeFeed {
         &self.feed
     }
@@ -107,7 +117,6 @@ pub(super) struct Machine<E: Env> {
     failure: Failure,
     metrics: MetaMetrics,
     observer: Observer,
-    retention: LogRetention,
 }
 
 impl<E: Env> fmt::Debug for Machine<E> {
@@ -155,6 +164,8 @@ impl<E: Env> Machine<E> {
             feed: ChangeFeed::new(count),
             rows: Arc::new(RowCache::new()),
             stall_timer: StallTimer::default(),
+            retention,
+            started_empty: count == 0,
         };
         Ok(Self {
             env: env.clone(),
@@ -164,7 +175,6 @@ impl<E: Env> Machine<E> {
             failure,
             metrics,
             observer,
-            retention,
         })
     }
 
@@ -373,7 +383,7 @@ impl<E: Env> RaftStateMachine<Types> for Machine<E> {
     /// openraft purges the log after each build, so declining one retains the log.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder<E>> {
         let applied = self.view.applied().saturating_sub(1);
-        if !force && !self.retention.try_compact(applied, self.env.now()) {
+        if !force && !self.view.retention.try_compact(&self.env, applied).await {
             return None;
         }
         Some(self.get_snapshot_builder().await)

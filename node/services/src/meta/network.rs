@@ -5,6 +5,7 @@
 //! openraft backs off before it retries.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::Stream;
@@ -21,6 +22,7 @@ use openraft::raft::{
 use openraft::{OptionalSend, Snapshot};
 use protocol_base::format::Blob;
 use protocol_base::format::FormatError;
+use protocol_base::limits::DISK_VIEWS_MAX;
 use protocol_base::timeouts::transfer_time;
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, Kind, PeerId};
@@ -28,6 +30,7 @@ use protocol_metadata::raft::{
     self, Appended, BatchSize, Identity, RaftEnvelope, RaftRequest, RaftResponse, Voted,
     is_snapshot_overdue, open, seal,
 };
+use tokio::sync::Semaphore;
 
 use super::commit_notice::CommitNotices;
 use super::convert;
@@ -41,6 +44,12 @@ use super::types::{Entry, LeaderId, Payload, RaftNode, Types, Vote};
 const APPEND_TIMEOUT: Duration = Duration::from_millis(800);
 /// Timeout for one snapshot page, before the allowance for its size.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a page is sent again before its transfer fails, and the delay before each retry.
+const PAGE_RETRIES: u32 = 5;
+const PAGE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Concurrent snapshot transfers. Each holds a view of the disk, and the state machine stops applying
+/// entries while it waits for one.
+const TRANSFERS_MAX: usize = DISK_VIEWS_MAX / 2;
 /// Timeout for installing a complete snapshot, which is one synced write.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -109,6 +118,7 @@ pub(super) struct MemberClients<E: Env> {
     commit_notices: CommitNotices,
     heartbeat_timeout: Duration,
     retention: LogRetention,
+    transfers: Arc<Semaphore>,
 }
 
 impl<E: Env> MemberClients<E> {
@@ -127,6 +137,7 @@ impl<E: Env> MemberClients<E> {
             commit_notices,
             heartbeat_timeout,
             retention,
+            transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
         }
     }
 }
@@ -147,6 +158,7 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
             heartbeat_timeout: self.heartbeat_timeout,
             batch: BatchSize::default(),
             retention: self.retention.clone(),
+            transfers: Arc::clone(&self.transfers),
         }
     }
 }
@@ -163,6 +175,7 @@ pub(super) struct MemberClient<E: Env> {
     heartbeat_timeout: Duration,
     batch: BatchSize,
     retention: LogRetention,
+    transfers: Arc<Semaphore>,
 }
 
 impl<E: Env> MemberClient<E> {
@@ -217,6 +230,23 @@ impl<E: Env> MemberClient<E> {
         Ok(VoteResponse::new(convert::vote(ballot), last.map(convert::log_id), granted))
     }
 
+    /// Sends a snapshot page. Retries keep a brief outage from restarting a long transfer.
+    async fn send_page(
+        &mut self,
+        ask: RaftRequest,
+        bytes: usize,
+        retries: u32,
+    ) -> Result<RaftResponse, RPCError<Types>> {
+        for _ in 0..retries {
+            if let Ok(response) = self.send_batch(ask.clone(), bytes, PAGE_TIMEOUT).await {
+                return Ok(response);
+            }
+            let env = &self.transport.env;
+            env.sleep_until(env.now().after(PAGE_RETRY_DELAY)).await;
+        }
+        self.send_batch(ask, bytes, PAGE_TIMEOUT).await
+    }
+
     /// Sends every page of a snapshot, then has the receiver install it.
     async fn send_snapshot(
         &mut self,
@@ -231,11 +261,17 @@ impl<E: Env> MemberClient<E> {
         let mut number = 0;
         let started = self.transport.env.now();
         let mut sent_bytes = 0;
+        let index = snapshot.meta.last_log_id.map_or(0, |id| id.index);
+        let mut permit = None;
         loop {
             let page = pages.next_within(self.batch.bytes()).await.map_err(broken)?;
             // Always send the first page, even if the state is empty.
             if page.is_empty() && number > 0 {
                 break;
+            }
+            // The first page is sent regardless, because storing it makes the leader keep its log.
+            if number > 0 && self.retention.lock().is_snapshot_obsolete(self.target, index) {
+                return Err(broken("the log after the snapshot has been compacted"));
             }
             let elapsed = self.transport.env.now().since(started);
             if is_snapshot_overdue(sent_bytes, elapsed) {
@@ -248,14 +284,21 @@ impl<E: Env> MemberClient<E> {
             sent_bytes += bytes as u64;
             let entries = page.into_iter().map(|(key, value)| (Blob(key), Blob(value))).collect();
             let ask = RaftRequest::Page { transfer, number, entries };
-            let RaftResponse::Page(is_stored) = self.send_batch(ask, bytes, PAGE_TIMEOUT).await?
-            else {
+            let retries = if number == 0 { 0 } else { PAGE_RETRIES };
+            let RaftResponse::Page(is_stored) = self.send_page(ask, bytes, retries).await? else {
                 return Err(unexpected().into());
             };
             if !is_stored {
                 return Err(broken("superseded by another snapshot transfer"));
             }
-            self.retention.page_stored(self.target, self.transport.env.now());
+            // Only a member that responds takes a permit, so that offline ones cannot use them up.
+            if permit.is_none() {
+                let acquired = Arc::clone(&self.transfers).try_acquire_owned();
+                permit =
+                    Some(acquired.map_err(|_| broken("other members are receiving snapshots"))?);
+            }
+            let now = self.transport.env.now();
+            self.retention.lock().page_stored(self.target, number, bytes as u64, now);
             number += 1;
         }
         let ask = RaftRequest::Finish {
@@ -315,7 +358,7 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         if request
             .entries
             .first()
-            .is_some_and(|entry| self.retention.is_too_old(entry.log_id.index))
+            .is_some_and(|entry| self.retention.lock().is_too_old(entry.log_id.index))
         {
             return Err(RPCError::Unreachable(Unreachable::from_string(
                 "the member is too far behind and needs a snapshot",
@@ -336,7 +379,8 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         if let (Appended::All, Some(last)) = (&appended, batch.last()) {
             let lag =
                 request.leader_commit.map_or(0, |id| id.index.saturating_sub(last.log_id.index));
-            self.retention.entries_stored(self.target, lag, self.transport.env.now());
+            let now = self.transport.env.now();
+            self.retention.lock().entries_stored(self.target, count as u64, lag, now);
         }
         Ok(match appended {
             Appended::All if !rest.is_empty() => {

@@ -195,6 +195,7 @@ impl<E: Env> Meta<E> {
     }
 
     async fn attempt_here(&self, command: &Bytes) -> Attempt {
+        self.wait_for_joiners().await;
         // More entries would fill the log's write queue, which blocks openraft and so all reads.
         if self.is_disk_stuck() {
             return Attempt::NotLeader(None);

@@ -1,83 +1,56 @@
-//! Keeps the leader's log while a follower catches up from a snapshot, within a bound.
+//! Keeps the leader's log while a follower catches up from a snapshot, as [`CatchUp`] decides.
 //!
 //! openraft purges the log during a snapshot transfer. Under steady writes, the follower would then
-//! need another snapshot as soon as it has installed one. The leader therefore defers compaction
-//! from the first page until the follower has also received the entries that followed.
+//! need another snapshot as soon as it has installed one.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use protocol_base::Instant;
+use node_runtime::env::{Disk, Env};
+use protocol_metadata::raft::CatchUp;
 
-/// The most compactions in a row that are deferred. openraft attempts one per `snapshot_entries`.
-const DEFERRALS_MAX: u64 = 50;
+use super::handle::Meta;
 
-/// How long the log is kept for a follower that accepts nothing.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// A log that is extended for a joiner leaves one part in this many of the disk free, up to
+/// [`FREE_BYTES_MAX`]. That is twice the block store's reserve.
+const FREE_DIVISOR: u64 = 50;
+const FREE_BYTES_MAX: u64 = 2 << 30;
 
 /// Decides when the log may be compacted. Clones share the state.
 #[derive(Clone, Debug)]
-pub(super) struct LogRetention {
-    entries_kept: u64,
-    /// How far behind the last compaction a follower may still be served from the log.
-    lag_max: u64,
-    state: Arc<Mutex<RetentionState>>,
-}
-
-#[derive(Debug, Default)]
-struct RetentionState {
-    /// The followers that are catching up, and when each last accepted data.
-    catching_up: BTreeMap<u64, Instant>,
-    /// Compactions deferred since the last one.
-    deferrals: u64,
-    /// The applied index at the last compaction since startup.
-    compacted: u64,
-}
+pub(super) struct LogRetention(Arc<Mutex<CatchUp>>);
 
 impl LogRetention {
     pub(super) fn new(snapshot_entries: u64, entries_kept: u64) -> Self {
-        // A compaction leaves fewer than twice `entries_kept` entries.
-        let lag_max = snapshot_entries
-            .saturating_mul(DEFERRALS_MAX)
-            .saturating_add(entries_kept.saturating_mul(2));
-        Self { entries_kept, lag_max, state: Arc::default() }
+        Self(Arc::new(Mutex::new(CatchUp::new(snapshot_entries, entries_kept))))
     }
 
-    fn state(&self) -> MutexGuard<'_, RetentionState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Records that `follower` stored a snapshot page.
-    pub(super) fn page_stored(&self, follower: u64, now: Instant) {
-        self.state().catching_up.insert(follower, now);
-    }
-
-    /// Records that `follower` stored entries and still lacks `lag` committed ones.
-    pub(super) fn entries_stored(&self, follower: u64, lag: u64, now: Instant) {
-        let mut state = self.state();
-        if lag <= self.entries_kept {
-            state.catching_up.remove(&follower);
-        } else if let Some(active_at) = state.catching_up.get_mut(&follower) {
-            *active_at = now;
-        }
+    pub(super) fn lock(&self) -> MutexGuard<'_, CatchUp> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether to compact the log at index `applied`, and records the decision.
-    pub(super) fn try_compact(&self, applied: u64, now: Instant) -> bool {
-        let mut state = self.state();
-        state.catching_up.retain(|_, active_at| now.since(*active_at) < STALL_TIMEOUT);
-        if !state.catching_up.is_empty() && state.deferrals < DEFERRALS_MAX {
-            state.deferrals += 1;
-            return false;
+    pub(super) async fn try_compact<E: Env>(&self, env: &E, applied: u64) -> bool {
+        let is_extended = self.lock().is_extended();
+        let has_room = !is_extended
+            || env.disk().metadata_space().await.is_ok_and(|space| {
+                space.free_bytes > (space.total_bytes / FREE_DIVISOR).min(FREE_BYTES_MAX)
+            });
+        self.lock().try_compact(applied, !has_room, env.now())
+    }
+}
+
+impl<E: Env> Meta<E> {
+    /// Delays one log entry if a joining peer could not catch up otherwise.
+    pub(super) async fn wait_for_joiners(&self) {
+        let start = self.machine().retention().lock().schedule_proposal(self.env().now());
+        if let Some(start) = start {
+            self.env().sleep_until(start).await;
         }
-        (state.deferrals, state.compacted) = (0, applied);
-        true
     }
 
-    /// Returns whether replication from entry `index` must fail, which makes openraft send a
-    /// snapshot. It never purges entries that it is replicating, however slow the follower is.
-    pub(super) fn is_too_old(&self, index: u64) -> bool {
-        index.saturating_add(self.lag_max) < self.state().compacted
+    /// Returns whether this peer started without metadata, as a joining one does.
+    #[doc(hidden)]
+    pub fn started_empty(&self) -> bool {
+        self.machine().started_empty()
     }
 }

@@ -16,7 +16,10 @@ use crate::daemon::{format, print_line};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a peer may stay unready while it receives no metadata.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
+/// The growth of the metadata that counts as progress. A peer that receives nothing writes far less.
+const PROGRESS_BYTES: u64 = 1 << 20;
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A drain that frees no segment for this long has stalled.
@@ -31,6 +34,9 @@ pub(super) fn until_ready(
     let api = LocalApi::new(machine, config)?;
     let start = Instant::now();
     let mut next_report = REPORT_INTERVAL;
+    let metadata = config.settings.data_dir.join("metadata");
+    let mut stored = file_bytes(&metadata);
+    let mut last_progress = start;
     loop {
         let readiness = api.check_ready();
         if let Err(error) = service.check_alive() {
@@ -41,17 +47,34 @@ pub(super) fn until_ready(
             return Err(error);
         }
         let Err(reason) = readiness else { return Ok(()) };
-        if start.elapsed() >= next_report {
+        // With automatic TLS, a joining peer serves nothing until it has the metadata, so only its
+        // files show progress. A compaction or a restarted transfer makes them shrink.
+        let bytes = file_bytes(&metadata);
+        stored = stored.min(bytes);
+        if bytes >= stored + PROGRESS_BYTES {
+            stored = bytes;
+            last_progress = Instant::now();
+        }
+        let has_stalled = last_progress.elapsed() >= READY_TIMEOUT;
+        if has_stalled || start.elapsed() >= next_report {
             let report = format!("({}). {}", reason.root_cause(), service.recent_log());
-            ensure!(
-                next_report < READY_TIMEOUT,
-                "the peer keeps running, but is not ready {report}"
-            );
-            print_line(&format!("The peer is not ready yet {report}"))?;
-            next_report = READY_TIMEOUT.min(next_report * 4);
+            ensure!(!has_stalled, "the peer keeps running, but is not ready {report}");
+            if last_progress > start && last_progress.elapsed() < REPORT_INTERVAL {
+                print_line(&format!("Receiving the cluster's metadata: {} MiB", bytes >> 20))?;
+                next_report += REPORT_INTERVAL;
+            } else {
+                print_line(&format!("The peer is not ready yet {report}"))?;
+                next_report += READY_TIMEOUT.min(next_report * 3);
+            }
         }
         sleep(POLL_INTERVAL);
     }
+}
+
+/// Returns the total size of the readable files in a directory.
+fn file_bytes(dir: &Path) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.metadata().ok()).map(|file| file.len()).sum()
 }
 
 /// Watches the segment files, because only the founding peer has a token with which to ask the daemon.
