@@ -1,4 +1,4 @@
-//! Data stays readable when many peers join a small cluster before rebalancing has moved it.
+//! Peers join a cluster that has data: it stays readable, and they soon start to copy it.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::helpers::{join, on_cluster, store, wait_until};
 /// Peers that join. Each join creates a topology epoch.
 const JOINS: usize = 24;
 /// Delays rebalancing past the end of the test, which models a large backlog.
-const SETTLE: Duration = Duration::from_secs(3_600);
+const SETTLE: Duration = Duration::from_secs(30 * 3_600);
 /// Number of objects, each of one block.
 const OBJECTS: usize = 100;
 const OBJECT_BYTES: usize = 4_000;
@@ -63,5 +63,25 @@ fn data_stays_readable_while_24_peers_join() {
         }
         let unknown = read(&last, Cid::of(Codec::Raw, b"never stored")).await;
         assert_eq!(unknown.map_err(|fault| fault.kind), Err(Kind::NotFound));
+    });
+}
+
+#[test]
+fn a_new_peer_copies_blocks_before_the_settling_time() {
+    let settles_slowly = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
+        // Twice the timeout of `wait_until`.
+        plan.heal.settle = Duration::from_secs(120);
+    };
+    on_cluster(3, 2, settles_slowly, async |cluster| {
+        let first = cluster.hosts()[0].node().expect("the peer is running");
+        for _ in 0..20 {
+            store(&first, OBJECT_BYTES).await;
+        }
+        let host = cluster.add(Zone::default());
+        join(cluster, &host).await;
+        let node = host.node().expect("the peer is running");
+        let has_all = || node.usage().blocks >= first.usage().blocks.max(20);
+        wait_until(cluster, "the new peer has every block", has_all).await;
     });
 }

@@ -26,6 +26,10 @@ const CONTENTS_VERIFY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 /// Minimum time between two verifications, or two attempts at a repair.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
+/// The most documents in a segment of names that is merged with others. A merge takes about eight
+/// segments, and its memory grows with their documents.
+const MERGE_INPUT_DOCUMENTS_MAX: usize = 150_000;
+
 /// Share of deleted documents at which a segment is rewritten. Without it, a cluster that often
 /// changes its catalog would take several times its share of the disk.
 pub(super) const DELETED_RATIO_MAX: f32 = 0.3;
@@ -123,8 +127,7 @@ impl Index {
     }
 
     pub(super) fn merge_policy(&self) -> Box<dyn MergePolicy> {
-        let mut policy = LogMergePolicy::default();
-        policy.set_del_docs_ratio_before_merge(DELETED_RATIO_MAX);
+        let policy = NameMergePolicy;
         let health = Arc::clone(&self.0.health);
         match self.storage().directory.clone() {
             Some(directory) if self.0.kind.is_contents() => {
@@ -134,6 +137,23 @@ impl Index {
             Some(directory) => Box::new(VerifyingMergePolicy { policy, directory, health }),
             None => Box::new(policy),
         }
+    }
+}
+
+/// Merges small segments of similar size. A large one is only rewritten to drop deleted documents.
+#[derive(Debug)]
+struct NameMergePolicy;
+
+impl MergePolicy for NameMergePolicy {
+    fn compute_merge_candidates(&self, segments: &[SegmentMeta]) -> Vec<MergeCandidate> {
+        let mut policy = LogMergePolicy::default();
+        policy.set_del_docs_ratio_before_merge(DELETED_RATIO_MAX);
+        let (small, large): (Vec<SegmentMeta>, Vec<SegmentMeta>) = segments
+            .iter()
+            .cloned()
+            .partition(|segment| segment.num_docs() as usize <= MERGE_INPUT_DOCUMENTS_MAX);
+        let groups = large.chunks(1).chain([small.as_slice()]);
+        groups.flat_map(|group| policy.compute_merge_candidates(group)).collect()
     }
 }
 

@@ -74,7 +74,7 @@ impl Findings {
     /// Records a difference from `peer`.
     pub fn missing(&mut self, peer: PeerId, missing: Missing) {
         let Missing { row, side } = missing;
-        if self.cut.is_some_and(|cut| cut <= row.key()) {
+        if self.is_beyond_limit(&row) {
             return;
         }
         let is_here = side == Side::There;
@@ -118,6 +118,13 @@ impl Findings {
     #[must_use]
     pub const fn is_cut(&self) -> bool {
         self.cut.is_some()
+    }
+
+    /// Returns whether `row` and all later rows would be dropped because of the limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_beyond_limit(&self, row: &Row) -> bool {
+        self.cut.is_some_and(|cut| cut <= row.key())
     }
 
     /// Returns whether every difference found in `partition` was kept.

@@ -43,11 +43,15 @@ impl RepairId {
 /// The smallest owner id, as a range bound.
 const OWNER_FIRST: OwnerId = OwnerId::from_bytes([0; 16]);
 
+/// A repair that cannot be a write in flight waits for this fraction of the settling time.
+const CERTAIN_SETTLE_DIVISOR: u32 = 30;
+
 /// The sort key of a repair. Lower is more urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     copies: u8,
-    since: Instant,
+    /// When the repair may start.
+    due: Instant,
     id: RepairId,
 }
 
@@ -67,7 +71,7 @@ pub struct Plan {
     /// The repairs that have not started, keyed by target.
     waiting: BTreeMap<PeerId, BTreeMap<Rank, Repair>>,
     ranks: BTreeMap<RepairId, Rank>,
-    /// Started repairs, each with the time its difference was first seen.
+    /// Started repairs, each with the time at which it became due.
     in_flight: BTreeMap<RepairId, (Instant, Repair)>,
     /// The number of entries in `in_flight` for each target that has any.
     in_flight_by_target: BTreeMap<PeerId, usize>,
@@ -103,6 +107,18 @@ impl Plan {
         was_looked_at: impl Fn(Partition) -> bool,
         repairs: Vec<Repair>,
     ) -> PlanUpdate {
+        self.update_with(now, was_looked_at, |_| false, repairs)
+    }
+
+    /// Like [`Self::update`], but a new repair that `is_certain` to be needed starts much sooner.
+    #[doc(hidden)]
+    pub fn update_with(
+        &mut self,
+        now: Instant,
+        was_looked_at: impl Fn(Partition) -> bool,
+        is_certain: impl Fn(&Repair) -> bool,
+        repairs: Vec<Repair>,
+    ) -> PlanUpdate {
         let is_old = |id: &RepairId| was_looked_at(Partition::of(&id.row.cid));
         let before: BTreeMap<RepairId, Rank> =
             self.ranks.extract_if(.., |id, _| is_old(id)).collect();
@@ -123,13 +139,15 @@ impl Plan {
                 Some(known) if known.1.copies <= repair.copies => {
                     self.in_flight.insert(id, known);
                 }
-                Some((since, _)) => {
+                Some((due, _)) => {
                     stopped.push(id);
-                    self.insert(since, repair);
+                    self.insert(due, repair);
                 }
                 None => {
                     let known = before.get(&id).or_else(|| self.ranks.get(&id));
-                    self.insert(known.map_or(now, |rank| rank.since), repair);
+                    let divisor = if is_certain(&repair) { CERTAIN_SETTLE_DIVISOR } else { 1 };
+                    let due = known.map_or(now.after(self.settle / divisor), |rank| rank.due);
+                    self.insert(due, repair);
                 }
             }
         }
@@ -159,9 +177,9 @@ impl Plan {
         if is_still_missing { 0 } else { repair.row.bytes.into() }
     }
 
-    fn insert(&mut self, since: Instant, repair: Repair) {
+    fn insert(&mut self, due: Instant, repair: Repair) {
         let id = repair.id();
-        let rank = Rank { copies: repair.copies.min(REPLICAS_MAX), since, id };
+        let rank = Rank { copies: repair.copies.min(REPLICAS_MAX), due, id };
         if let Some(before) = self.ranks.insert(id, rank) {
             self.remove(&before);
         }
@@ -196,23 +214,24 @@ impl Plan {
     }
 
     /// Starts the most urgent repair that has settled and has a slot. Returns it with the time it
-    /// was first seen. Cost: O(targets · log repairs).
+    /// was first seen, which is backdated for a certain repair. Cost: O(targets · log repairs).
     pub fn take(&mut self, now: Instant) -> Option<(Instant, Repair)> {
-        let has_settled = |rank: &Rank| rank.since.after(self.settle) <= now;
+        let has_settled = |rank: &Rank| rank.due <= now;
         let rank = self.oldest().into_iter().filter(has_settled).min()?;
         let repair = self.remove(&rank)?;
         self.ranks.remove(&rank.id);
-        if self.in_flight.insert(rank.id, (rank.since, repair.clone())).is_none() {
+        if self.in_flight.insert(rank.id, (rank.due, repair.clone())).is_none() {
             *self.in_flight_by_target.entry(rank.id.target).or_default() += 1;
         }
-        Some((rank.since, repair))
+        let since = Instant::ZERO.after(rank.due.since(Instant::ZERO).saturating_sub(self.settle));
+        Some((since, repair))
     }
 
     /// Returns when the next repair can start, which may be in the past. Returns `None` if no
     /// waiting repair has a slot.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.oldest().into_iter().map(|rank| rank.since.after(self.settle)).min()
+        self.oldest().into_iter().map(|rank| rank.due).min()
     }
 
     /// Returns the oldest repair per replica count, for each target that can use another slot.
@@ -224,7 +243,7 @@ impl Plan {
         let least = RepairId::first(RowKey { cid, owner: OWNER_FIRST });
         let mut oldest = Vec::new();
         for (_, repairs) in self.waiting.iter().filter(|(target, _)| has_slot(target)) {
-            let mut from = Rank { copies: 0, since: Instant::ZERO, id: least };
+            let mut from = Rank { copies: 0, due: Instant::ZERO, id: least };
             while let Some((rank, _)) = repairs.range(from..).next() {
                 oldest.push(*rank);
                 from.copies = rank.copies.saturating_add(1);

@@ -203,3 +203,14 @@ fn next_survey_starts_once_there_is_room() {
     }
     assert!(plan.wants_survey(true) && plan.wants_survey(false));
 }
+
+#[test]
+fn a_certain_repair_starts_after_a_second() {
+    let mut prng = Prng::new(1);
+    let mut plan = Plan::default();
+    let certain = repair(&mut prng, 2);
+    let repairs = vec![repair(&mut prng, 2), certain.clone()];
+    plan.update_with(secs(0), |_| true, |repair| *repair == certain, repairs);
+    assert_eq!(plan.take(secs(1)).map(|(_, repair)| repair), Some(certain));
+    assert_eq!(plan.next_deadline(), Some(secs(0).after(REPAIR_SETTLE)));
+}

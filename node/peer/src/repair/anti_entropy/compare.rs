@@ -91,6 +91,25 @@ impl<E: Env> PeerComparison<'_, E> {
         partitions: &[Partition],
         findings: &mut Findings,
     ) -> Result<BTreeSet<Partition>, Fault> {
+        self.compare_rows(partitions, findings, false).await
+    }
+
+    /// Like [`Self::rows`], but stops once `findings` would drop all further rows. In a large
+    /// store, a new peer lacks many times more rows of these partitions than one survey keeps.
+    pub(super) async fn rows_until_full(
+        &self,
+        partitions: &[Partition],
+        findings: &mut Findings,
+    ) -> Result<(), Fault> {
+        self.compare_rows(partitions, findings, true).await.map(drop)
+    }
+
+    async fn compare_rows(
+        &self,
+        partitions: &[Partition],
+        findings: &mut Findings,
+        stops_when_full: bool,
+    ) -> Result<BTreeSet<Partition>, Fault> {
         let epoch = self.snapshot.assignment.epoch();
         let mut lacking = BTreeSet::new();
         for part in partitions.chunks(INVENTORY_PARTITIONS_MAX) {
@@ -99,6 +118,9 @@ impl<E: Env> PeerComparison<'_, E> {
             loop {
                 let step = comparison.next(&mut missing);
                 for found in self.live_rows(std::mem::take(&mut missing), findings).await? {
+                    if stops_when_full && findings.is_beyond_limit(&found.row) {
+                        return Ok(lacking);
+                    }
                     if found.side == Side::There {
                         lacking.insert(found.row.partition());
                     }

@@ -207,10 +207,11 @@ async fn survey<E: Env>(
             let differing = part.differing.get(peer).map_or(&[][..], Vec::as_slice);
             let comparison = PeerComparison { context, snapshot, peer: *peer };
             let request = context.env.now();
-            let rows = timeout.wait(*peer, comparison.rows(differing, &mut findings)).await;
+            let rows =
+                timeout.wait(*peer, comparison.rows_until_full(differing, &mut findings)).await;
             // Skip a failed peer for the rest of the survey.
             refused.extend(rows.is_err().then_some(*peer));
-            note(round, &mut findings, *peer, rows.map(drop), context.env.now().since(request));
+            note(round, &mut findings, *peer, rows, context.env.now().since(request));
         }
         compared.retain(|peer| !refused.contains(peer));
         let is_covered = |partition| findings.covers(partition);

@@ -10,11 +10,12 @@ use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
+use node_services::peers::View;
 use node_services::work::FailedJobAction;
 use protocol_base::erasure::StorageClass;
 use protocol_base::limits::REPAIR_ROWS_MAX;
 use protocol_base::placement::Partition;
-use protocol_base::{Fault, Instant, Kind, OwnerId};
+use protocol_base::{Fault, Instant, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::{
     Meter, Plan, PlanUpdate, Repair, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd,
     Rounds, Scope, SurveyPosition, status_without,
@@ -51,6 +52,12 @@ struct AntiEntropyTask<E: Env> {
     uncommitted: BTreeSet<OwnerId>,
     /// Partitions stored here but assigned elsewhere, sorted.
     strays: Vec<Partition>,
+    /// Whether this peer started without metadata and has not been counted as a newcomer yet.
+    is_joining: bool,
+    /// The peers in the topology at the last poll.
+    placed: BTreeSet<PeerId>,
+    /// The peers that joined while this task ran, until a round finds that they lack nothing.
+    newcomers: BTreeSet<PeerId>,
     meter: Meter,
     /// The round in progress. There is at most one.
     rounds: FuturesUnordered<BoxFuture<'static, Result<RoundReport, Fault>>>,
@@ -102,6 +109,9 @@ pub(super) async fn run<E: Env>(
         plan: Plan::new(settings.settle, REPAIR_ROWS_MAX),
         uncommitted: BTreeSet::new(),
         strays: Vec::new(),
+        is_joining: context.meta.started_empty(),
+        placed: BTreeSet::new(),
+        newcomers: BTreeSet::new(),
         meter: Meter::new(),
         rounds: FuturesUnordered::new(),
         jobs: FuturesUnordered::new(),
@@ -162,11 +172,30 @@ impl<E: Env> AntiEntropyTask<E> {
         }
         if self.tracker.scope().epoch != epoch {
             self.eviction.from = now.after(self.settle);
+            self.note_newcomers(&view);
         }
         if self.needs_verification && self.plan.wants_survey(self.resume_at.is_some()) {
             self.needs_verification = false;
             self.next.confirm(now);
         }
+    }
+
+    /// Records the peers that a new topology adds.
+    fn note_newcomers(&mut self, view: &View) {
+        let peers = view.placement().topology().peers();
+        let placed: BTreeSet<PeerId> = peers.iter().map(|peer| peer.id).collect();
+        // The provisional topology of a starting peer has no predecessor.
+        if let Some(before) = view.earlier().first() {
+            if !self.placed.is_empty() {
+                let added = placed.difference(&self.placed).copied();
+                self.newcomers.extend(added.filter(|peer| before.topology().peer(*peer).is_none()));
+            }
+            if placed.contains(&view.own()) && std::mem::take(&mut self.is_joining) {
+                self.newcomers.insert(view.own());
+            }
+        }
+        self.newcomers.retain(|peer| placed.contains(peer));
+        self.placed = placed;
     }
 
     /// Schedules a round after an event that outdates the results so far.
@@ -238,9 +267,19 @@ impl<E: Env> AntiEntropyTask<E> {
         let is_own = |partition| assignment.steward(partition) == Some(own);
         // After an incomplete round, earlier findings may still be valid.
         let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
-        let lacking = self.plan.update(now, is_own, repairs);
+        if is_complete && !is_cut && assignment.epoch() == self.tracker.scope().epoch {
+            self.newcomers.retain(|peer| {
+                let lacks = |repair: &Repair| repair.target == *peer && is_committed(repair);
+                !assignment.is_live(*peer) || repairs.iter().chain(&hand_overs).any(lacks)
+            });
+        }
+        // What a new peer lacks was written before it joined, so waiting would not bring it.
+        let newcomers = &self.newcomers;
+        let is_certain =
+            |repair: &Repair| newcomers.contains(&repair.target) && is_committed(repair);
+        let lacking = self.plan.update_with(now, is_own, is_certain, repairs);
         let was_checked = |partition| is_complete && checked_surplus.contains(&partition);
-        let handoffs = self.plan.update(now, was_checked, hand_overs);
+        let handoffs = self.plan.update_with(now, was_checked, is_certain, hand_overs);
         let is_delegated = |partition| assignment.is_up_to_another(partition, own);
         let left =
             PlanUpdate { bytes_brought: 0, ..self.plan.update(now, is_delegated, Vec::new()) };
@@ -310,7 +349,13 @@ impl<E: Env> AntiEntropyTask<E> {
             let id = repair.id();
             let row = repair.row;
             let copies = row.cid.class().equivalent_copies(repair.copies);
-            let spec = Restore::from(&repair).job(kind, row.cid, row.bytes, copies);
+            let restore = Restore::from(&repair);
+            let mut spec = restore.job(kind, row.cid, row.bytes, copies);
+            let view = self.context.peers.view();
+            // Run here, the job would carry the block from one zone to another.
+            if !view.is_same_zone(view.own(), restore.target) {
+                spec.holder = crate::objects::source_in_zone(&view, &row.cid, &restore);
+            }
             let work = self.context.work.clone();
             let job: BoxFuture<'static, _> =
                 Box::pin(async move { (id, work.submit_and_wait(spec).await) });
