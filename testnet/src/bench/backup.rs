@@ -31,7 +31,8 @@ use crate::http::Http;
 use crate::process::peak_bytes;
 
 const TOKEN: &str = "benchmark";
-const SAVED: &str = "saved";
+/// The file that [`round_trip`] leaves in its directory.
+pub(super) const SAVED: &str = "saved";
 const PAGE_ROWS: usize = 4_096;
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]

@@ -15,6 +15,12 @@ pub(super) const fn object(number: usize) -> Object {
     Object { size: OBJECT_BYTES, id: number * SCATTER % (1 << 32) }
 }
 
+/// Returns which of the first `uploads` the object at this position is a copy of. Consecutive copies
+/// share a source, which is then cached, and their keys are far apart.
+pub(super) const fn copy_source(number: usize, uploads: usize) -> Object {
+    object(number / 8 % uploads)
+}
+
 /// Draws one of the first `objects`. A fifth of them, of all ages, get four fifths of the draws.
 pub(super) fn skewed(objects: usize, seed: u64) -> Object {
     object(rank(Popularity::TwoClasses, objects, &mut Prng::new(seed)) * SCATTER % objects)

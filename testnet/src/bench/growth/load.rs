@@ -1,6 +1,8 @@
 //! The S3 requests of one growth step. A failed request is counted and does not end the run, which may take hours.
 
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::keys;
@@ -13,13 +15,13 @@ const CLIENTS: u16 = 16;
 const LIST_PAGES: u64 = 51;
 
 /// Concurrent uploads share syncs and Raft round trips.
-const FILL_CLIENTS: u16 = 128;
+pub(super) const FILL_CLIENTS: u16 = 128;
 
-/// Objects between two progress lines. Each batch also has fresh signatures.
-const FILL_BATCH: usize = 20_000;
+/// How long clients use one signature, which expires after 15 minutes.
+const SIGNATURE_TIME: Duration = Duration::from_secs(300);
 
-const RETRIES_MAX: usize = 30;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+pub(super) const RETRIES_MAX: usize = 30;
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Load<'a> {
@@ -36,22 +38,46 @@ impl<'a> Load<'a> {
         Self { target, next_seed: 0, fill_retries: 0, failed_requests: 0 }
     }
 
-    /// Writes these objects through one endpoint as fast as it accepts them. Returns the objects per second.
-    pub(super) async fn fill(
+    /// Writes these objects through one endpoint as fast as it accepts them.
+    pub(super) async fn upload(
         &mut self,
         endpoint: &str,
         numbers: Range<usize>,
-    ) -> anyhow::Result<f64> {
-        let (target, watch) = (self.target.through(endpoint), Stopwatch::start());
-        for start in numbers.clone().step_by(FILL_BATCH) {
-            let end = numbers.end.min(start + FILL_BATCH);
-            let batch = target.run_all(FILL_CLIENTS, puts(start..end)).await?;
-            let rate = Rate::of(&batch);
-            progress(&format!("filled {end} of {}: {rate}", numbers.end));
-            self.fill_retries += batch.failed.len();
-            self.retry(batch).await?;
+    ) -> anyhow::Result<()> {
+        let batch = self.target.through(endpoint).run_all(FILL_CLIENTS, puts(numbers)).await?;
+        self.fill_retries += batch.failed.len();
+        self.retry(batch).await
+    }
+
+    /// Writes objects from number `first` through one endpoint until `stop` is set. Returns their
+    /// count and rate.
+    pub(super) async fn put_until(
+        &mut self,
+        endpoint: &str,
+        first: usize,
+        stop: &Arc<AtomicBool>,
+    ) -> anyhow::Result<(usize, Rate)> {
+        let target = self.target.through(endpoint);
+        let count = Arc::new(AtomicUsize::new(0));
+        let watch = Stopwatch::start();
+        let mut total = Batch::default();
+        while !stop.load(Ordering::Relaxed) {
+            let stop = Arc::clone(stop);
+            let count = Arc::clone(&count);
+            let next = move |_: usize, elapsed: Duration| {
+                let continues = elapsed < SIGNATURE_TIME && !stop.load(Ordering::Relaxed);
+                let number = continues.then(|| first + count.fetch_add(1, Ordering::Relaxed))?;
+                Some(Request::Put(keys::object(number)))
+            };
+            let batch = target.run(CLIENTS, next).await?;
+            self.count_failures(&batch);
+            total.completed.extend(batch.completed);
+            total.failed.extend(batch.failed);
         }
-        Ok(numbers.len() as f64 / watch.elapsed().as_secs_f64())
+        total.elapsed = watch.elapsed();
+        let rate = Rate::of(&total);
+        self.retry(total).await?;
+        Ok((count.load(Ordering::Relaxed), rate))
     }
 
     pub(super) async fn put(&mut self, numbers: Range<usize>) -> anyhow::Result<Rate> {

@@ -2,6 +2,7 @@
 //!
 //! `docs/internals/benchmarks.md` describes the method.
 
+mod fill;
 mod footprint;
 mod keys;
 mod load;
@@ -21,10 +22,12 @@ use super::report::progress;
 use super::s3::{self, Payloads, Target};
 use super::sampler::with_peak;
 use super::scratch::Scratch;
+use crate::chaos::wait::pause;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
-use footprint::Footprint;
+use fill::{Population, fill};
 pub(super) use footprint::allocated;
+use footprint::{Footprint, free_bytes};
 use load::Load;
 use peers::Peers;
 pub(super) use results::Growth;
@@ -35,12 +38,20 @@ const PEERS: usize = 3;
 /// The last objects of each step are the timed PUTs.
 const TIMED_PUTS_MAX: usize = 5_000;
 
+/// The run stops when less space than this is free.
+const FREE_BYTES_MIN: u64 = 1 << 30;
+const SPACE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Options for growth")]
 pub(super) struct GrowthArgs {
     /// Numbers of 1 KiB objects at which to measure.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "20000,200000,2000000", value_parser = clap::value_parser!(u32).range(2_000..=100_000_000))]
     growth_sizes: Vec<u32>,
+    /// Upload this many objects, then fill with server-side copies of them, which is faster. Timed
+    /// PUTs are always uploads, and timed GETs read only these first objects.
+    #[arg(long, value_name = "COUNT", default_value_t = 2_000_000, value_parser = clap::value_parser!(u32).range(1_000..))]
+    growth_uploads: u32,
     /// How long to time reads at each size, after a warm-up of the same length.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=600))]
     growth_seconds: u16,
@@ -89,39 +100,64 @@ async fn grow(
     let mut sizes = args.growth_sizes.clone();
     sizes.sort_unstable();
     sizes.dedup();
-    let (mut growth, mut stored) = (Growth::default(), 0);
+    let mut growth = Growth::default();
+    let mut stored = Population::default();
     for size in sizes {
-        let objects = usize::try_from(size)?;
-        let row = Box::pin(step(&mut peers, scratch, args, stored, objects)).await;
-        growth.push(row.with_context(|| format!("at {objects} objects"))?);
+        // The writes during a join can pass a size that is close to the previous one.
+        let objects = usize::try_from(size)?.max(stored.objects + 1_000);
+        let row = tokio::select! {
+            biased; // a finished measurement is kept
+            row = Box::pin(step(&mut peers, scratch, args, &mut stored, objects)) => {
+                Some(row.with_context(|| format!("at {objects} objects"))?)
+            }
+            full = until_nearly_full([dir, scratch]) => full.map(|()| None)?,
+        };
+        let is_reached = row.as_ref().is_some_and(|row| row.objects == objects);
+        if let Some(row) = row {
+            growth.push(row);
+        }
+        if !is_reached {
+            growth.out_of_space_before = Some(objects);
+            break;
+        }
         progress(&growth.table().to_string());
-        stored = objects;
     }
     Ok(growth)
 }
 
-/// Grows the cluster from `stored` to `objects`, and measures it.
+async fn until_nearly_full(dirs: [&Path; 2]) -> anyhow::Result<()> {
+    while free_bytes(dirs[0])?.min(free_bytes(dirs[1])?) >= FREE_BYTES_MIN {
+        pause(SPACE_POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Grows the cluster to `wanted` objects, or as far as the disk allows, and measures it.
 async fn step(
     peers: &mut Peers<'_>,
     scratch: &Path,
     args: &GrowthArgs,
-    stored: usize,
-    objects: usize,
+    stored: &mut Population,
+    wanted: usize,
 ) -> anyhow::Result<Row> {
-    let report = |figures: String| progress(&format!("{objects} objects: {figures}"));
-    let timed_from = objects - ((objects - stored) / 2).clamp(1, TIMED_PUTS_MAX);
+    let uploads_max = usize::try_from(args.growth_uploads)?;
+    let timed_puts = ((wanted - stored.objects) / 2).min(TIMED_PUTS_MAX);
     let mut load = Load::new(peers.target);
-    let fill = load.fill(peers.leader_endpoint().await?, stored..timed_from);
-    let (fill_per_s, fill_peak_bytes) = with_peak(peers.dir, fill).await?;
-    peers.settle(timed_from).await?;
-    let put = load.put(timed_from..objects).await?;
+    let filling = Box::pin(fill(peers, &mut load, stored, wanted - timed_puts, uploads_max));
+    let (fill_per_s, fill_peak_bytes) = with_peak(peers.dir, filling).await?;
+    peers.settle(*stored).await?;
+    let put = load.put(stored.objects..stored.objects + timed_puts).await?;
+    stored.add_uploads(timed_puts);
+    let Population { objects, uploads } = *stored;
+    let report = |figures: String| progress(&format!("{objects} objects: {figures}"));
     report(format!("PUT {put}"));
-    peers.settle(objects).await?;
+    peers.settle(*stored).await?;
 
     let duration = Duration::from_secs(args.growth_seconds.into());
-    load.get(objects, duration).await?;
+    let read_objects = objects.min(uploads_max);
+    load.get(read_objects, duration).await?;
     let before = peers.cache_lookups().await?;
-    let get = load.get(objects, duration).await?;
+    let get = load.get(read_objects, duration).await?;
     let after = peers.cache_lookups().await?;
     let (hits, misses) = (after.0 - before.0, after.1 - before.1);
     let list_ms = load.list_ms().await?;
@@ -133,13 +169,23 @@ async fn step(
     let dir = tempfile::tempdir_in(scratch)?;
     let url = &peers.net.state().node(&follower)?.http;
     let (backup, restore) = backup::round_trip(dir.path(), url).await?;
+    let backup_bytes = dir.path().join(backup::SAVED).metadata()?.len();
     dir.close()?;
-    report(format!("backup {:.1} s, restore {:.1} s", backup.seconds, restore.seconds));
-    let restart = peers.restart(&follower, objects).await?;
+    report(format!(
+        "backup of {backup_bytes} bytes {:.1} s, restore {:.1} s",
+        backup.seconds, restore.seconds
+    ));
+    let restart = peers.restart(&follower, *stored).await?;
     report(format!("restart {restart}"));
-    let join = if args.no_join { None } else { Some(peers.replace(&follower, objects).await?) };
+    let join = if args.no_join {
+        None
+    } else {
+        Some(Box::pin(peers.replace(&follower, &mut load, stored)).await?)
+    };
     Ok(Row {
         objects,
+        uploads,
+        read_objects,
         fill_per_s,
         fill_peak_bytes,
         put,
@@ -149,6 +195,9 @@ async fn step(
         cache_hit_ratio: hits as f64 / (hits + misses).max(1) as f64,
         list_ms,
         footprint,
+        backup_bytes,
+        overhead_bytes_per_object: footprint.overhead_bytes(uploads, backup_bytes) as f64
+            / objects as f64,
         backup,
         restore,
         restart,

@@ -1,13 +1,17 @@
 //! Restarts and replaces peers, and times how long they take to catch up.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use protocol_api::{Found, SearchState};
 use reqwest::Method;
 
+use super::fill::Population;
 use super::keys;
+use super::load::Load;
 use super::results::{Join, Startup};
 use crate::bench::dataset;
 use crate::bench::report::progress;
@@ -45,11 +49,11 @@ impl<'a> Peers<'a> {
         leader().await
     }
 
-    /// Returns the leader's S3 endpoint. Writing through it saves forwarding each commit.
-    pub(super) async fn leader_endpoint(&self) -> anyhow::Result<&'a str> {
+    /// Returns the leader and its S3 endpoint. Writing through it saves forwarding each commit.
+    pub(super) async fn leader(&self) -> anyhow::Result<(&NodeState, &'a String)> {
         let leader = self.leader_id().await?;
         let found = self.nodes().find(|(node, _)| node.peer_id == leader);
-        Ok(found.context("the leader is not one of the peers")?.1.as_str())
+        found.context("the leader is not one of the peers")
     }
 
     /// Returns the name of a follower, so that stopping it causes no election.
@@ -66,10 +70,10 @@ impl<'a> Peers<'a> {
         Ok((hits, dataset::sum(&self.http, &urls, "shoal_cache_misses_total").await?))
     }
 
-    /// Waits until every peer has stored and indexed all `objects`.
-    pub(super) async fn settle(&self, objects: usize) -> anyhow::Result<()> {
+    /// Waits until every peer has stored and indexed all objects.
+    pub(super) async fn settle(&self, stored: Population) -> anyhow::Result<()> {
         for (node, _) in self.nodes() {
-            let probe = self.probe(&node.name, objects)?;
+            let probe = self.probe(&node.name, stored)?;
             probe.blocks().await?;
             probe.search().await?;
         }
@@ -77,15 +81,25 @@ impl<'a> Peers<'a> {
     }
 
     /// Stops a peer gracefully, and times it from its next start.
-    pub(super) async fn restart(&mut self, name: &str, objects: usize) -> anyhow::Result<Startup> {
+    pub(super) async fn restart(
+        &mut self,
+        name: &str,
+        stored: Population,
+    ) -> anyhow::Result<Startup> {
         self.net.stop(name)?;
-        let probe = self.probe(name, objects)?;
+        let probe = self.probe(name, stored)?;
         let ((), startup) = tokio::try_join!(start(self.net, name), probe.startup())?;
         Ok(startup)
     }
 
     /// Destroys and removes a peer, and times an empty one that joins in its place and so needs every block.
-    pub(super) async fn replace(&mut self, name: &str, objects: usize) -> anyhow::Result<Join> {
+    /// Clients add objects until the new peer serves reads.
+    pub(super) async fn replace(
+        &mut self,
+        name: &str,
+        load: &mut Load<'_>,
+        stored: &mut Population,
+    ) -> anyhow::Result<Join> {
         let id = self.net.state().node(name)?.peer_id.clone();
         self.net.wipe(name)?;
         let survivor = dataset::urls(self.net).pop().context("no peer is running")?;
@@ -94,14 +108,32 @@ impl<'a> Peers<'a> {
         let status = response.status();
         ensure!(status.is_success(), "cannot remove {name}: {}", response.text().await?);
 
-        let probe = self.probe(name, objects)?;
-        let (net, dir) = (&mut *self.net, self.dir);
-        let join = async { tokio::try_join!(start(net, name), probe.startup(), probe.blocks()) };
-        let (((), startup, blocks_s), peak_bytes) = with_peak(dir, join).await?;
-        Ok(Join { startup, blocks_s, peak_bytes })
+        let (_, endpoint) = self.leader().await?;
+        let mut probe = self.probe(name, *stored)?;
+        let net = &mut *self.net;
+        let catch_up = async {
+            let stop = Arc::new(AtomicBool::new(false));
+            let reads =
+                async { probe.reads().await.inspect(|_| stop.store(true, Ordering::Relaxed)) };
+            let writes = load.put_until(endpoint, stored.objects, &stop);
+            let (reads_s, (written, put)) = tokio::try_join!(reads, writes)?;
+            stored.add_uploads(written);
+            probe.stored = *stored;
+            let (search_s, blocks_s) = tokio::try_join!(probe.search(), probe.blocks())?;
+            anyhow::Ok(Join {
+                startup: Startup { reads_s, search_s },
+                blocks_s,
+                put,
+                peak_bytes: 0,
+            })
+        };
+        let catch_up = Box::pin(catch_up);
+        let joining = async { tokio::try_join!(start(net, name), catch_up) };
+        let (((), join), peak_bytes) = with_peak(self.dir, joining).await?;
+        Ok(Join { peak_bytes, ..join })
     }
 
-    fn probe(&self, name: &str, objects: usize) -> anyhow::Result<Probe> {
+    fn probe(&self, name: &str, stored: Population) -> anyhow::Result<Probe> {
         let found = self.nodes().find(|(node, _)| node.name == name);
         let (node, endpoint) = found.with_context(|| format!("node {name} does not exist"))?;
         Ok(Probe {
@@ -109,7 +141,7 @@ impl<'a> Peers<'a> {
             url: node.http.clone(),
             http: self.http.clone(),
             target: self.target.through(endpoint),
-            objects,
+            stored,
             watch: Stopwatch::start(),
         })
     }
@@ -133,25 +165,27 @@ struct Probe {
     url: String,
     http: Http,
     target: Target,
-    objects: usize,
+    stored: Population,
     watch: Stopwatch,
 }
 
 impl Probe {
     async fn startup(&self) -> anyhow::Result<Startup> {
+        Ok(Startup { reads_s: self.reads().await?, search_s: self.search().await? })
+    }
+
+    async fn reads(&self) -> anyhow::Result<f64> {
         // Reads are linearizable, so the peer responds only when its metadata is current.
-        let read = Request::Get(keys::object(self.objects - 1));
+        let read = Request::Get(keys::object(self.stored.objects - 1));
         let endpoint = &self.target.endpoints[0];
-        let reads_s = self
-            .wait("serve reads", async || self.target.client()?.perform(endpoint, read).await)
-            .await?;
-        Ok(Startup { reads_s, search_s: self.search().await? })
+        self.wait("serve reads", async || self.target.client()?.perform(endpoint, read).await).await
     }
 
     async fn blocks(&self) -> anyhow::Result<f64> {
         let has_all = async || {
             let held = self.http.metric(&self.url, "shoal_store_blocks").await?;
-            ensure!(held >= self.objects as u64, "it has {held} of {}", self.objects);
+            let wanted = self.stored.uploads as u64;
+            ensure!(held >= wanted, "it has {held} of {wanted}");
             anyhow::Ok(())
         };
         self.wait("store every block", has_all).await
@@ -167,13 +201,13 @@ impl Probe {
             anyhow::Ok(())
         };
         // Counting every object is slow, so it only confirms the result of a cheap query.
-        let newest = keys::object(self.objects - 1).id.to_string();
+        let newest = keys::object(self.stored.objects - 1).id.to_string();
         let seconds =
             self.wait("update its search index", async || finds(&newest, 1).await).await?;
-        if finds("", self.objects).await.is_ok() {
+        if finds("", self.stored.objects).await.is_ok() {
             return Ok(seconds);
         }
-        self.wait("index every object", async || finds("", self.objects).await).await
+        self.wait("index every object", async || finds("", self.stored.objects).await).await
     }
 
     /// Polls less often as time passes, so that it takes little CPU from the peers and errs by about 2%.

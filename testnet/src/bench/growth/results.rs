@@ -42,6 +42,8 @@ pub(super) struct Join {
     pub(super) startup: Startup,
     /// Seconds from its start until it stores every block.
     pub(super) blocks_s: f64,
+    /// The writes that ran until it served reads.
+    pub(super) put: Rate,
     /// The most memory that any daemon used meanwhile, without mapped files.
     pub(super) peak_bytes: u64,
 }
@@ -50,6 +52,10 @@ pub(super) struct Join {
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Row {
     pub(super) objects: usize,
+    /// The objects with distinct contents. The others are server-side copies.
+    pub(super) uploads: usize,
+    /// The uploads from which the timed GETs draw.
+    pub(super) read_objects: usize,
     pub(super) fill_per_s: f64,
     /// The most memory that any daemon used during the fill, without mapped files.
     pub(super) fill_peak_bytes: u64,
@@ -62,6 +68,9 @@ pub(super) struct Row {
     pub(super) list_ms: f64,
     #[serde(flatten)]
     pub(super) footprint: Footprint,
+    pub(super) backup_bytes: u64,
+    /// Disk space without content, and with three snapshots.
+    pub(super) overhead_bytes_per_object: f64,
     pub(super) backup: Cost,
     pub(super) restore: Cost,
     pub(super) restart: Startup,
@@ -74,12 +83,14 @@ pub(super) struct Row {
 type Measure = (&'static str, usize, fn(&Row) -> Option<f64>);
 
 const MEASURES: &[Measure] = &[
+    ("  of which server-side copies", 0, |row| Some((row.objects - row.uploads) as f64)),
     ("PUT/s, 16 clients", 0, |row| Some(row.put.ops_per_s)),
     ("  over the first size", 2, |row| Some(row.put_ratio)),
     ("  p99, ms", 1, |row| Some(row.put.p99_ms)),
     ("GET/s, 16 clients, skewed", 0, |row| Some(row.get.ops_per_s)),
     ("  over the first size", 2, |row| Some(row.get_ratio)),
     ("  p99, ms", 1, |row| Some(row.get.p99_ms)),
+    ("  objects drawn from", 0, |row| Some(row.read_objects as f64)),
     ("  block cache hits, %", 0, |row| Some(row.cache_hit_ratio * 100.0)),
     ("listing page of 1,000, ms", 1, |row| Some(row.list_ms)),
     ("memory, MiB: resident", 0, |row| Some(mib(row.footprint.resident_bytes))),
@@ -88,6 +99,10 @@ const MEASURES: &[Measure] = &[
     ("  blocks", 0, |row| Some(mib(row.footprint.blocks_bytes))),
     ("  search index", 0, |row| Some(mib(row.footprint.search_bytes))),
     ("  snapshots", 0, |row| Some(mib(row.footprint.snapshots_bytes))),
+    ("  one backup", 0, |row| Some(mib(row.backup_bytes))),
+    ("GiB per million objects", 2, |row| {
+        Some(row.overhead_bytes_per_object * 1e6 / f64::from(1 << 30))
+    }),
     ("metadata backup, s", 1, |row| Some(row.backup.seconds)),
     ("metadata restore, s", 1, |row| Some(row.restore.seconds)),
     ("  peak MiB", 0, |row| Some(mib(row.restore.peak_bytes))),
@@ -97,7 +112,9 @@ const MEASURES: &[Measure] = &[
     ("  search is current", 1, |row| Some(row.join?.startup.search_s)),
     ("  has every block", 1, |row| Some(row.join?.blocks_s)),
     ("  peak MiB without mapped files", 0, |row| Some(mib(row.join?.peak_bytes))),
-    ("fill, PUT/s", 0, |row| Some(row.fill_per_s)),
+    ("  PUT/s until it serves reads", 0, |row| Some(row.join?.put.ops_per_s)),
+    ("  p99, ms", 1, |row| Some(row.join?.put.p99_ms)),
+    ("fill, objects/s", 0, |row| Some(row.fill_per_s)),
     ("  peak MiB without mapped files", 0, |row| Some(mib(row.fill_peak_bytes))),
     ("  retried", 0, |row| Some(row.fill_retries as f64)),
     ("failed requests", 0, |row| Some(row.failed_requests as f64)),
@@ -111,6 +128,9 @@ fn mib(bytes: u64) -> f64 {
 #[derive(Debug, Default, Serialize)]
 pub(in crate::bench) struct Growth {
     sizes: Vec<Row>,
+    /// The size that the disk had no room for, if the run stopped early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) out_of_space_before: Option<usize>,
 }
 
 impl Growth {
@@ -122,9 +142,9 @@ impl Growth {
         self.sizes.push(row);
     }
 
-    /// Returns whether every measured request succeeded.
+    /// Returns whether a size was measured, and every measured request succeeded.
     pub(in crate::bench) fn holds(&self) -> bool {
-        self.sizes.iter().all(|row| row.failed_requests == 0)
+        !self.sizes.is_empty() && self.sizes.iter().all(|row| row.failed_requests == 0)
     }
 
     pub(in crate::bench) fn table(&self) -> Table {
@@ -139,6 +159,16 @@ impl Growth {
             table.row([label.to_owned()].into_iter().chain(cells));
         }
         table.remark("memory and disk are those of the largest daemon");
+        table.remark(
+            "GiB per million objects: without content, with three snapshots of a backup's size",
+        );
+        if self.sizes.iter().any(|row| row.uploads < row.objects) {
+            table.remark("timed PUTs and GETs use distinct uploads, spread over all keys");
+            table.remark("a copy adds no block or upload record, so sizes with copies understate disk use, join time and the cost of block lookups");
+        }
+        if let Some(objects) = self.out_of_space_before {
+            table.remark(format!("stopped early: the disk has no room for {objects} objects"));
+        }
         table
     }
 }
