@@ -1,7 +1,7 @@
 //! Measures a gateway's uplink traffic per upload, with and without forwarding between replicas.
 //!
 //! The same amount is uploaded twice through one of five peers: as one large file, which replicas
-//! forward to each other, and as small files, which the gateway sends to every replica. Traffic
+//! forward to each other, and as small files. Traffic
 //! comes from the gateway's metrics. Speed is not checked, because on one machine the CPUs limit
 //! it.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
@@ -21,7 +21,7 @@ use crate::http::Http;
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
 const REPLICAS: u8 = 3;
-/// Small enough that the gateway sends every replica itself.
+/// Small enough that the gateway sends every replica itself, unless its link is the limit.
 const SHORT_BYTES: u64 = 8 << 20;
 /// Concurrent uploads of small files.
 const CONCURRENCY: usize = 2;
@@ -135,8 +135,7 @@ impl Spread {
             if self.holds { "met" } else { "MISSED" }
         );
         let mut table = Table::new(title, &["", "sent / size", "MB/s", "stolen jobs"]);
-        let short =
-            format!("files of {} MiB, which the gateway sends to every replica", SHORT_BYTES >> 20);
+        let short = format!("files of {} MiB", SHORT_BYTES >> 20);
         for (what, sent) in [("one file".to_owned(), self.long), (short, self.short)] {
             table.row([
                 what,

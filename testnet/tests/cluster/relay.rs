@@ -3,18 +3,30 @@
 
 use std::time::Duration;
 
-use node_peer::Node;
-use protocol_base::topology::ReplicaCount;
+use futures::{StreamExt as _, stream};
+use node_peer::{Node, Root};
+use protocol_base::dag::ByteRange;
+use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_blocks::transfer::ForwardPolicy;
-use shoal_testnet::sim::SimEnv;
+use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::{CrashKind, LinkProfile, SimEnv};
 
-use super::helpers::{on_cluster, store};
+use super::helpers::{on_cluster, store, wait_until};
 
 /// Large enough for an object to span several blocks.
 const OBJECT_BYTES: usize = 5 << 20;
 /// The object's leaves plus its root.
 const OBJECT_BLOCKS: u64 = 6;
+
+/// The rate of every peer's uplink, in bytes per second.
+const UPLINK_RATE: u64 = 25_000_000;
+/// Below [`ForwardPolicy::after_bytes`], so that only the state of the links causes forwarding.
+const FILE_BYTES: usize = 2 << 20;
+const FILES: u64 = 24;
+/// Each file has two leaves and a root.
+const TOTAL_BLOCKS: u64 = 3 * FILES;
+const TOTAL_BYTES: u64 = FILES * FILE_BYTES as u64;
 
 /// Uploads an object to five replicas under the relay rule `rule`. Returns the copies relayed, the
 /// jobs that other peers took from the gateway, and the jobs left in its queue.
@@ -23,6 +35,7 @@ fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
     let full_replication = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(5).expect("5 is a valid replica count");
         plan.spread = rule;
+        plan.zones.fill(Zone::default());
     };
     on_cluster(11, 5, full_replication, async |cluster| {
         // Wait until every work queue knows the membership.
@@ -66,4 +79,134 @@ fn gateway_sends_a_replica_whose_relay_times_out() {
     };
     let (relayed, _, left) = relay_counts(rule);
     assert_eq!((relayed, left), (0, 0));
+}
+
+/// Runs `test` on peers with limited uplinks and three replicas. Links between different `sites`
+/// are distant and a tenth as fast. The sites are the peers' zones if `has_zones` is set.
+fn on_sites(sites: &[&str], has_zones: bool, test: impl AsyncFnOnce(&Cluster)) {
+    let layout = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
+        plan.spread = ForwardPolicy::default();
+        // The uploads must arrange every replica without help from anti-entropy.
+        plan.heal.settle = Duration::from_secs(600);
+        let zone = |site: &str| Zone::new(if has_zones { site } else { "all" });
+        plan.zones = sites.iter().map(|site| zone(site).expect("the name is valid")).collect();
+    };
+    on_cluster(11, sites.len(), layout, async |cluster| {
+        cluster.world.clock().sleep(Duration::from_secs(10)).await;
+        let network = cluster.world.network();
+        let delay = (Duration::from_millis(20), Duration::from_millis(20));
+        let slow =
+            LinkProfile { delay, bytes_per_second: UPLINK_RATE / 10, ..LinkProfile::default() };
+        let hosts = cluster.hosts();
+        for from in &hosts {
+            network.limit_uplink(from.machine.peer(), UPLINK_RATE);
+            for to in hosts.iter().filter(|to| sites[to.number] != sites[from.number]) {
+                network.set_profile(from.machine.peer(), to.machine.peer(), slow);
+            }
+        }
+        test(cluster.as_ref()).await;
+    });
+}
+
+/// Uploads the files through the first peer. Returns the throughput in percent of its uplink.
+async fn upload_files(cluster: &Cluster) -> u64 {
+    let gateway = cluster.hosts()[0].node().expect("the peer is running");
+    let started = cluster.world.clock().nanos();
+    let uploads = stream::iter(0..FILES).map(|_| Box::pin(store(&gateway, FILE_BYTES)));
+    uploads.buffer_unordered(4).count().await;
+    TOTAL_BYTES * 1_000_000_000 / UPLINK_RATE * 100 / (cluster.world.clock().nanos() - started)
+}
+
+async fn wait_for_replicas(cluster: &Cluster, replicas: u64) {
+    let held = || -> u64 {
+        cluster.hosts().iter().filter_map(|host| host.node()).map(|node| node.usage().blocks).sum()
+    };
+    wait_until(cluster, "every replica is stored", || held() >= replicas).await;
+}
+
+/// Returns the bytes sent between two groups of peers, in percent of the bytes of all files.
+fn percent_sent(cluster: &Cluster, senders: &[usize], receivers: &[usize]) -> u64 {
+    let hosts = cluster.hosts();
+    let peer = |number: &usize| hosts[*number].machine.peer();
+    let mut bytes = 0;
+    for from in senders {
+        for to in receivers {
+            bytes += cluster.world.network().block_bytes(peer(from), peer(to));
+        }
+    }
+    bytes * 100 / TOTAL_BYTES
+}
+
+#[test]
+fn short_uploads_leave_a_limited_gateway_once() {
+    for peers in [3, 5] {
+        on_sites(&["home"; 5][..peers], false, async |cluster| {
+            let throughput = upload_files(cluster).await;
+            wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
+            let others: Vec<usize> = (1..peers).collect();
+            let sent = percent_sent(cluster, &[0], &others);
+            assert!(sent <= 110, "the gateway of {peers} peers sent {sent}%");
+            assert!(throughput >= 75, "{peers} peers reached {throughput}%");
+        });
+    }
+}
+
+#[test]
+fn a_slow_site_gets_each_block_once_and_does_not_pace_uploads() {
+    for has_zones in [true, false] {
+        on_sites(&["home", "home", "far"], has_zones, async |cluster| {
+            let throughput = upload_files(cluster).await;
+            assert!(throughput >= 60, "the uploads reached {throughput}%");
+            wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
+            let crossed =
+                percent_sent(cluster, &[0, 1], &[2]) + percent_sent(cluster, &[2], &[0, 1]);
+            assert!(crossed <= 105, "{crossed}% crossed the slow link");
+        });
+    }
+}
+
+#[test]
+fn a_block_crosses_once_to_a_site_with_two_replicas() {
+    on_sites(&["far", "home", "home"], true, async |cluster| {
+        upload_files(cluster).await;
+        wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
+        let crossed = percent_sent(cluster, &[0], &[1, 2]);
+        assert!(crossed <= 105, "{crossed}% crossed the slow link");
+    });
+}
+
+#[test]
+fn killing_a_forwarder_or_its_target_fails_no_upload() {
+    for victim in [1, 2] {
+        on_sites(&["home"; 3], false, async |cluster| {
+            let hosts = cluster.hosts();
+            let gateway = hosts[0].node().expect("the peer is running");
+            let kill = async {
+                let is_forwarding = || gateway.objects().metrics.copies_relayed.get() >= 8;
+                wait_until(cluster, "blocks are forwarded", is_forwarding).await;
+                hosts[victim].crash(CrashKind::Process);
+            };
+            // `store` panics if an upload fails.
+            futures::join!(upload_files(cluster), kill);
+            wait_for_replicas(cluster, 2 * TOTAL_BLOCKS).await;
+        });
+    }
+}
+
+#[test]
+fn reads_stay_in_their_site() {
+    on_sites(&["home", "home", "home", "far"], true, async |cluster| {
+        let gateway = cluster.hosts()[0].node().expect("the peer is running");
+        let root = Root::Bare(store(&gateway, 24 << 20).await);
+        wait_for_replicas(cluster, 3 * 25).await;
+        let before = percent_sent(cluster, &[3], &[0]);
+        let download = gateway.download(root, ByteRange::default()).await;
+        let mut download = download.expect("the download starts");
+        while let Some(piece) = download.next().await {
+            piece.expect("every block arrives");
+        }
+        let crossed = percent_sent(cluster, &[3], &[0]) - before;
+        assert!(crossed <= 3, "more than one hedge crossed the slow link: {crossed}%");
+    });
 }

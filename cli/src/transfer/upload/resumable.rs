@@ -8,17 +8,23 @@ use protocol_api::Cluster;
 use protocol_base::dag::Root;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 
 use super::journal::{Journal, RESUME_WINDOW};
 use super::lease::Lease;
 use super::source::{Source, SourceReader};
 use super::store::Uploader;
+use crate::args::target::Name;
 use crate::client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use crate::client::request::ApiRequest;
 use crate::transfer::{is_transient, thread_fault};
 
 /// Smaller files are sent in one request, which takes fewer metadata commits.
 pub(crate) const RESUMABLE_BYTES_MIN: u64 = 32 << 20;
+
+/// Blocks in flight at first; each acknowledgement allows one more. Requests that start together
+/// share the link and end together, and until then the peer has nothing to replicate.
+const INITIAL_BLOCKS_IN_FLIGHT: usize = 4;
 
 /// Returns how many blocks of a file may be in flight without an acknowledgement. Each block takes
 /// several round trips between peers, so a larger window makes better use of a high-latency link. A
@@ -53,15 +59,17 @@ pub(crate) fn is_missing_block(fault: &Fault) -> bool {
 pub(crate) async fn stage(
     uploader: Uploader<'_>,
     source: &Source,
+    name: Option<&Name>,
     operation: &str,
 ) -> Result<StagedFile, Fault> {
-    stage_except(uploader, source, &BTreeSet::new(), operation).await
+    stage_except(uploader, source, name, &BTreeSet::new(), operation).await
 }
 
 /// Like [`stage`], but leaves out the `reused` blocks, which the commit takes from another object.
 pub(super) async fn stage_except(
     uploader: Uploader<'_>,
     source: &Source,
+    name: Option<&Name>,
     reused: &BTreeSet<Cid>,
     operation: &str,
 ) -> Result<StagedFile, Fault> {
@@ -78,7 +86,7 @@ pub(super) async fn stage_except(
     loop {
         let is_resumed = interrupted.is_some();
         let (lease, stored) = match interrupted.take() {
-            Some((id, stored)) => (Lease { id }, stored),
+            Some((id, stored)) => (Lease::with_id(id), stored),
             None => {
                 let lease =
                     Lease::begin(endpoints, operation, is_large.then_some(RESUME_WINDOW)).await?;
@@ -86,6 +94,7 @@ pub(super) async fn stage_except(
                 (lease, BTreeSet::new())
             }
         };
+        let lease = lease.for_object(name);
         let sent = send(uploader, source, &lease, &stored, reused, &journal, operation).await;
         let mut fault = match sent {
             Ok(root) => return Ok(StagedFile { root, lease, is_resumed, journal }),
@@ -116,6 +125,7 @@ async fn send(
 ) -> Result<Root, Fault> {
     let SourceReader { mut blocks, root, .. } = source.read(uploader.storage.chunker());
     let counted = &Cell::new(0);
+    let window = &Semaphore::new(INITIAL_BLOCKS_IN_FLIGHT);
     let mut previous = None;
     let puts = stream::poll_fn(|context| blocks.poll_recv(context)).map_ok(|block| {
         // The first new block is always sent: that renews the lease, or shows that it has expired.
@@ -125,7 +135,9 @@ async fn send(
                 .is_some_and(|cid| cid == block.cid || stored.contains(&block.cid));
         async move {
             if !is_stored {
+                let _slot = window.acquire().await.expect("the semaphore is never closed");
                 lease.put(uploader, &block, operation).await?;
+                window.add_permits(1);
                 journal.append(&block.cid.to_string());
             }
             if block.cid.codec() == Codec::Raw {

@@ -13,14 +13,14 @@ use node_services::sessions::Sessions;
 use node_services::store::Store;
 use node_services::work::Work;
 use protocol_base::fault_injection::Bugs;
-use protocol_base::limits::{TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
-use protocol_base::{Fault, Kind, OwnerId};
-use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, window_bytes_within};
+use protocol_base::limits::{HANDOFFS_MAX, TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
+use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, Uplink, window_bytes_within};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{query, session_of};
 use tokio::sync::Semaphore;
 
-use super::coded::CodingMetrics;
+use super::coded::{CodingMetrics, DirectState};
 use super::degraded::DegradedCount;
 use super::edit::EditQueues;
 use super::loss::LostContent;
@@ -54,7 +54,7 @@ pub struct ObjectContext<E: Env> {
     pub locks: LockWaits,
     /// The job queue.
     pub work: Work,
-    /// When large uploads relay replicas between peers.
+    /// When uploads relay replicas between peers.
     pub spread: ForwardPolicy,
     /// Counters.
     pub metrics: ObjectMetrics,
@@ -77,8 +77,11 @@ pub(crate) struct TransferState {
     pub(super) edit_queues: EditQueues,
     pub(crate) lost: LostContent,
     pub(crate) coding: CodingMetrics,
+    pub(super) direct: DirectState,
     /// Latency estimates for other peers, shared by all downloads.
     pace: Mutex<LatencyTracker>,
+    /// Link measurements, shared by all uploads.
+    uplink: Mutex<Uplink>,
     /// The newest upload session that this peer has caught up with, or 0.
     settled: AtomicU64,
     /// The transfers' share of the memory budget.
@@ -87,6 +90,8 @@ pub(crate) struct TransferState {
     pub(super) transfers: Arc<Semaphore>,
     /// Slots for acknowledged uploads that wait for late replicas.
     pub(super) late: Arc<Semaphore>,
+    /// Slots for repair jobs that wait for an earlier job of the same block.
+    pub(super) handoffs: Arc<Semaphore>,
     pub(super) lag: ReplicaLag,
     pub(super) degraded: DegradedCount,
     pub(super) thumbnails: Thumbnails,
@@ -105,12 +110,15 @@ impl TransferState {
             edit_queues: EditQueues::default(),
             lost: LostContent::default(),
             coding: CodingMetrics::default(),
+            direct: DirectState::default(),
             pace: Mutex::default(),
+            uplink: Mutex::default(),
             settled: AtomicU64::default(),
             memory_bytes,
             memory: Arc::new(Semaphore::new(memory_bytes as usize)),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
+            handoffs: Arc::new(Semaphore::new(HANDOFFS_MAX)),
             lag: ReplicaLag::default(),
             degraded: DegradedCount::default(),
             thumbnails: Thumbnails::new(memory_bytes),
@@ -171,7 +179,22 @@ impl<E: Env> ObjectContext<E> {
     /// Returns whether uploads have stopped waiting for some peer's replicas.
     #[must_use]
     pub fn has_slow_replica(&self) -> bool {
-        self.state.lag.has_slow_peer()
+        self.state.lag.has_slow_peer() || self.uplink().has_slow_peer(self.env.now())
+    }
+
+    /// Returns whether this peer's link limits its uploads.
+    pub(super) fn is_link_limited(&self) -> bool {
+        self.uplink().is_limited(self.env.now())
+    }
+
+    /// Returns whether `peer` stores blocks much more slowly than the others, and cannot keep up.
+    pub(super) fn is_slow_peer(&self, peer: PeerId) -> bool {
+        self.uplink().is_slow(self.env.now(), peer)
+    }
+
+    /// Returns the link measurements.
+    pub(super) fn uplink(&self) -> MutexGuard<'_, Uplink> {
+        self.state.uplink.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the latency estimates.

@@ -175,8 +175,18 @@ impl View {
         })
     }
 
+    /// Returns whether two peers are in the same zone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_same_zone(&self, one: PeerId, other: PeerId) -> bool {
+        let zone = |peer: PeerId| self.peers.get(&peer).map(|info| &info.zone);
+        zone(one) == zone(other)
+    }
+
     /// Describes a peer for a transfer. `belongs` means that the block is expected there.
-    fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
         let info = self.peers.get(&peer);
         let usable = self.is_online(peer);
         let zone = info.and_then(|info| self.zones.get(&info.zone)).copied().unwrap_or_default();

@@ -40,6 +40,13 @@ pub const LATE_REPLICA_WAIT_MIN: Duration = Duration::from_millis(100);
 /// This is also how long late replicas may keep an upload's window full.
 pub const LATE_COPY_GRACE: Duration = Duration::from_secs(2);
 
+/// Bytes on their way to one peer above which uploads wait for their forwarded replicas. This paces
+/// clients before a slightly slower peer uses up the upload memory.
+pub const FORWARD_BACKLOG_BYTES_MAX: u64 = 12 << 20;
+
+/// Blocks whose repair jobs wait for the block to reach their zone. Each costs a small task.
+pub const HANDOFFS_MAX: usize = 1_024;
+
 /// Blocks per upload that may be below write quorum. As many again may be waiting for their
 /// remaining replicas. This bounds the per-block overhead that the byte window misses.
 pub const UPLOAD_BLOCKS_MAX: usize = 256;

@@ -1,7 +1,7 @@
 //! Replica forwarding: the gateway sends a block to one peer, which copies it to the others.
 //!
 //! A forwarded replica costs two more messages and a few milliseconds, but none of the gateway's
-//! uplink. That pays off only in long uploads.
+//! uplink. That pays off in long uploads, and whenever the uplink is the limit.
 
 use core::time::Duration;
 
@@ -13,14 +13,14 @@ use crate::work::{BlockCopy, JobKind, JobSpec, Priority, Subject};
 /// Decides which blocks of an upload are forwarded between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardPolicy {
-    /// The gateway sends this many initial bytes to all replicas itself, because small uploads are
-    /// sensitive to latency.
+    /// An upload forwards all blocks after this many bytes. It forwards earlier ones only to spare a
+    /// link, because small uploads are sensitive to latency.
     pub after_bytes: u64,
     /// Smaller blocks are always sent directly.
     pub block_bytes_min: u32,
-    /// How long a block's other replicas wait for the first.
+    /// How long a block's other replicas wait for the first while its peer stores nothing.
     pub first_patience: Duration,
-    /// How long a holder may take to forward a replica before the gateway sends it itself.
+    /// How long a holder may forward nothing before the gateway sends the replica itself.
     pub bring_patience: Duration,
 }
 

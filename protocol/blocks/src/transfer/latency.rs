@@ -27,6 +27,9 @@ const LATENCY_MICROS_UNKNOWN: u64 = 1_000;
 /// saves network traffic.
 const LOCAL_SLOWDOWN_MAX: u64 = 4;
 
+/// Assumed latency of a replica in another zone that has never responded. Hedges measure it.
+const OTHER_ZONE_MICROS_UNKNOWN: u64 = 250_000;
+
 /// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
 const QUEUED_WINDOWS_MAX: u64 = 4;
 
@@ -35,6 +38,8 @@ const QUEUED_WINDOWS_MAX: u64 = 4;
 struct HolderEstimate {
     /// Moving average of the holder's response time; 0 before the first response.
     latency_micros: u64,
+    /// The latest response time, which does not decay; 0 before the first response.
+    latest_micros: u64,
     /// When the average was last updated.
     learned: Instant,
     /// Bytes requested and not yet received.
@@ -114,6 +119,7 @@ impl LatencyTracker {
     pub(super) fn read(&mut self, now: Instant, peer: PeerId, latency: Duration) -> u64 {
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX).max(1);
         self.learn(now, peer, micros);
+        self.holders.entry(peer).or_default().latest_micros = micros;
         micros
     }
 
@@ -179,6 +185,35 @@ impl LatencyTracker {
         let windows = queued.div_ceil(DOWNLOAD_WINDOW_BYTES.into()).clamp(1, QUEUED_WINDOWS_MAX);
         let is_slow = u128::from(own / windows) > HEDGE_AFTER_MIN.as_micros();
         is_slow && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
+    }
+
+    /// If any of `peers` is in the reader's zone, removes those elsewhere that are not much faster.
+    /// Their latencies do not decay here, or reads would keep probing a slow link.
+    pub(super) fn keep_near(
+        &self,
+        now: Instant,
+        peers: &mut Vec<PeerId>,
+        is_near: impl Fn(PeerId) -> bool,
+    ) {
+        let estimate = |peer: &PeerId| self.holders.get(peer).copied().unwrap_or_default();
+        let near = peers.iter().filter(|peer| is_near(**peer));
+        let Some(best) = near.map(|peer| estimate(peer).latency_at(now)).min() else { return };
+        let is_much_faster = |peer: &PeerId| {
+            let latest = estimate(peer).latest_micros;
+            let latency = if latest == 0 { OTHER_ZONE_MICROS_UNKNOWN } else { latest };
+            u128::from(best) > HEDGE_AFTER_MIN.as_micros() && best / LOCAL_SLOWDOWN_MAX > latency
+        };
+        peers.retain(|peer| is_near(*peer) || is_much_faster(peer));
+    }
+
+    /// Returns the response time to expect from `peer`, or `None` while its first request is open.
+    /// The estimate decays only for a peer without open requests, so that a slow peer is probed with
+    /// one request instead of a whole window.
+    pub(super) fn expected_latency(&self, now: Instant, peer: PeerId) -> Option<Duration> {
+        let holder = self.holders.get(&peer).copied().unwrap_or_default();
+        let is_idle = holder.bytes_in_flight == 0;
+        let micros = if is_idle { holder.latency_at(now) } else { holder.latency_micros };
+        (micros > 0).then(|| Duration::from_micros(micros))
     }
 
     /// Returns the better of two random `peers`, or `None` if the list is empty.

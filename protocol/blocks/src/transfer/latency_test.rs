@@ -261,3 +261,19 @@ fn a_queue_of_read_ahead_does_not_make_the_local_disk_slow() {
     assert!(!is_slow(64, 100));
     assert!(is_slow(1024, 400));
 }
+
+#[test]
+fn reads_leave_their_zone_only_for_a_much_faster_replica() {
+    let choices = |near_millis, far_millis| {
+        let mut pace = LatencyTracker::default();
+        pace.answered(ms(0), B, core::time::Duration::from_millis(far_millis));
+        pace.answered(ms(60_000), A, core::time::Duration::from_millis(near_millis));
+        let mut peers = vec![A, B, C];
+        pace.keep_near(ms(60_000), &mut peers, |peer| peer == A);
+        peers
+    };
+    assert_eq!(choices(20, 1), [A]);
+    assert_eq!(choices(600, 450), [A]);
+    assert_eq!(choices(600, 5), [A, B]);
+    assert_eq!(choices(5_000, 450), [A, B, C]);
+}

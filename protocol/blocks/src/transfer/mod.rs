@@ -14,8 +14,11 @@ mod forward;
 mod gather;
 mod latency;
 mod planted;
+mod recent;
 mod replicas;
+mod route;
 mod timeout;
+mod uplink;
 mod upload;
 mod window;
 
@@ -24,7 +27,9 @@ pub use download::{Download, DownloadConfig, DownloadInput, DownloadOutput, faul
 pub use forward::{ForwardJob, ForwardPolicy};
 pub use gather::{Gather, GatherStep};
 pub use latency::LatencyTracker;
+pub use route::{Departure, Gateway, Routes, SlowReplicas};
 pub use timeout::ForwardTimeouts;
+pub use uplink::{OpenWrite, Uplink};
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
 pub use window::{window_bytes, window_bytes_within};
 
@@ -36,6 +41,8 @@ mod download_test;
 mod latency_test;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod uplink_test;
 #[cfg(test)]
 mod upload_model_test;
 #[cfg(test)]

@@ -292,6 +292,15 @@ impl BlockReplicas {
         zones_stored.len() >= quorum.min(zones_left.len())
     }
 
+    /// Returns whether a write quorum holds the block, and no put is expected except to `peers`.
+    pub(super) fn awaits_only(&self, peers: &[PeerId], rule: &WritePolicy) -> bool {
+        let mut awaited = self.slots.iter().filter(|slot| {
+            matches!(slot.state, PutState::Pending { .. }) || slot.busy_until().is_some()
+        });
+        self.stored_count() >= self.quorum(rule)
+            && awaited.all(|slot| peers.contains(&slot.candidate.peer))
+    }
+
     /// Returns whether a durable block expects no more replicas. Call it after [`BlockReplicas::choose`].
     pub(super) fn is_settled(&self, rule: &WritePolicy) -> bool {
         let waits = self.pending_count() > 0 || self.busy_until().next().is_some();

@@ -24,7 +24,8 @@ const GROWTH_MAX: u32 = 4;
 /// housekeeping soon recovers.
 const SLOW_FOR: Duration = Duration::from_secs(10);
 
-/// One upload's recent write times and slow peers.
+/// One upload's recent write times and slow peers. Kept for compatibility: the daemon measures its
+/// links across all uploads instead.
 #[derive(Clone, Debug)]
 pub struct ForwardTimeouts {
     rule: ForwardPolicy,

@@ -5,18 +5,19 @@
 //! and reports the results.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use protocol_base::fault_injection::Bugs;
 use protocol_base::limits::{
-    BLOCK_BYTES_MAX, BLOCK_REQUEST_TIMEOUT, LATE_COPY_GRACE, UPLOAD_BLOCKS_MAX,
-    UPLOAD_RECENT_BLOCKS_MAX, UPLOAD_WINDOW_BYTES,
+    BLOCK_BYTES_MAX, BLOCK_REQUEST_TIMEOUT, LATE_COPY_GRACE, UPLOAD_BLOCKS_MAX, UPLOAD_WINDOW_BYTES,
 };
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 
 use super::candidate::{Candidate, distinct};
+use super::recent::RecentBlocks;
 use super::replicas::{AvoidedPeers, BlockReplicas, WritePolicy};
+use super::route::SlowReplicas;
 
 /// Upload settings.
 #[derive(Clone, Debug)]
@@ -270,6 +271,27 @@ impl Upload {
         self.advance_phase(now, out);
     }
 
+    /// Makes a block durable without its slow peers and their zones, if the others are a write
+    /// quorum. Returns whether they are. Deferred replicas become [`UploadOutput::CopiesLack`].
+    #[doc(hidden)]
+    pub fn proceed_without(
+        &mut self,
+        now: Instant,
+        slow: &SlowReplicas,
+        out: &mut Vec<UploadOutput>,
+    ) -> bool {
+        let Some(copies) = self.blocks.get_mut(&slow.cid) else { return false };
+        if !copies.awaits_only(&slow.peers, &self.rule) {
+            return false;
+        }
+        copies.late_since.get_or_insert(now);
+        if slow.is_deferrable {
+            self.finish(slow.cid, out);
+        }
+        self.advance_phase(now, out);
+        true
+    }
+
     fn accept(
         &mut self,
         now: Instant,
@@ -472,29 +494,5 @@ const fn avoid_duration(kind: Kind, request_timeout: Duration) -> Duration {
         Kind::Unavailable | Kind::Corrupt | Kind::Internal => Duration::from_secs(1),
         // A busy peer recovers soon, and a fallback would hold its blocks in the wrong place.
         Kind::Busy => Duration::ZERO,
-    }
-}
-
-/// The last [`UPLOAD_RECENT_BLOCKS_MAX`] finished blocks, for deduplication.
-#[derive(Debug, Default)]
-struct RecentBlocks {
-    copies: BTreeMap<Cid, usize>,
-    order: VecDeque<Cid>,
-}
-
-impl RecentBlocks {
-    fn insert(&mut self, cid: Cid, copies: usize) {
-        if self.order.len() == UPLOAD_RECENT_BLOCKS_MAX
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.copies.remove(&oldest);
-        }
-        if self.copies.insert(cid, copies).is_none() {
-            self.order.push_back(cid);
-        }
-    }
-
-    fn copies(&self, cid: &Cid) -> Option<usize> {
-        self.copies.get(cid).copied()
     }
 }

@@ -5,7 +5,9 @@ use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 
 use super::testing::{A, B, C, D, E, block, candidate, dead, in_distinct_zones, ms};
-use super::{Candidate, Upload, UploadConfig, UploadInput as In, UploadOutput as Out};
+use super::{
+    Candidate, SlowReplicas, Upload, UploadConfig, UploadInput as In, UploadOutput as Out,
+};
 
 fn upload(replicas: u8) -> Upload {
     Upload::new(UploadConfig::new(ReplicaCount::new(replicas).unwrap()))
@@ -396,4 +398,25 @@ fn one_block_of_the_largest_size_fits_any_window() {
     config.window_bytes = BLOCK_BYTES_MAX / 2;
     let upload = Upload::new(config);
     assert!(upload.wants_more());
+}
+
+#[test]
+fn a_slow_zone_is_left_out_only_once_the_others_are_a_quorum() {
+    for is_deferrable in [false, true] {
+        let mut upload = upload(3);
+        let b = block(1);
+        step(&mut upload, ms(0), feed(b, vec![candidate(A, 0), candidate(B, 0), candidate(C, 1)]));
+        step(&mut upload, ms(0), In::End);
+        step(&mut upload, ms(1), stored(b, A));
+        let slow = SlowReplicas { cid: b, peers: vec![B, C], is_deferrable };
+        let mut out = Vec::new();
+        assert!(!upload.proceed_without(ms(1), &slow, &mut out));
+        assert_eq!(step(&mut upload, ms(2), stored(b, B)), []);
+        assert!(upload.proceed_without(ms(2), &slow, &mut out));
+        if is_deferrable {
+            assert_eq!(out[..4], [cancel(b, C), lack(b, &[A, B]), done(b, 2), Out::Durable]);
+        } else {
+            assert_eq!(out, [Out::Durable], "a write that has started continues");
+        }
+    }
 }

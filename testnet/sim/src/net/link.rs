@@ -109,6 +109,7 @@ pub(super) async fn carry(world: World, stream: Stream, mut outbox: mpsc::Receiv
         }
         let bytes = frame.wire_bytes() as u64;
         let occupied = bytes.saturating_mul(1_000_000_000) / profile.bytes_per_second.max(1);
+        let occupied = occupied.max(world.network().transmit(world.clock().nanos(), stream, bytes));
         if occupied > 0 {
             world.clock().sleep(Duration::from_nanos(occupied)).await;
         }

@@ -41,6 +41,17 @@ struct State {
     /// Dials that admission rejected. Each pair connects as soon as both sides admit each other.
     refused: BTreeSet<(PeerId, PeerId)>,
     connections: u64,
+    uplinks: BTreeMap<PeerId, SharedUplink>,
+    /// Bytes sent over each directed link, except control traffic.
+    block_bytes: BTreeMap<(PeerId, PeerId), u64>,
+}
+
+/// A bandwidth limit that all links from one peer share.
+#[derive(Debug)]
+struct SharedUplink {
+    bytes_per_second: u64,
+    /// When the frames accepted so far will have left, in nanoseconds.
+    free_at: u64,
 }
 
 impl State {
@@ -195,6 +206,30 @@ impl Network {
         lock(&self.state).profile.insert((from, to), profile);
     }
 
+    /// Limits the total rate at which a peer sends. Control traffic is exempt, as under fair queueing.
+    pub fn limit_uplink(&self, peer: PeerId, bytes_per_second: u64) {
+        lock(&self.state).uplinks.insert(peer, SharedUplink { bytes_per_second, free_at: 0 });
+    }
+
+    /// Returns the bytes that one peer has sent to another, except control traffic.
+    #[must_use]
+    pub fn block_bytes(&self, from: PeerId, to: PeerId) -> u64 {
+        lock(&self.state).block_bytes.get(&(from, to)).copied().unwrap_or(0)
+    }
+
+    /// Counts a frame, and returns the nanoseconds until it has passed its sender's uplink.
+    pub(super) fn transmit(&self, now: u64, stream: Stream, bytes: u64) -> u64 {
+        if stream.class == Class::Control {
+            return 0;
+        }
+        let mut state = lock(&self.state);
+        *state.block_bytes.entry((stream.from, stream.to)).or_default() += bytes;
+        let Some(uplink) = state.uplinks.get_mut(&stream.from) else { return 0 };
+        let occupied = bytes.saturating_mul(1_000_000_000) / uplink.bytes_per_second.max(1);
+        uplink.free_at = uplink.free_at.max(now) + occupied;
+        uplink.free_at - now
+    }
+
     /// Returns how one direction of a link behaves.
     #[must_use]
     pub fn profile(&self, from: PeerId, to: PeerId) -> LinkProfile {
@@ -234,6 +269,7 @@ impl Network {
         let mut state = lock(&self.state);
         state.cut.clear();
         state.profile.clear();
+        state.uplinks.clear();
     }
 
     /// Resets a lane's connection at both ends, after a short delay.

@@ -9,11 +9,16 @@ use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::wire::{BlockOutcome, Class, Reply, Request};
 use protocol_base::{Cid, Fault, OwnerId, PeerId};
 
+use super::uplink::MeasuredWrite;
 use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, Root, coded, download};
 
 /// Smallest block for which a claim is worth the extra round trip.
 const CLAIM_BYTES_MIN: usize = 64 << 10;
+
+/// Smallest block whose claim overtakes queued blocks on a LAN. Claims for smaller ones could be
+/// numerous enough to crowd out other control requests.
+const CONTROL_CLAIM_BYTES_MIN: usize = 512 << 10;
 
 /// The result of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +78,11 @@ impl<E: Env> ReplicaWrite<E> {
         }
         let fragment = coded::derive(&self.context.env, self.cid, block, peer).await?;
         let outcome = if peer == self.context.peers.view().own() {
-            self.context.store.put_fragment(self.cid, fragment, self.owner).await?
+            let bytes_len = fragment.len();
+            let started = self.context.env.now();
+            let outcome = self.context.store.put_fragment(self.cid, fragment, self.owner).await?;
+            self.context.uplink().wrote_locally(bytes_len, self.context.env.now().since(started));
+            outcome
         } else {
             self.send(peer, fragment).await?
         };
@@ -84,12 +93,21 @@ impl<E: Env> ReplicaWrite<E> {
     /// Sends verified bytes to `peer` and returns once they are durable there.
     pub(crate) async fn send(&self, peer: PeerId, bytes: Bytes) -> Result<BlockOutcome, Fault> {
         let Self { context, cid, owner, class, .. } = self;
+        let bytes_len = bytes.len();
         if peer == context.peers.view().own() {
-            return Ok(context.store.put_verified(*cid, bytes, *owner, false).await?);
+            let started = context.env.now();
+            let outcome = context.store.put_verified(*cid, bytes, *owner, false).await?;
+            context.uplink().wrote_locally(bytes_len, context.env.now().since(started));
+            return Ok(outcome);
         }
+        let measured =
+            (*class == Class::Bulk).then(|| MeasuredWrite::begin(context, peer, None, bytes_len));
         let put = Request::PutBlock { cid: *cid, owner: *owner, root: false, bytes };
         let reply = context.rpc.call(peer, *class, put, BLOCK_REQUEST_TIMEOUT).await?;
         let Reply::Put(outcome) = reply else { return Err(unexpected_reply(peer)) };
+        if let Some(measured) = measured {
+            measured.stored();
+        }
         Ok(outcome)
     }
 
@@ -108,13 +126,14 @@ impl<E: Env> ReplicaWrite<E> {
             });
         }
         let claim = Request::Claim { cids: vec![*cid], owner: *owner, root: false };
-        // Send WAN claims in the control class. Queued behind blocks, a window's claims would all
-        // return together and leave the link idle for a round trip.
-        let class = match (context.rpc.timeouts(), *class) {
-            (TimeoutPreset::Wan, Class::Bulk) => Class::Control,
-            (_, class) => class,
-        };
+        // Queued behind blocks, a window's claims would all return together and leave the link idle
+        // for a round trip.
+        let overtakes = context.rpc.timeouts() == TimeoutPreset::Wan
+            || self.bytes.as_ref().is_some_and(|bytes| bytes.len() >= CONTROL_CLAIM_BYTES_MIN);
+        let class = if overtakes && *class == Class::Bulk { Class::Control } else { *class };
+        let started = context.env.now();
         let reply = context.rpc.call(peer, class, claim, BLOCK_REQUEST_TIMEOUT).await?;
+        context.uplink().round_trip(peer, context.env.now().since(started));
         let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         Ok(match held[..] {
             [true] => ClaimOutcome::Held { bytes: bytes.first().copied() },

@@ -7,7 +7,7 @@ use futures::future::Shared;
 use futures::{FutureExt as _, StreamExt as _};
 use node_runtime::env::Env;
 use protocol_base::dag::Root;
-use protocol_base::limits::TRANSFER_LATE_BYTES_MAX;
+use protocol_base::limits::{FORWARD_BACKLOG_BYTES_MAX, LATE_COPY_GRACE, TRANSFER_LATE_BYTES_MAX};
 use protocol_base::{Fault, Instant, PeerId};
 use protocol_blocks::transfer::UploadInput;
 use tokio::sync::oneshot;
@@ -115,7 +115,17 @@ impl<E: Env> UploadTask<E> {
 
     /// Returns when the wait for the remaining replicas ends, once there is a write quorum.
     fn wait_end(&self) -> Option<Instant> {
-        self.durable_at.map(|at| at.after(ReplicaLag::wait(at.since(self.started))))
+        let durable_at = self.durable_at?;
+        if self.is_pipelined() {
+            return Some(durable_at.after(LATE_COPY_GRACE));
+        }
+        Some(durable_at.after(ReplicaLag::wait(durable_at.since(self.started))))
+    }
+
+    /// Returns whether the last replicas follow the quorum over full links. Waiting for them would
+    /// leave the client's link idle, so the upload waits only to bound their backlog.
+    fn is_pipelined(&self) -> bool {
+        self.spread.has_forwarded && self.context.is_link_limited()
     }
 
     /// Once there is a quorum, reports and removes the `pending` peers that have finished.
@@ -123,7 +133,10 @@ impl<E: Env> UploadTask<E> {
         let Some(durable_at) = self.durable_at else { return };
         let writing: BTreeSet<PeerId> = self.aborts.keys().map(|(_, peer)| *peer).collect();
         let lag = self.context.env.now().since(durable_at);
-        for peer in pending.difference(&writing) {
+        // A forwarded replica is late by design, and a slow peer's may not have been written at all.
+        let is_telling =
+            |peer: &&PeerId| !self.is_pipelined() && !self.context.is_slow_peer(**peer);
+        for peer in pending.difference(&writing).filter(is_telling) {
             self.context.state.lag.finished(*peer, lag, durable_at.since(self.started));
         }
         *pending = writing;
@@ -131,11 +144,19 @@ impl<E: Env> UploadTask<E> {
 
     fn may_acknowledge(&self, pending: &BTreeSet<PeerId>) -> bool {
         let Some(wait_end) = self.wait_end() else { return false };
+        let is_overdue = self.context.env.now() >= wait_end;
+        let mut awaited = pending.iter().filter(|peer| !self.context.is_slow_peer(**peer));
+        if self.is_pipelined() {
+            let keeps_up = |peer: &PeerId| {
+                self.context.uplink().open_bytes(*peer) <= FORWARD_BACKLOG_BYTES_MAX
+            };
+            return is_overdue || awaited.all(keeps_up);
+        }
         let lag = &self.context.state.lag;
-        if self.context.env.now() >= wait_end {
+        if is_overdue {
             pending.iter().for_each(|peer| lag.timed_out(*peer));
         }
-        pending.iter().all(|peer| lag.is_slow(*peer))
+        awaited.all(|peer| lag.is_slow(*peer))
     }
 
     /// Keeps late replicas from blocking new uploads. Small ones move to a slot of their own. If

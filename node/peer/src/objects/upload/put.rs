@@ -7,12 +7,12 @@ use protocol_base::{Cid, Kind, PeerId};
 use protocol_blocks::transfer::UploadInput;
 use tracing::debug;
 
-use super::relay::{self, Route};
+use super::relay;
 use super::{PutResult, ReplicaWrite, StoredReplica, UploadTask};
 use crate::objects::degraded;
 
 impl<E: Env> UploadTask<E> {
-    /// Starts a replica write.
+    /// Prepares a replica write, which [`Self::dispatch`] starts.
     pub(super) fn put(&mut self, cid: Cid, peer: PeerId) {
         let Some(held) = self.held.get(&cid) else { return };
         self.touched.insert(peer);
@@ -26,16 +26,10 @@ impl<E: Env> UploadTask<E> {
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
         let is_own = peer == self.context.peers.view().own();
-        let now = self.context.env.now();
-        let route = if is_own { Route::Direct } else { self.spread.route(now, &cid, peer) };
-        let timeouts = self.spread.timeouts();
+        let turn = self.spread.request(cid, self.context.peers.view().candidate(peer, true));
         let write = async move {
-            match route {
-                Route::Direct => relay::send(copy, peer, &timeouts).await,
-                Route::Relayed { bytes_len, first, holder } => {
-                    relay::forward(copy, peer, bytes_len, first, holder, &timeouts).await
-                }
-            }
+            let forwarder = turn.await.ok().flatten();
+            relay::write(copy, peer, forwarder).await
         };
         let may_degrade = self.has_default_replicas
             && !is_own

@@ -1,254 +1,182 @@
-//! Relays replicas between peers. The gateway, which here means the peer that receives the upload, sends the
-//! first replica of a block, and a peer that has it forwards the others as queue jobs.
+//! Starts replica writes along their [`Routes`]. The gateway, which here means the peer that
+//! receives the upload, either sends a replica itself or has a holder forward it as a queue job.
 //!
-//! If a relay times out, the gateway sends the replica itself, so a slow or offline peer cannot stall the
-//! upload. The upload state machine still chooses the targets.
+//! If forwarding stalls or fails, the gateway sends the replica itself.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::pin::pin;
+use std::time::Duration;
 
 use node_runtime::env::Env;
+use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::wire::BlockOutcome;
-use protocol_base::{Cid, Fault, Instant, PeerId};
-use protocol_blocks::transfer::{ForwardJob, ForwardPolicy, ForwardTimeouts};
+use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
+use protocol_blocks::transfer::{
+    Candidate, Departure, ForwardJob, ForwardPolicy, Gateway, Routes, UploadInput,
+};
 use tokio::sync::oneshot;
 use tracing::debug;
 
 use super::copy::{ReplicaWrite, StoredReplica};
+use super::uplink::MeasuredWrite;
+use super::{PutResult, UploadTask};
 
-/// Tracks which other peers hold each block of an upload.
+/// How often a waiting write checks what other uploads and the failure detector have observed.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The routes of an upload, and the writes that wait for their turn.
 #[derive(Debug)]
 pub(super) struct RelayPlan {
-    rule: ForwardPolicy,
-    offered_bytes: u64,
-    blocks: BTreeMap<Cid, RelayedBlock>,
-    timeouts: RelayTimeouts,
-}
-
-/// Latency observations shared by the replica writes of one upload.
-#[derive(Clone, Debug)]
-pub(super) struct RelayTimeouts(Arc<Mutex<ForwardTimeouts>>);
-
-impl RelayTimeouts {
-    fn lock(&self) -> MutexGuard<'_, ForwardTimeouts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A block that is being relayed.
-#[derive(Debug, Default)]
-struct RelayedBlock {
-    bytes_len: u32,
-    /// The peer that receives the block from the gateway.
-    first: Option<PeerId>,
-    /// A peer that has the block and can forward it.
-    holder: Option<PeerId>,
-    /// Writes waiting for the first replica.
-    waiting: Vec<oneshot::Sender<PeerId>>,
-}
-
-/// How a replica reaches its target.
-#[derive(Debug)]
-pub(super) enum Route {
-    /// The gateway sends the replica.
-    Direct,
-    /// The first peer to store the block forwards it. Normally that is `first`.
-    Relayed { bytes_len: u32, first: PeerId, holder: oneshot::Receiver<PeerId> },
+    routes: Routes,
+    /// Each sender starts a write and names its forwarder.
+    waiting: BTreeMap<(Cid, PeerId), oneshot::Sender<Option<PeerId>>>,
+    next_poll: Instant,
+    pub(super) has_forwarded: bool,
 }
 
 impl RelayPlan {
     pub(super) fn new(rule: ForwardPolicy) -> Self {
-        let timeouts = RelayTimeouts(Arc::new(Mutex::new(ForwardTimeouts::new(rule))));
-        Self { rule, offered_bytes: 0, blocks: BTreeMap::new(), timeouts }
+        Self {
+            routes: Routes::new(rule),
+            waiting: BTreeMap::new(),
+            next_poll: Instant::ZERO,
+            has_forwarded: false,
+        }
     }
 
     /// Registers a block of the upload.
     pub(super) fn offered(&mut self, cid: Cid, bytes_len: u32) {
-        if self.rule.applies(self.offered_bytes, bytes_len) {
-            self.blocks.entry(cid).or_insert(RelayedBlock { bytes_len, ..RelayedBlock::default() });
-        }
-        self.offered_bytes = self.offered_bytes.saturating_add(bytes_len.into());
+        self.routes.offered(cid, bytes_len);
     }
 
-    /// Chooses the route to a remote peer.
-    pub(super) fn route(&mut self, now: Instant, cid: &Cid, peer: PeerId) -> Route {
-        let Some(block) = self.blocks.get_mut(cid) else { return Route::Direct };
-        if block.holder.is_none() && self.timeouts.lock().is_slow(now, peer) {
-            return Route::Direct;
-        }
-        let first = *block.first.get_or_insert(peer);
-        if first == peer {
-            return Route::Direct;
-        }
-        let (notify, holder) = oneshot::channel();
-        match block.holder {
-            // The receiver is still in scope, so this cannot fail.
-            Some(known) => _ = notify.send(known),
-            None => block.waiting.push(notify),
-        }
-        Route::Relayed { bytes_len: block.bytes_len, first, holder }
+    /// Registers a write. The receiver yields its forwarder, if any, when the write may start.
+    pub(super) fn request(
+        &mut self,
+        cid: Cid,
+        target: Candidate,
+    ) -> oneshot::Receiver<Option<PeerId>> {
+        let (start, started) = oneshot::channel();
+        self.waiting.insert((cid, target.peer), start);
+        self.routes.request(cid, target);
+        started
     }
 
-    /// Records that a remote peer stored a block.
-    pub(super) fn stored(&mut self, now: Instant, cid: &Cid, peer: PeerId) {
-        let Some(block) = self.blocks.get_mut(cid) else { return };
-        if self.timeouts.lock().is_slow(now, peer) {
-            return;
-        }
-        block.holder.get_or_insert(peer);
-        // A waiting write may have been cancelled.
-        block.waiting.drain(..).for_each(|notify| _ = notify.send(peer));
-    }
-
-    /// Records a failed write. Writes that depended on it fall back to direct sends.
-    pub(super) fn failed(&mut self, cid: &Cid, peer: PeerId) {
-        if let Some(block) = self.blocks.get_mut(cid).filter(|block| block.first == Some(peer)) {
-            block.first = None;
-            block.waiting.clear();
-        }
+    /// Records that a local or remote write has ended.
+    pub(super) fn ended(&mut self, cid: &Cid, peer: PeerId, is_stored: bool) {
+        self.routes.ended(cid, peer, is_stored);
     }
 
     /// Forgets a finished block.
     pub(super) fn done(&mut self, cid: &Cid) {
-        self.blocks.remove(cid);
-    }
-
-    /// Returns the shared latency observations.
-    pub(super) fn timeouts(&self) -> RelayTimeouts {
-        self.timeouts.clone()
+        self.routes.done(cid);
+        self.waiting.retain(|(other, _), _| other != cid);
     }
 }
 
-/// Sends a replica directly to `peer`.
-pub(super) async fn send<E: Env>(
-    copy: ReplicaWrite<E>,
-    peer: PeerId,
-    timeouts: &RelayTimeouts,
-) -> Result<StoredReplica, Fault> {
-    let env = copy.context.env.clone();
-    let started = env.now();
-    let placed = copy.place(peer).await?;
-    if placed.outcome == BlockOutcome::Stored {
-        timeouts.lock().took(env.now().since(started));
+impl<E: Env> UploadTask<E> {
+    /// Starts the writes whose turn has come, and stops waiting for slow peers where the others form
+    /// a quorum. It must run after every output of the state machine.
+    pub(super) fn dispatch(&mut self) {
+        if self.machine.is_over() {
+            return;
+        }
+        let now = self.context.env.now();
+        let view = self.context.peers.view();
+        let gateway = Gateway {
+            peer: view.own(),
+            zone: view.candidate(view.own(), true).zone,
+            is_shared: self.context.active_transfers() > 1,
+            wait_max: wait_max(self.context.rpc.timeouts()),
+        };
+        let mut uplink = self.context.uplink();
+        self.spread.routes.plan(now, &gateway, &mut uplink);
+        let mut outputs = Vec::new();
+        for slow in self.spread.routes.slow_replicas(now, &uplink) {
+            if self.machine.proceed_without(now, &slow, &mut outputs) && slow.is_deferrable {
+                slow.peers.iter().for_each(|peer| uplink.deferred(now, *peer));
+            }
+        }
+        if !outputs.is_empty() {
+            drop(uplink);
+            // This cancels the deferred writes, and then dispatches the others.
+            self.perform(outputs);
+            return;
+        }
+        let departures = self.spread.routes.depart(now, &gateway, &mut uplink);
+        drop(uplink);
+        for Departure { cid, target, forwarder } in departures {
+            self.spread.has_forwarded |= forwarder.is_some();
+            if let Some(start) = self.spread.waiting.remove(&(cid, target)) {
+                // The write may have been cancelled.
+                start.send(forwarder).ok();
+            }
+        }
+        if now >= self.spread.next_poll && self.spread.routes.needs_polling() {
+            let next_poll = now.after(POLL_INTERVAL);
+            self.spread.next_poll = next_poll;
+            let env = self.context.env.clone();
+            self.puts.push(Box::pin(async move {
+                env.sleep_until(next_poll).await;
+                Some(PutResult { input: UploadInput::Tick, bytes_len: None, is_offline: false })
+            }));
+        }
     }
-    Ok(placed)
 }
 
-/// Relays a replica to `peer`, falling back to a direct send.
-pub(super) async fn forward<E: Env>(
+/// Returns the longest wait for a peer that completes other writes, after which a message is assumed
+/// lost. It leaves time for a direct send before the upload gives up on the target.
+fn wait_max(preset: TimeoutPreset) -> Duration {
+    preset.block_timeout() * 4 / 5
+}
+
+/// Writes a replica to `peer` through `forwarder`, or directly if there is none or it fails.
+pub(super) async fn write<E: Env>(
     copy: ReplicaWrite<E>,
     peer: PeerId,
-    bytes_len: u32,
-    first: PeerId,
-    holder: oneshot::Receiver<PeerId>,
-    timeouts: &RelayTimeouts,
+    forwarder: Option<PeerId>,
 ) -> Result<StoredReplica, Fault> {
-    let env = copy.context.env.clone();
-    let end = env.now().after(timeouts.lock().for_first());
-    let holder = tokio::select! {
-        biased; // prefer a stored replica to a deadline that has just passed
-        holder = holder => holder.ok(),
-        () = env.sleep_until(end) => {
-            timeouts.lock().ran_out(env.now(), first);
-            None
-        }
-    };
-    let Some(holder) = holder else { return send(copy, peer, timeouts).await };
-    let job = ForwardJob { owner: copy.owner, target: peer }.job(copy.cid, bytes_len, holder);
-    let started = env.now();
-    let end = started.after(timeouts.lock().for_brought());
-    let relayed = tokio::select! {
-        biased; // prefer events to the deadline
-        relayed = copy.context.work.submit_and_wait(job) => relayed,
-        () = env.sleep_until(end) => {
-            timeouts.lock().ran_out(env.now(), holder);
-            debug!(%holder, %peer, cid = %copy.cid, "replica relay timed out");
-            return send(copy, peer, timeouts).await;
-        }
-    };
-    match relayed {
-        Ok(()) => {
-            timeouts.lock().took(env.now().since(started));
+    let bytes_len = copy.bytes.as_ref().and_then(|bytes| u32::try_from(bytes.len()).ok());
+    if let Some((holder, length)) = forwarder.zip(bytes_len) {
+        let Err(fault) = forward(&copy, peer, holder, length).await else {
             copy.context.metrics.copies_relayed.inc();
-            Ok(StoredReplica { outcome: BlockOutcome::Stored, bytes_len: Some(bytes_len) })
-        }
-        Err(fault) => {
-            debug!(%holder, %peer, cid = %copy.cid, err = %fault, "replica relay failed");
-            send(copy, peer, timeouts).await
-        }
+            return Ok(StoredReplica { outcome: BlockOutcome::Stored, bytes_len });
+        };
+        debug!(%holder, %peer, cid = %copy.cid, err = %fault, "replica relay failed");
     }
+    copy.place(peer).await
 }
 
-#[cfg(test)]
-mod tests {
-    use protocol_base::{Cid, Codec, Instant, PeerId};
-    use protocol_blocks::transfer::ForwardPolicy;
-    use tokio::sync::oneshot;
-
-    use super::{RelayPlan, Route};
-
-    const NOW: Instant = Instant::from_millis(1_000);
-
-    fn peer(number: u8) -> PeerId {
-        PeerId::from_public_key([number; 32])
+async fn forward<E: Env>(
+    copy: &ReplicaWrite<E>,
+    target: PeerId,
+    holder: PeerId,
+    bytes_len: u32,
+) -> Result<(), Fault> {
+    let context = &copy.context;
+    let preset = context.rpc.timeouts();
+    let timeout = context.spread.scaled(preset).bring_patience;
+    let started = context.env.now();
+    let measured = MeasuredWrite::begin(context, target, Some(holder), bytes_len as usize);
+    let job = ForwardJob { owner: copy.owner, target }.job(copy.cid, bytes_len, holder);
+    let mut relayed = pin!(context.work.attempt(job));
+    loop {
+        let now = context.env.now();
+        if ![holder, target].iter().all(|peer| context.peers.view().is_online(*peer)) {
+            return Err(Fault::new(Kind::Unavailable, "the forwarder or its target is offline"));
+        }
+        let stalls_at = context.uplink().stalls_at(started, target, Some(holder), timeout);
+        // A second copy would only queue behind the first on the link to a slow peer.
+        let is_lost = now.since(started) >= wait_max(preset) && !context.is_slow_peer(target);
+        if now >= stalls_at || is_lost {
+            context.uplink().avoid(now, holder);
+            return Err(Fault::new(Kind::Unavailable, "the forwarder made no progress"));
+        }
+        tokio::select! {
+            biased; // prefer the result to the timer
+            result = &mut relayed => break result?,
+            () = context.env.sleep_until(stalls_at.min(now.after(POLL_INTERVAL))) => {}
+        }
     }
-
-    /// An upload that relays every block.
-    fn spread() -> RelayPlan {
-        let rule = ForwardPolicy { after_bytes: 0, block_bytes_min: 0, ..ForwardPolicy::default() };
-        RelayPlan::new(rule)
-    }
-
-    fn block(spread: &mut RelayPlan, number: u8) -> Cid {
-        let cid = Cid::of(Codec::Raw, &[number]);
-        spread.offered(cid, 1);
-        cid
-    }
-
-    fn relayed(route: Route) -> oneshot::Receiver<PeerId> {
-        let Route::Relayed { holder, .. } = route else { panic!("the gateway sends it") };
-        holder
-    }
-
-    #[test]
-    fn the_first_replica_relays_to_the_others() {
-        let mut spread = spread();
-        let cid = block(&mut spread, 1);
-        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
-        let mut second = relayed(spread.route(NOW, &cid, peer(2)));
-        assert!(second.try_recv().is_err(), "nobody holds it yet");
-        spread.stored(NOW, &cid, peer(1));
-        assert_eq!(second.try_recv(), Ok(peer(1)));
-        assert_eq!(relayed(spread.route(NOW, &cid, peer(3))).try_recv(), Ok(peer(1)));
-        spread.done(&cid);
-        assert!(matches!(spread.route(NOW, &cid, peer(4)), Route::Direct), "it spreads no more");
-    }
-
-    #[test]
-    fn a_failed_first_replica_falls_back_to_direct_sends() {
-        let mut spread = spread();
-        let cid = block(&mut spread, 1);
-        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
-        let mut second = relayed(spread.route(NOW, &cid, peer(2)));
-        spread.failed(&cid, peer(1));
-        assert_eq!(second.try_recv(), Err(oneshot::error::TryRecvError::Closed));
-        assert!(
-            matches!(spread.route(NOW, &cid, peer(3)), Route::Direct),
-            "somebody has to be first"
-        );
-    }
-
-    #[test]
-    fn a_slow_peer_is_not_used_as_a_relay_again() {
-        let mut spread = spread();
-        spread.timeouts().lock().ran_out(NOW, peer(1));
-        let cid = block(&mut spread, 1);
-        assert!(matches!(spread.route(NOW, &cid, peer(1)), Route::Direct));
-        assert!(matches!(spread.route(NOW, &cid, peer(2)), Route::Direct), "it is the first then");
-        let mut third = relayed(spread.route(NOW, &cid, peer(3)));
-        spread.stored(NOW, &cid, peer(1));
-        assert!(third.try_recv().is_err(), "it does not bring either");
-        spread.stored(NOW, &cid, peer(2));
-        assert_eq!(third.try_recv(), Ok(peer(2)));
-    }
+    measured.stored();
+    Ok(())
 }

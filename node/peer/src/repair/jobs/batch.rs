@@ -81,11 +81,11 @@ pub(super) async fn restore_batch<E: Env>(
     Ok(results)
 }
 
-/// Returns this peer if it is a source, or else the first source that is online.
+/// Returns this peer if it is a source, or else an online source, preferably in its zone.
 fn best_source<E: Env>(context: &RepairContext<E>, sources: &[PeerId]) -> Option<PeerId> {
     let view = context.peers.view();
-    let own = sources.iter().find(|source| **source == view.own());
-    own.or_else(|| sources.iter().find(|source| view.is_online(**source))).copied()
+    let online = sources.iter().copied().filter(|source| view.is_online(*source));
+    online.min_by_key(|source| (*source != view.own(), !view.is_same_zone(*source, view.own())))
 }
 
 fn is_local<E: Env>(context: &RepairContext<E>, peer: PeerId) -> bool {

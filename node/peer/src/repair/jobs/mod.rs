@@ -23,6 +23,7 @@ use protocol_metadata::metadata::{FeatureLevel, query};
 use tracing::error;
 
 use super::RepairContext;
+use crate::objects::source_in_zone;
 
 pub(crate) use executor::run_executor;
 pub(super) use restore::{RestoreOutcome, restore};
@@ -94,7 +95,12 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
 
 fn affinity(peers: &node_services::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
     match (JobAction::of(spec), spec.subject) {
-        (Some(JobAction::Restore(_, job)), _) => job.suits(peer),
+        (Some(JobAction::Restore(cid, job)), _) => {
+            let view = peers.view();
+            let crosses_needlessly =
+                !view.is_same_zone(peer, job.target) && source_in_zone(&view, &cid, &job).is_some();
+            if crosses_needlessly { Affinity::Not } else { job.suits(peer) }
+        }
         (Some(JobAction::Collect(job)), _) => job.suits(peer),
         _ if spec.kind.is_background() => Affinity::Not,
         (_, Subject::Block(cid)) => {

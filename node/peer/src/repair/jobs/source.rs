@@ -73,8 +73,8 @@ fn online_holders<E: Env>(context: &RepairContext<E>, cid: &Cid, tried: &[PeerId
     online.map(|holder| holder.peer).filter(|peer| !tried.contains(peer)).collect()
 }
 
-/// Returns the verified block from the first source that has it. This peer is tried first and
-/// offline peers last.
+/// Returns the verified block from the first source that has it. This peer is tried first, then
+/// its zone, and offline peers last.
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there are no sources, or the last source's error.
@@ -88,7 +88,10 @@ async fn fetch<E: Env>(
     let mut sources = sources.to_vec();
     let last_online = {
         let view = context.peers.view();
-        sources.sort_by_key(|source| (*source != view.own(), !view.is_online(*source)));
+        sources.sort_by_key(|source| {
+            let is_near = view.is_same_zone(*source, view.own());
+            (*source != view.own(), !view.is_online(*source), !is_near)
+        });
         sources.iter().rfind(|source| view.is_online(**source)).copied()
     };
     let mut last = None;
