@@ -59,4 +59,4 @@ pub(crate) use provenance::referenced;
 pub use quota::within_quota;
 pub use thumbnails::ThumbnailSize;
 pub use thumbnails::thumbnail;
-pub(crate) use upload::{ClaimOutcome, ReplicaWrite};
+pub(crate) use upload::{ClaimOutcome, ReplicaWrite, source_in_zone};

@@ -17,7 +17,7 @@ use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, PeerId};
 
 use super::{claim, derive_twice, require_holders};
 use crate::objects::replica::unexpected_reply;
-use crate::objects::{ObjectContext, ReplicaWrite};
+use crate::objects::{ClaimOutcome, ObjectContext, ReplicaWrite};
 
 /// How often a pending request checks whether its holder has gone offline or turned out slow.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -105,14 +105,16 @@ impl<E: Env> FragmentWrite<E> {
         };
         let context = &self.context;
         // Claims skip the fragments that exist, and find a dead holder before anything is written.
-        // In the bulk class they would wait behind earlier fragments.
         let mut claims = Vec::new();
         for &peer in holders {
-            let request = claim(context, peer, self.owner, vec![self.key], Class::Control);
-            claims.push(self.on_holder(peer, Box::pin(request)));
+            claims.push(self.on_holder(peer, Box::pin(self.lacks_fragment(peer))));
         }
-        let lacking = try_join_all(claims).await?.concat();
-        let mut missing: Vec<PeerId> = lacking.into_iter().map(|(_, peer)| peer).collect();
+        let lacking = try_join_all(claims).await?;
+        let mut missing: Vec<PeerId> = holders
+            .iter()
+            .zip(lacking)
+            .filter_map(|(peer, lacks)| lacks.then_some(*peer))
+            .collect();
         let needed = self.key.class().coding().map_or(1, Coding::needed);
         if context.bugs.has(Bug::AckBeforeFragments) {
             missing.truncate(needed);
@@ -127,6 +129,15 @@ impl<E: Env> FragmentWrite<E> {
             self.distribute(block.clone(), missing, Class::Bulk).await?;
         }
         Ok(known)
+    }
+
+    /// Returns whether `peer` lacks its fragment, and otherwise references it.
+    async fn lacks_fragment(&self, peer: PeerId) -> Result<bool, Fault> {
+        let context = self.context.clone();
+        // In the bulk class, the claim would wait behind earlier fragments.
+        let class = Class::Control;
+        let write = ReplicaWrite { context, cid: self.key, bytes: None, owner: self.owner, class };
+        Ok(write.claim(peer).await? == ClaimOutcome::NotHeld)
     }
 
     /// Sends the whole leaf to one holder. Returns whether that peer stored all the fragments.

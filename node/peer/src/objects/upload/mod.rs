@@ -9,9 +9,11 @@ mod copy;
 mod diagnosis;
 mod direct;
 mod finish;
+mod handoff;
 mod lag;
 mod put;
 mod relay;
+mod uplink;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -25,12 +27,9 @@ use futures::{Stream, StreamExt};
 use node_runtime::env::Env;
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::fault_injection::Bug;
-use protocol_base::placement::Partition;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
-use protocol_blocks::repair::Restore;
 use protocol_blocks::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
-use protocol_blocks::work::JobKind;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::{Instrument, debug, info};
 
@@ -41,6 +40,7 @@ pub(crate) use copy::{ClaimOutcome, ReplicaWrite, StoredReplica};
 use direct::DirectWrites;
 pub(super) use direct::LeafForm;
 pub(super) use finish::{Durable, RemainingReplicas};
+pub(crate) use handoff::source_in_zone;
 pub(super) use lag::ReplicaLag;
 use relay::RelayPlan;
 
@@ -383,11 +383,7 @@ impl<E: Env> UploadTask<E> {
                 &input
             {
                 self.aborts.remove(&(*cid, *peer));
-                if matches!(&input, UploadInput::Failed { .. }) {
-                    self.spread.failed(cid, *peer);
-                } else if *peer != self.context.peers.view().own() {
-                    self.spread.stored(self.context.env.now(), cid, *peer);
-                }
+                self.spread.ended(cid, *peer, matches!(&input, UploadInput::Stored { .. }));
             }
             if let UploadInput::Failed { peer, kind: Kind::Full, .. } = &input {
                 self.full.insert(*peer);
@@ -442,19 +438,7 @@ impl<E: Env> UploadTask<E> {
                 UploadOutput::FailedUpload { fault } => self.failed = Some(self.diagnose(fault)),
             }
         }
-    }
-
-    /// Queues repair jobs for assigned peers that are online but were too busy. Anti-entropy covers
-    /// offline peers, and jobs that do not fit in the queue.
-    fn queue_missing_replicas(&self, cid: Cid, bytes_len: u32, stored: Vec<PeerId>) {
-        let view = self.context.peers.view();
-        let holders = view.placement().replica_set(Partition::of(&cid));
-        let lacking = holders.filter(|peer| view.is_online(*peer) && !stored.contains(peer));
-        let copies = u8::try_from(stored.len()).unwrap_or(u8::MAX);
-        for target in lacking {
-            let restore = Restore { owner: self.owner, target, sources: stored.clone() };
-            self.context.work.try_submit(restore.job(JobKind::Repair, cid, bytes_len, copies));
-        }
+        self.dispatch();
     }
 
     /// Fails the upload and applies its [`OnFailure`] policy.
