@@ -1,11 +1,14 @@
 //! `testnet bench`: parses the options, runs the selected benchmarks and prints tables or JSON.
 
+mod names;
+
 use std::io::Write;
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
 
+use self::names::Bench;
 use super::backup::{self, Backup};
 use super::cache::{self, Rates};
 use super::car::{self, Car};
@@ -14,10 +17,12 @@ use super::compare::{self, CompareArgs, Comparison};
 use super::compress::{self, Compress};
 use super::contents::{self, ContentFigures, ContentsArgs};
 use super::encrypt::{self, Encrypt};
-use super::erasure::{self, Erasure};
+use super::erasure::{self, Erasure, ErasurePart};
 use super::folders::{self, Folders};
 use super::growth::{self, Growth, GrowthArgs};
 use super::idle::{self, Idle, IdleArgs};
+use super::links::{self, Links, LinksArgs};
+use super::meta::baseline::{self, CommitRates};
 use super::meta::{self, Metadata};
 use super::mirror::{self, Mirror};
 use super::moves::{self, Moves};
@@ -44,77 +49,6 @@ use super::witness::{self, Witness};
 use super::zip::{self, Zip};
 use crate::harness::{cables, use_daemon};
 
-/// The available benchmarks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Bench {
-    /// Upload and download speed of one file, compared with raw network, hash and disk speed.
-    Throughput,
-    /// Availability of a file after losing any two of five peers, and peak memory use.
-    Survival,
-    /// Gateway uplink traffic per upload, with and without replica forwarding.
-    Spread,
-    /// Time to restore lost replicas, and read latency during repair.
-    Repair,
-    /// Repair throughput and CPU cost without clients, for small and large blocks.
-    RepairRate,
-    /// Reads, conversion and rebuilding of a 2+1 bucket, compared with replicas.
-    Erasure,
-    /// Data moved by joins and drains, compared with the minimum.
-    Moves,
-    /// Read latency and extra requests with one slow replica.
-    Slow,
-    /// Time until writes resume after the leader's disk fills up or freezes. Needs root, and runs only when named.
-    StuckDisk,
-    /// Upload and download speed over a 100 ms link, compared with plain TCP.
-    Wan,
-    /// Block cache hit rates, compared with other policies and the optimum.
-    Cache,
-    /// Search latency on a large index, compared with SQLite.
-    Search,
-    /// Search inside documents: latency, memory and CPU, compared with SQLite and pdftotext. Runs only when named.
-    Contents,
-    /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
-    Catalogs,
-    /// CPU time and disk reads of a small and a large idle cluster. Runs only when named.
-    Idle,
-    /// Time and memory to restore and back up the metadata.
-    Backup,
-    /// Time and client memory to export and import a CAR file.
-    Car,
-    /// Traffic of a sync between two clusters after an append.
-    Mirror,
-    /// A daemon's memory while it streams a ZIP archive.
-    Zip,
-    /// CPU time of the most expensive input of each parser.
-    Parsers,
-    /// Metadata commit rate, compared with synced appends, and operations on a large bucket.
-    Meta,
-    /// CPU time and work of each Raft command in its worst case.
-    Commands,
-    /// Small-read throughput of a restricted user, compared with an unrestricted one.
-    Permissions,
-    /// Small S3 reads with a ten-statement bucket policy, compared with none.
-    Policy,
-    /// Small and large reads and writes over WebDAV, compared with S3.
-    Webdav,
-    /// Time to sync many unchanged files, and to load the console's folder pages among them.
-    Folders,
-    /// Cost of `sync --watch` on idle files, and its latency to a second cluster.
-    Watch,
-    /// Peak daemon memory during a large S3 multipart upload.
-    Multipart,
-    /// Upload speed, first-read speed and space with compression, compared with none.
-    Compress,
-    /// Upload and first-read speed with encryption at rest, compared with none.
-    Encrypt,
-    /// Speed, memory, disk, restart and join time as a cluster grows to millions of objects. Runs only when named.
-    Growth,
-    /// S3 throughput, latency, CPU and memory, compared with SeaweedFS, Garage and MinIO.
-    Compare,
-    /// Resident memory of an idle witness.
-    Witness,
-}
-
 /// Measure real daemons and the real client.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "Example: testnet bench --only throughput --size 268435456 --repeat 1")]
@@ -137,12 +71,24 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 320 MiB for wan; 5 GiB for multipart and zip).
+    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 192 MiB per row of links; 320 MiB for wan; 5 GiB for multipart and zip).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta, erasure, compress, encrypt and compare; the report shows medians.
     #[arg(long, visible_alias = "rounds", value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
+    /// Parts of the erasure benchmark to run.
+    #[arg(
+        long,
+        value_name = "LIST",
+        value_enum,
+        value_delimiter = ',',
+        default_value = "writes,reads,background"
+    )]
+    erasure_parts: Vec<ErasurePart>,
+    /// Make meta measure only the commit rate, in alternating rounds with this other `shoald`.
+    #[arg(long, value_name = "FILE")]
+    meta_baseline: Option<PathBuf>,
     #[command(flatten)]
     idle: IdleArgs,
     /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
@@ -159,6 +105,8 @@ pub struct BenchArgs {
     #[command(flatten)]
     contents: ContentsArgs,
     #[command(flatten)]
+    links: LinksArgs,
+    #[command(flatten)]
     compare: CompareArgs,
 }
 
@@ -171,7 +119,7 @@ impl BenchArgs {
 /// Returns whether a selected benchmark needs virtual links or mounts, and so private namespaces.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
-    [Bench::Slow, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
+    [Bench::Links, Bench::Slow, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
         .into_iter()
         .any(|bench| args.wants(bench))
 }
@@ -186,6 +134,8 @@ struct Results {
     survival: Option<Survival>,
     #[serde(skip_serializing_if = "Option::is_none")]
     spread: Option<Spread>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    links: Option<Links>,
     #[serde(skip_serializing_if = "Option::is_none")]
     repair: Option<Repair>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -202,6 +152,8 @@ struct Results {
     wan: Option<Wan>,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Metadata>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit_rates: Option<CommitRates>,
     #[serde(skip_serializing_if = "Option::is_none")]
     commands: Option<RaftCommands>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -289,6 +241,15 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.spread = Some(measured);
     }
+    if args.name.or(args.only) == Some(Bench::Links) {
+        let size = args.size.unwrap_or(links::SIZE_DEFAULT);
+        let measured =
+            Box::pin(links::run(&scratch, &args.links, size, &args.compare.flags)).await?;
+        if !args.json {
+            write!(out, "\n{measured}")?;
+        }
+        results.links = Some(measured);
+    }
     if wants(Bench::Repair) {
         let measured = repair::run(&scratch, args.size.unwrap_or(repair::SIZE_DEFAULT)).await?;
         show(args, out, &measured.tables())?;
@@ -302,7 +263,8 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     }
     if wants(Bench::Erasure) {
         let size = args.size.unwrap_or(erasure::SIZE_DEFAULT);
-        let measured = Box::pin(erasure::run(&scratch, size, args.repeat)).await?;
+        let measured =
+            Box::pin(erasure::run(&scratch, &args.erasure_parts, size, args.repeat)).await?;
         show(args, out, &measured.tables())?;
         results.erasure = Some(measured);
     }
@@ -328,7 +290,13 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.wan = Some(measured);
     }
-    if wants(Bench::Meta) {
+    if wants(Bench::Meta)
+        && let Some(daemon) = &args.meta_baseline
+    {
+        let measured = Box::pin(baseline::run(&scratch, daemon, args.repeat)).await?;
+        show(args, out, &[measured.table()])?;
+        results.commit_rates = Some(measured);
+    } else if wants(Bench::Meta) {
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
         show(args, out, &measured.tables())?;
         results.metadata = Some(measured);
@@ -457,6 +425,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     }
     Ok(results.survival.is_none_or(|survival| survival.holds())
         && results.spread.is_none_or(|spread| spread.holds())
+        && results.links.is_none_or(|links| links.holds())
         && results.repair.is_none_or(|repair| repair.holds())
         && results.slow.is_none_or(|slow| slow.holds())
         && results.stuck_disk.is_none_or(|stuck_disk| stuck_disk.holds())

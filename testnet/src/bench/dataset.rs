@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::RepairStatus;
+use protocol_api::{Cluster, RepairStatus};
 
-use crate::chaos::wait::until;
+use crate::chaos::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
@@ -135,6 +135,22 @@ pub(crate) async fn joined(
     })
     .await?;
     settled(http, urls, objects, timeout).await
+}
+
+/// Waits until a new cluster of these peers has all its voters. Until then, a commit needs fewer syncs.
+pub(super) async fn wait_for_voters(http: &Http, urls: &[String]) -> anyhow::Result<()> {
+    let wanted = [7, 5, 3].into_iter().find(|voters| *voters <= urls.len()).unwrap_or(1);
+    for url in urls {
+        until(TIMEOUT, async || {
+            let body = http.get(&format!("{url}/api/v1/cluster")).await?;
+            let cluster: Cluster = serde_json::from_str(&body)?;
+            let voters = cluster.peers.iter().filter(|peer| peer.raft == "voter").count();
+            ensure!(voters >= wanted, "{url} reports {voters} of {wanted} voters");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Returns the URLs of all running nodes.

@@ -6,6 +6,8 @@
 //! file system, and requests that need no consensus, which bound the write rate.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+pub(super) mod baseline;
+
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;

@@ -19,6 +19,7 @@ mod folders;
 mod growth;
 mod idle;
 mod interrupt;
+mod links;
 mod meta;
 mod mirror;
 mod moves;

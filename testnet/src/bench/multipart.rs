@@ -17,8 +17,8 @@ const PEERS: usize = 3;
 const KEY: &str = "large";
 
 /// The defaults of the AWS CLI.
-const PART_BYTES: usize = 8 << 20;
-const CONCURRENT_PARTS: usize = 10;
+pub(super) const PART_BYTES: usize = 8 << 20;
+pub(super) const CONCURRENT_PARTS: usize = 10;
 
 /// S3's limit.
 const PARTS_MAX: usize = 10_000;

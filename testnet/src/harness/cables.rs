@@ -6,9 +6,11 @@
 //! The bridges live in the private namespace that [`enter`] creates. The host's network is never
 //! changed, and everything disappears when the processes exit.
 
-use std::fs::File;
+#[cfg(feature = "benchmarks")]
+mod shaped;
 mod sites;
 
+use std::fs::File;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
@@ -22,6 +24,8 @@ use serde::{Deserialize, Serialize};
 use super::delay_proxy::DelayProxy;
 
 use super::wan::{Emulator, WanLink};
+#[cfg(feature = "benchmarks")]
+pub(crate) use shaped::{ShapedNetwork, Traffic};
 pub use sites::{Nat, Site};
 
 /// Set in the environment of a process that [`enter`] has re-executed.
@@ -59,7 +63,7 @@ pub struct Cable {
 }
 
 impl Cable {
-    pub(super) fn peer_address(self) -> String {
+    pub(crate) fn peer_address(self) -> String {
         format!("10.47.0.{}", self.number)
     }
 
@@ -68,7 +72,7 @@ impl Cable {
     }
 
     /// Runs `work` in the node's namespace, passing it the peer address.
-    pub(super) fn within<T: Send>(
+    pub(crate) fn within<T: Send>(
         self,
         work: impl FnOnce(Ipv4Addr) -> io::Result<T> + Send,
     ) -> anyhow::Result<T> {
@@ -85,7 +89,7 @@ impl Cable {
     }
 
     /// Builds a command that runs `program` in the node's namespace.
-    pub(super) fn command(self, program: &std::path::Path) -> Command {
+    pub(crate) fn command(self, program: &std::path::Path) -> Command {
         let mut command = nsenter(self.holder);
         command.arg(program);
         command
@@ -93,7 +97,7 @@ impl Cable {
 }
 
 /// Owns the bridges and the nodes' namespaces. Dropping it destroys the namespaces.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Cables {
     // Each holder exits when its stdin closes, so none outlives this process, even after a crash.
     holders: Vec<Child>,
@@ -103,6 +107,8 @@ pub(super) struct Cables {
     /// The number of the delayed node, and its proxy once started.
     lined: Option<(u8, Option<DelayProxy>)>,
     wan: Option<Emulator>,
+    /// Existing namespaces for the next nodes, in reverse order.
+    prepared: Vec<Cable>,
 }
 
 impl Cables {
@@ -118,11 +124,14 @@ impl Cables {
         }
         ip(&["addr", "add", "10.48.0.254/24", "dev", CLIENTS])?;
         let lined = lined.map(|index| (index.saturating_add(1), None));
-        Ok(Self { holders: Vec::new(), laid: 0, nodes, lined, wan: None })
+        Ok(Self { holders: Vec::new(), laid: 0, nodes, lined, wan: None, prepared: Vec::new() })
     }
 
     /// Creates the namespace and links of one more node.
     pub(super) fn add_node(&mut self) -> anyhow::Result<Cable> {
+        if let Some(cable) = self.prepared.pop() {
+            return Ok(cable);
+        }
         let number = self.laid.saturating_add(1);
         ensure!(number <= NODES_MAX, "virtual links support at most {NODES_MAX} nodes");
         self.laid = number;

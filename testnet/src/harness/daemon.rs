@@ -6,7 +6,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -27,14 +27,13 @@ const POLL: Duration = Duration::from_millis(20);
 const LOG_TAIL_BYTES: u64 = 4096;
 
 /// Replaces the workspace's `shoald`, if set.
-static DAEMON: OnceLock<PathBuf> = OnceLock::new();
+static DAEMON: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Makes this process start the daemon at `path` from now on.
 #[cfg(feature = "benchmarks")]
 pub(crate) fn use_daemon(path: &Path) -> anyhow::Result<()> {
     let path = path.canonicalize().with_context(|| format!("cannot find {}", path.display()))?;
-    let chosen = DAEMON.get_or_init(|| path.clone());
-    anyhow::ensure!(*chosen == path, "this process already uses {}", chosen.display());
+    *DAEMON.lock().unwrap_or_else(PoisonError::into_inner) = Some(path);
     Ok(())
 }
 
@@ -43,8 +42,9 @@ pub(crate) fn use_daemon(path: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// The binary does not exist.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
-    if let Some(path) = DAEMON.get().filter(|_| name == "shoald") {
-        return Ok(path.clone());
+    let chosen = DAEMON.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    if let Some(path) = chosen.filter(|_| name == "shoald") {
+        return Ok(path);
     }
     let own = std::env::current_exe().context("cannot locate the testnet executable")?;
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join(name));

@@ -104,7 +104,17 @@ impl Testnet {
     /// # Errors
     /// As [`Self::up`].
     pub async fn up_with_tls(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::create(dir, options, true).await?.complete().await
+        Self::create(dir, options, true, None).await?.complete().await
+    }
+
+    /// Like [`Self::up`], with one node on each host of `network`.
+    #[cfg(feature = "benchmarks")]
+    pub(crate) async fn up_on(
+        dir: &Path,
+        options: &UpOptions,
+        network: &cables::ShapedNetwork,
+    ) -> anyhow::Result<Self> {
+        Self::create(dir, options, false, Some(network.cables())).await?.complete().await
     }
 
     /// Returns the CA certificate that clients must trust, if the nodes serve HTTPS.
@@ -145,10 +155,15 @@ impl Testnet {
     /// # Errors
     /// As [`Self::up`].
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::create(dir, options, false).await
+        Self::create(dir, options, false, None).await
     }
 
-    async fn create(dir: &Path, options: &UpOptions, uses_tls: bool) -> anyhow::Result<Self> {
+    async fn create(
+        dir: &Path,
+        options: &UpOptions,
+        uses_tls: bool,
+        prepared: Option<Cables>,
+    ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let dir = dir.canonicalize()?;
         let lock = State::lock(&dir)?;
@@ -158,7 +173,8 @@ impl Testnet {
         let state = State { clusters: Vec::new() };
         let nodes =
             options.nodes.first().map_or(0, |nodes| u8::try_from(*nodes).unwrap_or(u8::MAX));
-        let cables = if options.cables { Some(Cables::new(nodes, options.lined)?) } else { None };
+        let cables =
+            if options.cables { Some(Cables::new(nodes, options.lined)?) } else { prepared };
         if uses_tls {
             tls::create(&dir).context("cannot create TLS certificates")?;
         }

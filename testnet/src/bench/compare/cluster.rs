@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
 use crate::bench::s3::{self, Credentials, hex};
+use crate::harness::cables::Cable;
 use crate::harness::{Testnet, UpOptions, log_tail};
 use crate::process;
 
@@ -22,10 +23,10 @@ pub(super) struct Server {
 }
 
 #[derive(Debug)]
-pub(super) struct Cluster {
+pub(in crate::bench) struct Cluster {
     /// `HOST:PORT` of each S3 listener.
-    pub(super) endpoints: Vec<String>,
-    pub(super) credentials: Credentials,
+    pub(in crate::bench) endpoints: Vec<String>,
+    pub(in crate::bench) credentials: Credentials,
     pub(super) servers: Vec<Server>,
     children: Vec<Child>,
     shoal: Option<Testnet>,
@@ -34,7 +35,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Returns a cluster with no processes and random credentials, in a new directory under `parent`.
-    pub(super) fn new(parent: &Path) -> anyhow::Result<Self> {
+    pub(in crate::bench) fn new(parent: &Path) -> anyhow::Result<Self> {
         // The format that Garage requires; the others accept any.
         let access_key = format!("GK{}", random_hex(12)?);
         Ok(Self {
@@ -47,7 +48,7 @@ impl Cluster {
         })
     }
 
-    pub(super) fn dir(&self) -> &Path {
+    pub(in crate::bench) fn dir(&self) -> &Path {
         self.dir.path()
     }
 
@@ -59,6 +60,11 @@ impl Cluster {
             ..UpOptions::default()
         };
         let net = Testnet::up(&self.dir().join("net"), &options).await?;
+        self.adopt_shoal(net).await
+    }
+
+    /// Takes ownership of running daemons, and creates their S3 key.
+    pub(in crate::bench) async fn adopt_shoal(&mut self, net: Testnet) -> anyhow::Result<()> {
         let net = self.shoal.insert(net);
         (self.credentials, self.endpoints) = s3::enable(net).await?;
         for node in net.state().clusters.iter().flat_map(|cluster| &cluster.nodes) {
@@ -70,7 +76,13 @@ impl Cluster {
 
     /// Returns a command that runs in the cluster's directory, without the user's environment or home directory.
     pub(super) fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new(program);
+        self.command_on(None, program)
+    }
+
+    /// Like [`Self::command`], in the network namespace of `cable` if there is one.
+    pub(super) fn command_on(&self, cable: Option<Cable>, program: &Path) -> Command {
+        let mut command =
+            cable.map_or_else(|| Command::new(program), |cable| cable.command(program));
         command.current_dir(self.dir()).stdin(Stdio::null()).env_clear();
         command.env("HOME", self.dir()).env("TMPDIR", self.dir());
         command
@@ -88,7 +100,7 @@ impl Cluster {
     }
 
     /// Fails, with the end of its log, if a server has exited.
-    pub(super) fn check_running(&self) -> anyhow::Result<()> {
+    pub(in crate::bench) fn check_running(&self) -> anyhow::Result<()> {
         for Server { name, pid, log } in &self.servers {
             ensure!(!process::has_ended(*pid), "{name} exited; its log ends:\n{}", log_tail(log));
         }
@@ -96,7 +108,7 @@ impl Cluster {
     }
 
     /// Returns the CPU time that all servers have used so far, in seconds.
-    pub(super) fn cpu_s(&self) -> f64 {
+    pub(in crate::bench) fn cpu_s(&self) -> f64 {
         self.servers.iter().filter_map(|server| process::cpu_s(server.pid)).sum()
     }
 }

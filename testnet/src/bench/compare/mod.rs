@@ -22,13 +22,14 @@ use super::report::{median, progress};
 use super::s3::Payloads;
 use super::scratch::Scratch;
 use crate::{plot, process};
-use cluster::Cluster;
+pub(super) use cluster::Cluster;
 use load::Load;
 pub(super) use plan::CompareArgs;
 use plan::System;
 pub(super) use results::Comparison;
 use results::{Deployment, Memory, RawRates, Row};
 use systems::Installed;
+pub(super) use systems::{SeaweedHost, retry, start_seaweedfs};
 
 /// Bytes over which each raw rate is measured, once per round.
 const RAW_BYTES: u64 = 256 << 20;

@@ -1,4 +1,5 @@
-//! Finds, configures and starts each system. All listen on loopback only, with telemetry and update checks off.
+//! Finds, configures and starts each system. All listen on loopback or on virtual links, with telemetry and update
+//! checks off.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::fs;
@@ -13,6 +14,7 @@ use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 
 use super::cluster::{Cluster, NODES, random_hex};
 use super::plan::System;
+use crate::harness::cables::Cable;
 use crate::harness::{self, find_on_path, free_ports};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -89,8 +91,11 @@ impl Installed {
         let mut cluster = Cluster::new(parent)?;
         match self.system {
             System::Shoal => cluster.start_shoal(flags).await?,
-            System::Seaweedfs => start_seaweedfs(&mut cluster, &self.program, false).await?,
-            System::SeaweedfsFsync => start_seaweedfs(&mut cluster, &self.program, true).await?,
+            System::Seaweedfs | System::SeaweedfsFsync => {
+                let hosts = vec![SeaweedHost::default(); usize::from(NODES)];
+                let syncs = self.system == System::SeaweedfsFsync;
+                start_seaweedfs(&mut cluster, &self.program, &hosts, syncs).await?;
+            }
             System::Garage => start_garage(&mut cluster, &self.program).await?,
             System::Minio => start_minio(&mut cluster, &self.program)?,
         }
@@ -99,7 +104,7 @@ impl Installed {
 }
 
 /// Repeats a startup step until it succeeds, a server exits or the timeout passes.
-pub(super) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
+pub(in crate::bench) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     cluster: &Cluster,
     attempt: impl Fn() -> F,
 ) -> anyhow::Result<T> {
@@ -113,28 +118,56 @@ pub(super) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     }
 }
 
-async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path, syncs: bool) -> anyhow::Result<()> {
-    let server = |cluster: &Cluster, role: &str, (http, grpc): (u16, u16)| {
-        let mut command = cluster.command(weed);
-        command.args([role, "-ip=127.0.0.1"]);
+/// The machine of one SeaweedFS volume server. The default is loopback.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::bench) struct SeaweedHost {
+    pub(in crate::bench) cable: Option<Cable>,
+    /// Whether the machine is in a second data centre, which then holds one of the three replicas.
+    pub(in crate::bench) is_distant: bool,
+}
+
+impl SeaweedHost {
+    fn address(self) -> String {
+        self.cable.map_or_else(|| "127.0.0.1".to_owned(), Cable::peer_address)
+    }
+}
+
+/// Starts a volume server on each host. The first host also runs the master and the S3 gateway.
+pub(in crate::bench) async fn start_seaweedfs(
+    cluster: &mut Cluster,
+    weed: &Path,
+    hosts: &[SeaweedHost],
+    syncs: bool,
+) -> anyhow::Result<()> {
+    let gateway = *hosts.first().context("SeaweedFS needs a host")?;
+    let address = gateway.address();
+    let has_sites = hosts.iter().any(|host| host.is_distant);
+    let server = |cluster: &Cluster, host: SeaweedHost, role: &str, (http, grpc): (u16, u16)| {
+        let mut command = cluster.command_on(host.cable, weed);
+        command.arg(role).arg(format!("-ip={}", host.address()));
         command.args([format!("-port={http}"), format!("-port.grpc={grpc}")]);
         command
     };
     let ports = seaweedfs_ports()?;
-    let master = format!("-master=127.0.0.1:{}", ports.0);
+    let master = format!("-master={address}:{}", ports.0);
     fs::create_dir(cluster.dir().join("master"))?;
-    let mut command = server(cluster, "master", ports);
-    command.args(["-mdir=master", "-peers=none", "-defaultReplication=002", "-telemetry=false"]);
+    let mut command = server(cluster, gateway, "master", ports);
+    command.args(["-mdir=master", "-peers=none", "-telemetry=false"]);
+    command.arg(if has_sites { "-defaultReplication=101" } else { "-defaultReplication=002" });
     cluster.spawn("master", &mut command)?;
     // The others back off for seconds if their first connection fails.
-    let connect = || async { Ok(tokio::net::TcpStream::connect(("127.0.0.1", ports.1)).await?) };
+    let connect =
+        || async { Ok(tokio::net::TcpStream::connect((address.as_str(), ports.1)).await?) };
     retry(cluster, connect).await?;
     let warm_up = tokio::time::sleep(SEAWEEDFS_WARM_UP);
 
-    for node in 0..NODES {
+    for (node, host) in hosts.iter().enumerate() {
         let name = format!("volume{node}");
         fs::create_dir(cluster.dir().join(&name))?;
-        let mut command = server(cluster, "volume", seaweedfs_ports()?);
+        let mut command = server(cluster, *host, "volume", seaweedfs_ports()?);
+        if has_sites {
+            command.arg(if host.is_distant { "-dataCenter=distant" } else { "-dataCenter=home" });
+        }
         if syncs {
             make_synchronous(&cluster.dir().join(&name))?;
             // SeaweedFS's own fsync option covers only the volume file, and not its index.
@@ -145,14 +178,17 @@ async fn start_seaweedfs(cluster: &mut Cluster, weed: &Path, syncs: bool) -> any
         cluster.spawn(&name, command.arg(&master).arg(format!("-dir={name}")).arg("-max=64"))?;
     }
 
-    let mut command = server(cluster, "filer", seaweedfs_ports()?);
+    let mut command = server(cluster, gateway, "filer", seaweedfs_ports()?);
     let (s3, s3_grpc) = seaweedfs_ports()?;
     command.arg(&master).args(["-localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock"]);
     command.args([format!("-s3.port={s3}"), format!("-s3.port.grpc={s3_grpc}")]);
     command.arg("-s3.port.iceberg=0");
+    if has_sites {
+        command.args(["-dataCenter=home", "-s3.dataCenter=home"]);
+    }
     command.env("AWS_ACCESS_KEY_ID", &cluster.credentials.access_key);
     command.env("AWS_SECRET_ACCESS_KEY", &cluster.credentials.secret_key);
-    cluster.endpoints.push(format!("127.0.0.1:{s3}"));
+    cluster.endpoints.push(format!("{address}:{s3}"));
     cluster.spawn("filer", &mut command)?;
     warm_up.await;
     Ok(())

@@ -88,6 +88,7 @@ impl<'a> Bench<'a> {
         let objects = u32::try_from(size.div_ceil(OBJECT_BYTES))?;
         let contents: Vec<Content> =
             (0..objects).map(|seed| Content { seed, size: OBJECT_BYTES }).collect();
+        // The bucket gets its class later, because uploads to a coded bucket leave nothing to convert.
         fill(&http, &urls, BUCKET, &contents).await?;
         let pins = if has_clients { READ_OBJECTS } else { 0 };
         let pins = dataset::fill(&http, &urls, (objects, pins), READ_BYTES).await?;

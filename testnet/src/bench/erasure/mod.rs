@@ -1,10 +1,12 @@
-//! Compares a 2+1 bucket with a replicated one: first reads, and background work with and without
-//! clients.
+//! Compares a 2+1 bucket with a replicated one: writes, first reads, and background work with and
+//! without clients.
 
 mod background;
 mod reads;
+mod writes;
 
 use anyhow::ensure;
+use clap::ValueEnum;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use reqwest::Method;
 use serde::Serialize;
@@ -12,21 +14,37 @@ use serde_json::{Value, json};
 
 use self::background::Activity;
 use self::reads::ReadRow;
+use self::writes::WriteRow;
+use super::dataset;
 use super::report::Table;
 use super::sampler::with_peak;
 use super::scratch::Scratch;
+use crate::chaos::wait;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
-const CLASS: &str = "2+1";
+pub(super) const CLASS: &str = "2+1";
+const BUCKETS: [&str; 2] = ["replicated", "coded"];
 const MIB: u64 = 1 << 20;
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1_800);
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum ErasurePart {
+    /// Speed of large PUTs, and the bytes that they write to disks.
+    Writes,
+    /// First reads, with all peers online and with one offline.
+    Reads,
+    /// Repair, conversion and rebuilding.
+    Background,
+}
+
+/// The results. A part that did not run has no rows.
+#[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Erasure {
+    writes: Vec<WriteRow>,
     reads: Vec<ReadRow>,
     idle: Vec<Activity>,
     busy: Vec<Activity>,
@@ -34,19 +52,35 @@ pub(super) struct Erasure {
     peak_mib: u64,
 }
 
-/// Repairs and converts `size` bytes, and reads a quarter of that in each round.
+/// Repairs and converts `size` bytes, and writes and reads a quarter of that in each round.
 ///
 /// # Errors
 /// Fails if a daemon or a request fails, or background work does not finish.
-pub(super) async fn run(scratch: &Scratch, size: u64, rounds: u32) -> anyhow::Result<Erasure> {
+pub(super) async fn run(
+    scratch: &Scratch,
+    parts: &[ErasurePart],
+    size: u64,
+    rounds: u32,
+) -> anyhow::Result<Erasure> {
     let mut clusters = Clusters { scratch, peak_bytes: 0 };
-    let reads = clusters
-        .with(3, &["--cache", "0"], async |net| reads::measure(net, size / 4, rounds).await)
-        .await?;
-    let idle = background::measure(&mut clusters, size, false).await?;
-    // Background work yields to clients, so the same data would take very long.
-    let busy = background::measure(&mut clusters, size / 2, true).await?;
-    Ok(Erasure { reads, idle, busy, peak_mib: clusters.peak_bytes / MIB })
+    let mut erasure = Erasure::default();
+    if parts.contains(&ErasurePart::Writes) {
+        erasure.writes = clusters
+            .with(3, &[], async |net| Box::pin(writes::measure(net, size / 4, rounds)).await)
+            .await?;
+    }
+    if parts.contains(&ErasurePart::Reads) {
+        erasure.reads = clusters
+            .with(3, &["--cache", "0"], async |net| reads::measure(net, size / 4, rounds).await)
+            .await?;
+    }
+    if parts.contains(&ErasurePart::Background) {
+        erasure.idle = background::measure(&mut clusters, size, false).await?;
+        // Background work yields to clients, so the same data would take very long.
+        erasure.busy = background::measure(&mut clusters, size / 2, true).await?;
+    }
+    erasure.peak_mib = clusters.peak_bytes / MIB;
+    Ok(erasure)
 }
 
 /// Starts one cluster after another, and keeps their peak memory.
@@ -88,13 +122,28 @@ async fn fill(
     Ok(puts.buffer_unordered(4).try_collect().await?)
 }
 
-async fn set_class(http: &Http, url: &str, bucket: &str, class: &str) -> anyhow::Result<()> {
+/// Creates the replicated and the coded bucket, by storing one byte in each.
+async fn create_buckets(http: &Http, urls: &[String]) -> anyhow::Result<()> {
+    dataset::wait_for_voters(http, urls).await?;
+    for bucket in BUCKETS {
+        fill(http, urls, bucket, &[Content { seed: 0, size: 1 }]).await?;
+    }
+    wait::until(wait::TIMEOUT, async || set_class(http, &urls[0], BUCKETS[1], CLASS).await).await?;
+    Ok(())
+}
+
+pub(super) async fn set_class(
+    http: &Http,
+    url: &str,
+    bucket: &str,
+    class: &str,
+) -> anyhow::Result<()> {
     let request = http.request(Method::PATCH, &format!("{url}/api/v1/buckets/{bucket}"));
     request.json(&json!({ "class": class })).send().await?.error_for_status()?;
     Ok(())
 }
 
-async fn ensure_converted(http: &Http, url: &str, bucket: &str) -> anyhow::Result<()> {
+pub(super) async fn ensure_converted(http: &Http, url: &str, bucket: &str) -> anyhow::Result<()> {
     let shown: Value =
         serde_json::from_str(&http.get(&format!("{url}/api/v1/buckets/{bucket}")).await?)?;
     ensure!(shown["class"] != "replicated" && shown["conversion"].is_null(), "{shown}");
@@ -103,11 +152,23 @@ async fn ensure_converted(http: &Http, url: &str, bucket: &str) -> anyhow::Resul
 
 impl Erasure {
     pub(super) fn tables(&self) -> Vec<Table> {
-        let mut busy = background::table("with clients", &self.busy);
-        busy.remark(format!(
-            "peak memory of a daemon, without mapped files: {} MiB",
-            self.peak_mib
-        ));
-        vec![reads::table(&self.reads), background::table("without clients", &self.idle), busy]
+        let mut tables = Vec::new();
+        if !self.writes.is_empty() {
+            tables.push(writes::table(&self.writes));
+        }
+        if !self.reads.is_empty() {
+            tables.push(reads::table(&self.reads));
+        }
+        if !self.idle.is_empty() {
+            tables.push(background::table("without clients", &self.idle));
+            tables.push(background::table("with clients", &self.busy));
+        }
+        if let Some(last) = tables.last_mut() {
+            last.remark(format!(
+                "peak memory of a daemon, without mapped files: {} MiB",
+                self.peak_mib
+            ));
+        }
+        tables
     }
 }

@@ -7,15 +7,13 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use reqwest::Method;
 use serde::Serialize;
 
-use super::{CLASS, MIB, TIMEOUT, ensure_converted, fill, set_class};
+use super::{BUCKETS, CLASS, MIB, TIMEOUT, create_buckets, ensure_converted, fill};
 use crate::bench::dataset;
 use crate::bench::report::{Table, median, progress};
 use crate::chaos::wait::{Stopwatch, pause, until};
 use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
-
-const BUCKETS: [&str; 2] = ["replicated", "coded"];
 
 /// Object sizes and numbers of clients.
 const LOADS: [(u64, usize); 3] = [(MIB, 1), (MIB, 16), (32 * MIB, 1)];
@@ -48,11 +46,11 @@ pub(super) async fn measure(
         plan.push((peers_down, load, (0..rounds).map(|_| [objects(), objects()]).collect()));
     }
     progress("erasure: storing the objects to read");
+    create_buckets(&http, &urls).await?;
     for round in plan.iter().flat_map(|(.., rounds)| rounds) {
         for (bucket, objects) in BUCKETS.iter().zip(round) {
             fill(&http, &urls, bucket, objects).await?;
         }
-        set_class(&http, &urls[0], BUCKETS[1], CLASS).await?;
     }
     until(TIMEOUT, async || ensure_converted(&http, &urls[0], BUCKETS[1]).await).await?;
     wait_until_quiet(&http, &urls).await?;

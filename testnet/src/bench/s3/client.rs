@@ -1,9 +1,11 @@
 //! The S3 client that drives every system. It never retries.
 #![expect(clippy::disallowed_methods, reason = "signatures carry the real time")]
 
+use std::ops::Range;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
+use bytes::Bytes;
 use reqwest::header::HeaderValue;
 use reqwest::{Body, Method, RequestBuilder, Response};
 
@@ -50,7 +52,7 @@ impl Request {
     }
 }
 
-/// A multipart upload in progress. Its id must need no escaping, which holds for Shoal.
+/// A multipart upload in progress. Its id must need no escaping, which holds for Shoal and SeaweedFS.
 #[derive(Debug)]
 pub(crate) struct Upload {
     path: String,
@@ -64,6 +66,7 @@ pub(crate) struct Client {
     signer: Signer,
     credentials: Credentials,
     payloads: Payloads,
+    bucket: &'static str,
 }
 
 impl Client {
@@ -72,18 +75,29 @@ impl Client {
         let http = builder.redirect(reqwest::redirect::Policy::none()).build()?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         let signer = Signer::new(credentials, now)?;
-        Ok(Self { http, signer, credentials: credentials.clone(), payloads: payloads.clone() })
+        Ok(Self {
+            http,
+            signer,
+            credentials: credentials.clone(),
+            payloads: payloads.clone(),
+            bucket: BUCKET,
+        })
+    }
+
+    pub(crate) fn in_bucket(self, bucket: &'static str) -> Self {
+        Self { bucket, ..self }
     }
 
     pub(crate) async fn create_bucket(&self, endpoint: &str) -> anyhow::Result<()> {
-        let request = self.request(Method::PUT, endpoint, &format!("/{BUCKET}"), UNSIGNED_PAYLOAD);
+        let request =
+            self.request(Method::PUT, endpoint, &format!("/{}", self.bucket), UNSIGNED_PAYLOAD);
         send(request.header("content-length", 0)).await.context("cannot create the bucket")?;
         Ok(())
     }
 
     /// `endpoint` is `HOST:PORT`.
     pub(crate) async fn perform(&self, endpoint: &str, request: Request) -> anyhow::Result<()> {
-        let path = format!("/{BUCKET}/{}", request.object().key());
+        let path = format!("/{}/{}", self.bucket, request.object().key());
         let (name, outcome) = match request {
             Request::Put(object) => {
                 ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await.map(drop))
@@ -93,13 +107,15 @@ impl Client {
             }
             Request::Get(object) => {
                 let request = self.request(Method::GET, endpoint, &path, UNSIGNED_PAYLOAD);
-                ("GET", self.download(request, object).await)
+                ("GET", self.download(request, object, 0..object.size).await)
             }
             Request::DavPut(object) => {
-                ("PUT", self.upload(self.dav(Method::PUT, endpoint, &path), object).await.map(drop))
+                let request = self.dav(Method::PUT, endpoint, &path);
+                ("PUT", send_body(request, self.payloads.pieces(object)).await.map(drop))
             }
             Request::DavGet(object) => {
-                ("GET", self.download(self.dav(Method::GET, endpoint, &path), object).await)
+                let request = self.dav(Method::GET, endpoint, &path);
+                ("GET", self.download(request, object, 0..object.size).await)
             }
             Request::List(after) => ("LIST after", self.list(endpoint, after).await),
             Request::Delete(_) => {
@@ -114,10 +130,11 @@ impl Client {
         endpoint: &str,
         key: &str,
     ) -> anyhow::Result<Upload> {
-        let body = self.text(Method::POST, endpoint, &format!("/{BUCKET}/{key}?uploads=")).await?;
+        let body =
+            self.text(Method::POST, endpoint, &format!("/{}/{key}?uploads=", self.bucket)).await?;
         let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once('<'));
         let (id, _) = id.with_context(|| format!("the response has no upload id: {body:.300}"))?;
-        Ok(Upload { path: format!("/{BUCKET}/{key}"), id: id.to_owned() })
+        Ok(Upload { path: format!("/{}/{key}", self.bucket), id: id.to_owned() })
     }
 
     /// Uploads the part whose number is the object's id, and returns its ETag.
@@ -127,9 +144,20 @@ impl Client {
         upload: &Upload,
         part: Object,
     ) -> anyhow::Result<String> {
-        let path = format!("{}?partNumber={}&uploadId={}", upload.path, part.id, upload.id);
-        let etag = self.put(endpoint, &path, part, UNSIGNED_PAYLOAD).await;
-        let etag = etag.with_context(|| format!("PUT {path}"))?;
+        self.put_part_from(endpoint, upload, part.id, self.payloads.pieces(part)).await
+    }
+
+    /// Uploads a part with the given content, and returns its ETag.
+    pub(crate) async fn put_part_from(
+        &self,
+        endpoint: &str,
+        upload: &Upload,
+        number: usize,
+        pieces: Vec<Bytes>,
+    ) -> anyhow::Result<String> {
+        let path = format!("{}?partNumber={number}&uploadId={}", upload.path, upload.id);
+        let request = self.request(Method::PUT, endpoint, &path, UNSIGNED_PAYLOAD);
+        let etag = send_body(request, pieces).await.with_context(|| format!("PUT {path}"))?;
         Ok(etag.context("the part has no ETag")?.to_str()?.to_owned())
     }
 
@@ -154,8 +182,22 @@ impl Client {
         Ok(())
     }
 
+    /// Downloads and checks a range, which must not be empty.
+    pub(crate) async fn get_range(
+        &self,
+        endpoint: &str,
+        object: Object,
+        range: Range<usize>,
+    ) -> anyhow::Result<()> {
+        let path = format!("/{}/{}", self.bucket, object.key());
+        let request = self
+            .request(Method::GET, endpoint, &path, UNSIGNED_PAYLOAD)
+            .header("range", format!("bytes={}-{}", range.start, range.end - 1));
+        self.download(request, object, range).await.with_context(|| format!("GET {path}"))
+    }
+
     pub(crate) async fn size_of(&self, endpoint: &str, key: &str) -> anyhow::Result<usize> {
-        let path = format!("/{BUCKET}/{key}");
+        let path = format!("/{}/{key}", self.bucket);
         let response = send(self.request(Method::HEAD, endpoint, &path, UNSIGNED_PAYLOAD)).await?;
         let length = response.headers().get("content-length").context("no Content-Length")?;
         Ok(length.to_str()?.parse()?)
@@ -169,39 +211,32 @@ impl Client {
         object: Object,
         payload_hash: &str,
     ) -> anyhow::Result<Option<HeaderValue>> {
-        self.upload(self.request(Method::PUT, endpoint, path, payload_hash), object).await
+        let request = self.request(Method::PUT, endpoint, path, payload_hash);
+        send_body(request, self.payloads.pieces(object)).await
     }
 
-    async fn upload(
+    async fn download(
         &self,
         request: RequestBuilder,
         object: Object,
-    ) -> anyhow::Result<Option<HeaderValue>> {
-        let pieces = self.payloads.pieces(object).into_iter().map(Ok::<_, std::io::Error>);
-        let request = request
-            .header("content-length", object.size)
-            .body(Body::wrap_stream(futures::stream::iter(pieces)));
+        range: Range<usize>,
+    ) -> anyhow::Result<()> {
         let mut response = send(request).await?;
-        let etag = response.headers_mut().remove("etag");
-        response.bytes().await?;
-        Ok(etag)
-    }
-
-    async fn download(&self, request: RequestBuilder, object: Object) -> anyhow::Result<()> {
-        let mut response = send(request).await?;
-        let mut position = 0;
+        let mut position = range.start;
         while let Some(piece) = response.chunk().await? {
             self.payloads.check(object, position, &piece)?;
             position += piece.len();
         }
-        ensure!(position == object.size, "the body has {position} of {} bytes", object.size);
+        ensure!(position == range.end, "the body ends at {position} instead of {}", range.end);
         Ok(())
     }
 
     async fn list(&self, endpoint: &str, after: Object) -> anyhow::Result<()> {
         let (size, key) = (after.size, after.key());
-        let path =
-            format!("/{BUCKET}?list-type=2&max-keys={PAGE_KEYS}&prefix={size}-&start-after={key}");
+        let path = format!(
+            "/{}?list-type=2&max-keys={PAGE_KEYS}&prefix={size}-&start-after={key}",
+            self.bucket
+        );
         let page = self.text(Method::GET, endpoint, &path).await?;
         let is_full = page.contains(&format!("<KeyCount>{PAGE_KEYS}</KeyCount>"));
         ensure!(is_full, "the page does not have {PAGE_KEYS} keys: {page:.300}");
@@ -240,6 +275,20 @@ impl Client {
         }
         request.header("authorization", signature)
     }
+}
+
+/// Returns the ETag.
+async fn send_body(
+    request: RequestBuilder,
+    pieces: Vec<Bytes>,
+) -> anyhow::Result<Option<HeaderValue>> {
+    let length: usize = pieces.iter().map(Bytes::len).sum();
+    let pieces = futures::stream::iter(pieces.into_iter().map(Ok::<_, std::io::Error>));
+    let request = request.header("content-length", length).body(Body::wrap_stream(pieces));
+    let mut response = send(request).await?;
+    let etag = response.headers_mut().remove("etag");
+    response.bytes().await?;
+    Ok(etag)
 }
 
 async fn send(request: RequestBuilder) -> anyhow::Result<Response> {

@@ -3,6 +3,8 @@
 //! Each 1 MiB chunk is a unique stamp followed by a slice of a shared pool of random bytes. The slice's offset varies
 //! too, so that a store gains nothing by compressing neighbouring small objects together.
 
+use std::ops::Range;
+
 use anyhow::ensure;
 use bytes::Bytes;
 use protocol_base::Prng;
@@ -32,6 +34,8 @@ impl Object {
 #[derive(Clone, Debug)]
 pub(crate) struct Payloads {
     pool: Bytes,
+    /// How many bytes are checked at the end of each chunk.
+    checked_tail_bytes: usize,
 }
 
 impl Payloads {
@@ -41,12 +45,22 @@ impl Payloads {
         while pool.len() < POOL_BYTES {
             pool.extend_from_slice(&prng.next_u64().to_le_bytes());
         }
-        Self { pool: pool.into() }
+        Self { pool: pool.into(), checked_tail_bytes: STAMP_BYTES }
+    }
+
+    /// Makes [`Self::check`] compare everything, for benchmarks that have CPU to spare.
+    pub(crate) fn checking_every_byte(self) -> Self {
+        Self { checked_tail_bytes: CHUNK_BYTES, ..self }
     }
 
     /// Returns an object's content in pieces, without copying the pool.
     pub(crate) fn pieces(&self, object: Object) -> Vec<Bytes> {
-        let starts = (0..object.size).step_by(CHUNK_BYTES);
+        self.pieces_in(object, 0..object.size)
+    }
+
+    /// Like [`Self::pieces`], for a range of whole chunks.
+    pub(crate) fn pieces_in(&self, object: Object, range: Range<usize>) -> Vec<Bytes> {
+        let starts = range.step_by(CHUNK_BYTES);
         let pieces = starts.flat_map(|start| self.chunk(object, start));
         pieces.filter(|piece| !piece.is_empty()).collect()
     }
@@ -70,7 +84,7 @@ impl Payloads {
         [stamp, remainder]
     }
 
-    /// Checks bytes received at `position`, where they overlap the first or last 24 bytes of a chunk.
+    /// Checks bytes received at `position`, where they overlap the stamp or the checked tail of a chunk.
     pub(crate) fn check(
         &self,
         object: Object,
@@ -81,7 +95,7 @@ impl Payloads {
         ensure!(end <= object.size, "the body is longer than {} bytes", object.size);
         for start in (position - position % CHUNK_BYTES..end).step_by(CHUNK_BYTES) {
             let [stamp, remainder] = self.chunk(object, start);
-            let skipped = remainder.len().saturating_sub(STAMP_BYTES);
+            let skipped = remainder.len().saturating_sub(self.checked_tail_bytes);
             let tail = (start + stamp.len() + skipped, &remainder[skipped..]);
             for (offset, expected) in [(start, &stamp[..]), tail] {
                 let (from, to) = (offset.max(position), (offset + expected.len()).min(end));
@@ -113,6 +127,16 @@ mod tests {
                 assert!(content.chunks(CHUNK_BYTES).all(|chunk| seen.insert(chunk.to_vec())));
             }
         }
+    }
+
+    #[test]
+    fn the_full_check_finds_a_wrong_byte_inside_a_chunk() {
+        let payloads = Payloads::new().checking_every_byte();
+        let object = Object { size: CHUNK_BYTES, id: 1 };
+        let mut content = payloads.pieces(object).concat();
+        payloads.check(object, 0, &content).unwrap();
+        content[CHUNK_BYTES / 2] ^= 1;
+        assert!(payloads.check(object, 0, &content).is_err());
     }
 
     #[test]
