@@ -145,7 +145,7 @@ impl<E: Env> Node<E> {
         self.subsystems.federation.metrics.register(registry);
         self.texts().metrics().register(registry);
         self.heal.metrics().register(registry);
-        self.scrub.metrics().register(registry);
+        self.scrub.register_metrics(registry);
         self.objects().work.metrics().register(registry);
     }
 

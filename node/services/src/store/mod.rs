@@ -76,6 +76,6 @@ pub use handle::{Store, start};
 pub use inventory::{InventoryPage, InventoryQuery};
 pub use metrics::StoreMetrics;
 pub use planted::StorePlanted as Planted;
-pub use scrub::IndexedBlock;
+pub use scrub::{IndexedBlock, UncheckedFragment};
 pub use settings::{StoreSettings, Usage};
 pub use summary::{RefreshedSummary, SummaryCache};

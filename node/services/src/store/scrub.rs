@@ -1,12 +1,15 @@
-//! Store operations for the scrubber: listing blocks in CID order, and saving its position.
+//! Store operations for the scrubber: listing blocks in CID order, saving its position, and recording
+//! which fragments it has checked against their block.
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, Durability, Env, Map};
 use protocol_base::Cid;
-use protocol_base::index::{self, BlockEntry};
+use protocol_base::index::{self, BlockEntry, BlockLocation};
 
+use super::command::Command;
 use super::error::StoreError;
 use super::handle::Store;
+use super::read::{LoadedBlock, PageCache};
 
 /// A block listed in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +19,53 @@ pub struct IndexedBlock {
     pub bytes: Option<u64>,
 }
 
+/// Identifies a stored fragment that has not been checked against its block.
+#[derive(Clone, Copy, Debug)]
+pub struct UncheckedFragment {
+    key: Cid,
+    location: BlockLocation,
+    /// What the record's row holds once the fragment is checked: the complement of its verified
+    /// checksum, which no read of a fragment uses. Compaction keeps the mark, and a rewrite or an
+    /// index rebuild drops it. `None` for a small block, which has no such row.
+    mark: Option<u64>,
+}
+
 impl<E: Env> Store<E> {
+    /// Like [`Self::get_uncached`], and also reports a fragment that still needs its check.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    #[doc(hidden)]
+    pub async fn get_for_scrub(
+        &self,
+        key: Cid,
+    ) -> Result<Option<(Bytes, Option<UncheckedFragment>)>, StoreError> {
+        let loaded = self.load(key, PageCache::Bypass).await?;
+        let Some(LoadedBlock { location, checksum, bytes }) = loaded else { return Ok(None) };
+        let fragment = UncheckedFragment { key, location, mark: checksum.map(|sum| !sum) };
+        let needs_check = key.is_fragment() && !self.has_mark(fragment).await?;
+        Ok(Some((bytes, needs_check.then_some(fragment))))
+    }
+
+    async fn has_mark(&self, fragment: UncheckedFragment) -> Result<bool, StoreError> {
+        let BlockLocation::Segment { number, offset, .. } = fragment.location else {
+            return Ok(false);
+        };
+        let row = self.shared.env.disk().get(Map::Segments, index::record_key(number, offset));
+        let row = row.await.map_err(|error| self.shared.disk_error(error))?;
+        let saved = row.and_then(|row| index::verified_checksum(&row, &fragment.key));
+        Ok(saved.is_some() && saved == fragment.mark)
+    }
+
+    /// Records that a fragment fits its block, unless it has moved since it was read. A crash or a
+    /// full write queue can lose the mark, which only repeats the check.
+    #[doc(hidden)]
+    pub fn note_checked(&self, fragment: UncheckedFragment) {
+        if let UncheckedFragment { key, location, mark: Some(checksum) } = fragment {
+            self.commands.try_send(Command::NoteVerified { cid: key, location, checksum }).ok();
+        }
+    }
+
     /// Returns a page of up to `limit` blocks after `after`, in CID order. It includes corrupt
     /// blocks.
     ///

@@ -23,6 +23,9 @@ const ENCODED_BYTES: usize = 1 + 1 + 33 + 4 * 8;
 /// Maximum passes per configured pass duration, which limits the scrub of a nearly empty store.
 const PASSES_MAX: u32 = 100;
 
+/// The longest pause that a slow transfer causes, so that a suspended peer soon resumes its scrub.
+const LINK_PAUSE_MAX: Duration = Duration::from_secs(10);
+
 /// Scrub rate settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubSettings {
@@ -148,6 +151,16 @@ impl Scrub {
         self.bytes = self.bytes.saturating_add(bytes);
         self.found = self.found.saturating_add(u64::from(!is_sound));
         self.due = now.after(time_of(bytes, self.bytes_per_second(held_bytes)));
+    }
+
+    /// Delays the next block after one whose check used the network. Call it after [`Self::read`].
+    ///
+    /// The maximum rate also limits the `bytes` that were transferred. The pause is at least as long
+    /// as the transfer took, which leaves half of a slower link to other traffic.
+    #[doc(hidden)]
+    pub fn transferred(&mut self, now: Instant, bytes: u64, elapsed: Duration) {
+        let at_max_rate = time_of(bytes, self.settings.bytes_per_second_max);
+        self.due = self.due.max(now.after(at_max_rate.max(elapsed.min(LINK_PAUSE_MAX))));
     }
 
     /// Ends the pass after its last block and schedules the next.

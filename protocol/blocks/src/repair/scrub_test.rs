@@ -148,3 +148,15 @@ proptest! {
         prop_assert!(status.done_millionths <= 1_000_000);
     }
 }
+
+#[test]
+fn transfers_respect_the_maximum_rate_and_a_slow_link() {
+    let due_after = |bytes: u64, seconds: u64| {
+        let mut scrub = Scrub::new(secs(7), SETTINGS);
+        scrub.transferred(secs(7), bytes, Duration::from_secs(seconds));
+        scrub.next_deadline()
+    };
+    assert_eq!(due_after(2 * SETTINGS.bytes_per_second_max, 1), secs(9));
+    assert_eq!(due_after(BYTES, 5), secs(12));
+    assert_eq!(due_after(BYTES, 3_600), secs(17));
+}

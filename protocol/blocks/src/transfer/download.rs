@@ -180,6 +180,13 @@ impl Download {
         self.failed_block
     }
 
+    /// Returns the likely size of a block that is being fetched. An unknown size counts as a chunk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes_expected(&self, cid: &Cid) -> Option<u64> {
+        self.fetches.get(cid).map(|fetch| fetch.bytes_expected)
+    }
+
     /// Returns whether the download has emitted its last output.
     #[must_use]
     pub const fn is_over(&self) -> bool {

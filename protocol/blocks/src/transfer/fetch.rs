@@ -367,6 +367,12 @@ impl Fetch {
         }
         let mut peers: Vec<PeerId> =
             fitting().filter(|fit| fit.belongs).map(|fit| fit.peer).collect();
+        let zone_of = |peer: PeerId| {
+            let slot = self.slots.iter().find(|slot| slot.candidate.peer == peer);
+            slot.map(|slot| slot.candidate.zone)
+        };
+        let zone = local.and_then(zone_of);
+        pace.keep_near(now, &mut peers, |peer| Some(peer) != local && zone_of(peer) == zone);
         if peers.is_empty() {
             peers = fitting().map(|fit| fit.peer).take(FALLBACK_CHOICES).collect();
         }

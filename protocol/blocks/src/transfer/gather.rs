@@ -3,21 +3,30 @@
 //! It keeps as many requests open as fragments are missing, replaces those that fail, and hedges a
 //! slow one with another holder. The caller sends the requests, with a timeout, and decodes.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use protocol_base::erasure::Coding;
 use protocol_base::limits::{
-    BUSY_PAUSE, BUSY_RETRIES_MAX, CANDIDATES_MAX, CHUNK_BYTES, HEDGE_AFTER_MAX,
+    BUSY_PAUSE, BUSY_RETRIES_MAX, CANDIDATES_MAX, CHUNK_BYTES, HEDGE_AFTER_MAX, HEDGE_AFTER_MIN,
 };
 use protocol_base::{Instant, Kind, PeerId, Prng};
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, ZoneIndex};
 use super::latency::LatencyTracker;
+
+/// A holder is passed over if another is expected to respond this many times sooner.
+const SLOWDOWN_MAX: u32 = 4;
+
+/// The latency assumed for a holder until its first request ends. It loses to a holder on a LAN.
+const FIRST_REQUEST_LATENCY: Duration = Duration::from_millis(250);
 
 /// The collection of one block's fragments. [`Gather::close`] it before dropping it.
 #[derive(Debug)]
 pub struct Gather {
     local: PeerId,
+    /// `None` if the local peer is not a candidate.
+    local_zone: Option<ZoneIndex>,
     /// Fragments that are still wanted.
     wanted: usize,
     has_received: bool,
@@ -56,6 +65,7 @@ impl Gather {
     pub fn new(coding: Coding, local: PeerId, candidates: Vec<Candidate>) -> Self {
         Self {
             local,
+            local_zone: candidates.iter().find(|one| one.peer == local).map(|one| one.zone),
             wanted: coding.needed(),
             has_received: false,
             may_extend: candidates.len() > CANDIDATES_MAX,
@@ -113,16 +123,32 @@ impl Gather {
         let is_ready =
             |candidate: &Candidate| candidate.usable && pace.backoff_until(candidate.peer) <= now;
         let assigned = self.untried.iter().filter(|one| one.belongs && is_ready(one));
-        let (local, remote): (Vec<PeerId>, Vec<PeerId>) =
-            assigned.map(|one| one.peer).partition(|peer| *peer == self.local);
-        let is_fast = |local: &PeerId| !pace.is_much_slower(now, *local, remote.iter().copied());
-        let best =
-            local.into_iter().find(is_fast).or_else(|| pace.better_of_two(now, &remote, prng));
+        let (local, remote): (Vec<Candidate>, Vec<Candidate>) =
+            assigned.copied().partition(|one| one.peer == self.local);
+        let others = remote.iter().map(|one| one.peer);
+        let best = if !local.is_empty() && !pace.is_much_slower(now, self.local, others) {
+            Some(self.local)
+        } else {
+            pace.better_of_two(now, &self.nearest(now, &remote, pace), prng)
+        };
         let position = match best {
             Some(best) => self.untried.iter().position(|one| one.peer == best),
             None => self.untried.iter().position(is_ready),
         };
         position.unwrap_or(0)
+    }
+
+    /// Narrows the holders to those in the local zone, if it has any, and drops the slow ones.
+    fn nearest(&self, now: Instant, remote: &[Candidate], pace: &LatencyTracker) -> Vec<PeerId> {
+        let mut peers: Vec<PeerId> = remote.iter().map(|one| one.peer).collect();
+        pace.keep_near(now, &mut peers, |peer| {
+            remote.iter().any(|one| one.peer == peer && Some(one.zone) == self.local_zone)
+        });
+        let latency = |peer| pace.expected_latency(now, peer).unwrap_or(FIRST_REQUEST_LATENCY);
+        let least = peers.iter().map(|peer| latency(*peer)).min().unwrap_or_default();
+        let limit = least.saturating_mul(SLOWDOWN_MAX).max(HEDGE_AFTER_MIN);
+        peers.retain(|peer| latency(*peer) <= limit);
+        peers
     }
 
     /// Records that a fragment arrived. If the fragments so far do not decode, one more is wanted.

@@ -1,5 +1,4 @@
 use super::*;
-use crate::transfer::ZoneIndex;
 
 struct Read {
     gather: Gather,
@@ -127,4 +126,35 @@ fn retries_a_busy_holder_a_limited_number_of_times() {
     }
     read.fail(busy, Kind::Busy);
     assert_eq!(read.request(), peer(3));
+}
+
+/// Starts 16 reads at once, and returns how many of them ask peer 3, which is in `zone`.
+fn requests_to_third_peer(mut shared: Read, zone: ZoneIndex) -> usize {
+    let mut count = 0;
+    for _ in 0..16 {
+        shared.gather = read(&[]).gather;
+        shared.gather.untried[2].zone = zone;
+        assert_eq!(shared.request(), peer(1));
+        count += usize::from(shared.request() == peer(3));
+    }
+    count
+}
+
+#[test]
+fn spreads_requests_only_within_its_own_zone() {
+    assert_eq!(requests_to_third_peer(read(&[]), ZoneIndex(0)), 8);
+    assert_eq!(requests_to_third_peer(read(&[]), ZoneIndex(1)), 0);
+}
+
+#[test]
+fn probes_an_unknown_or_formerly_slow_holder_with_one_request() {
+    for was_slow in [false, true] {
+        let mut read = read(&[]);
+        if was_slow {
+            read.pace.answered(read.now, peer(3), Duration::from_millis(300));
+        }
+        read.now = read.now.after(Duration::from_secs(60));
+        read.pace.answered(read.now, peer(2), Duration::from_millis(25));
+        assert_eq!(requests_to_third_peer(read, ZoneIndex(0)), 1);
+    }
 }

@@ -12,7 +12,7 @@ use protocol_base::topology::Zone;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::{holdings, operator};
-use shoal_testnet::sim::{CrashKind, DiskProfile, Oracle};
+use shoal_testnet::sim::{CrashKind, DiskProfile, LinkProfile, Oracle};
 
 use super::{
     BUCKET, ONE_LEAF, THREE_LEAVES, assert_readable, class, coded_files, gateway, name, on_peers,
@@ -55,7 +55,6 @@ fn four_plus_two_is_readable_with_any_two_peers_down() {
     });
 }
 
-/// The last leaf is looked for as fragments first, like the one before it.
 #[test]
 fn silent_peer_does_not_delay_a_replicated_leaf() {
     on_peers(3, async |cluster| {
@@ -73,6 +72,30 @@ fn silent_peer_does_not_delay_a_replicated_leaf() {
         assert_readable(&node, &files).await;
         let elapsed = Duration::from_nanos(world.clock().nanos() - started);
         assert!(elapsed < BLOCK_REQUEST_TIMEOUT / 2, "{elapsed:?}");
+    });
+}
+
+#[test]
+fn download_does_not_wait_for_a_holder_behind_a_slow_link() {
+    on_peers(3, async |cluster| {
+        let files = coded_files(cluster, "2+1", &[(16 << 20) + 5_000]).await;
+        let world = &cluster.world;
+        let hosts = cluster.hosts();
+        // The near holder sends its fragments in 0.5 s, and the distant one needs that for each.
+        for (from, bytes_per_second) in [(&hosts[1], 16 << 20), (&hosts[2], 1 << 20)] {
+            let link = LinkProfile { bytes_per_second, ..LinkProfile::default() };
+            world.network().set_profile(from.machine.peer(), hosts[0].machine.peer(), link);
+        }
+        // The first download has no latency estimates, and those of the second have decayed.
+        for _ in 0..2 {
+            let started = world.clock().nanos();
+            let root = Root::Named(files[0].root);
+            let found = read(&gateway(cluster), root, ByteRange::default()).await;
+            assert_eq!(found.map(|bytes| bytes == files[0].bytes), Ok(true));
+            let elapsed = Duration::from_nanos(world.clock().nanos() - started);
+            assert!(elapsed < Duration::from_millis(2_500), "{elapsed:?}");
+            world.clock().sleep(Duration::from_secs(60)).await;
+        }
     });
 }
 

@@ -4,8 +4,8 @@
 //! show which is wrong, and its holder gets a new one.
 
 use bytes::Bytes;
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use node_runtime::cache::VerifiedBlock;
 use node_runtime::env::Env;
 use protocol_base::erasure::{Coding, Fragment, StorageClass, decodings};
@@ -23,8 +23,20 @@ use crate::objects::{ObjectContext, ReplicaWrite};
 pub(crate) enum Reader {
     /// A client waits. An urgent read does not queue behind large downloads.
     Client { is_urgent: bool },
-    /// Background work, which neither hedges nor affects the latency estimates.
+    /// Background work, which does not affect the downloads' latency estimates.
     Repair,
+    /// Like `Repair`, but it does not wait for offline holders, because the next pass tries again.
+    Scrub,
+}
+
+/// The result of collecting one block's fragments.
+#[derive(Debug)]
+pub(crate) struct Collected {
+    /// `None` if no subset of the fragments matches the CID.
+    pub(crate) block: Option<VerifiedBlock>,
+    pub(crate) received: Vec<(PeerId, Fragment)>,
+    /// The most fragments that crossed the network. A cancelled request may still be served.
+    pub(crate) transfers: u64,
 }
 
 /// Like [`decode`], for a block in any of these codings. They are tried in order.
@@ -53,26 +65,56 @@ pub(crate) async fn decode<E: Env>(
     coding: Coding,
     reader: Reader,
 ) -> Result<VerifiedBlock, Fault> {
+    let key = cid.in_class(StorageClass::Coded(coding));
+    let mut own_pace = (!matches!(reader, Reader::Client { .. })).then(LatencyTracker::default);
+    let Collected { block, received, .. } =
+        collect(context, cid, coding, reader, own_pace.as_mut()).await;
+    let found = received.len();
+    let needed = coding.needed();
+    let Some(block) = block else {
+        let kind = if found == 0 { Kind::NotFound } else { Kind::Unavailable };
+        let detail =
+            format!("block {key} needs {needed} intact fragments, and {found} peers sent one");
+        return Err(Fault::new(kind, detail));
+    };
+    context.state.coding.decoded_blocks.inc();
+    if found > needed {
+        let replace = replace_wrong(context.clone(), block.bytes().clone(), key, received);
+        context.env.spawn("coded.replace", replace.map(drop));
+    }
+    Ok(block)
+}
+
+/// Collects fragments until some of them decode to the block, or no holder is left. Without
+/// `own_pace`, it uses the latency estimates that all downloads share. Cancel-safe.
+pub(crate) async fn collect<E: Env>(
+    context: &ObjectContext<E>,
+    cid: Cid,
+    coding: Coding,
+    reader: Reader,
+    own_pace: Option<&mut LatencyTracker>,
+) -> Collected {
     let env = &context.env;
     let key = cid.in_class(StorageClass::Coded(coding));
     let view = context.peers.view();
-    let candidates = view.holders(&key);
+    let mut candidates = view.holders(&key);
+    candidates.retain(|candidate| candidate.usable || reader != Reader::Scrub);
     // A full list may have omitted a holder.
     let mut listed = (candidates.len() > CANDIDATES_MAX)
         .then(|| candidates.iter().map(|candidate| candidate.peer).collect::<Vec<_>>());
-    let mut selection = HolderSelection {
-        context,
-        gather: Gather::new(coding, view.own(), candidates),
-        own_pace: (reader == Reader::Repair).then(LatencyTracker::default),
-    };
+    let gather = Gather::new(coding, view.own(), candidates);
+    let mut selection = HolderSelection { context, gather, own_pace };
     let mut prng = env.prng();
     let mut requests = FuturesUnordered::new();
     let mut senders = Vec::new();
     let mut fragments = Vec::new();
+    let mut transfers = 0;
+    let mut block: Option<VerifiedBlock> = None;
     // One more than all holders bounds the subsets to try.
-    while fragments.len() <= coding.holders() {
+    while block.is_none() && fragments.len() <= coding.holders() {
         let until = match selection.with(|gather, pace| gather.step(env.now(), pace, &mut prng)) {
             GatherStep::Request(peer) => {
+                transfers += u64::from(peer != view.own());
                 requests.push(async move { (peer, fetch(context, key, peer, reader).await) });
                 continue;
             }
@@ -97,6 +139,7 @@ pub(crate) async fn decode<E: Env>(
                 fragments.push(fragment);
             }
             Err(fault) => {
+                transfers -= u64::from(peer != view.own() && fault.kind == Kind::NotFound);
                 selection.with(|gather, pace| gather.failed(env.now(), peer, fault.kind, pace));
                 continue;
             }
@@ -106,22 +149,9 @@ pub(crate) async fn decode<E: Env>(
         }
         let all = fragments.clone();
         let verify = move || decodings(&all).find_map(|bytes| VerifiedBlock::check(cid, bytes));
-        let Some(block) = env.compute(verify).await else { continue };
-        context.state.coding.decoded_blocks.inc();
-        if fragments.len() > coding.needed() {
-            let received = senders.into_iter().zip(fragments).collect();
-            env.spawn(
-                "coded.replace",
-                replace_wrong(context.clone(), block.bytes().clone(), key, received),
-            );
-        }
-        return Ok(block);
+        block = env.compute(verify).await;
     }
-    let found = fragments.len();
-    let needed = coding.needed();
-    let kind = if found == 0 { Kind::NotFound } else { Kind::Unavailable };
-    let detail = format!("block {key} needs {needed} intact fragments, and {found} peers sent one");
-    Err(Fault::new(kind, detail))
+    Collected { block, received: senders.into_iter().zip(fragments).collect(), transfers }
 }
 
 /// A [`Gather`] with the latency estimates that it updates.
@@ -129,12 +159,12 @@ struct HolderSelection<'a, E: Env> {
     context: &'a ObjectContext<E>,
     gather: Gather,
     /// `None` to use the latency estimates shared by all downloads.
-    own_pace: Option<LatencyTracker>,
+    own_pace: Option<&'a mut LatencyTracker>,
 }
 
 impl<E: Env> HolderSelection<'_, E> {
     fn with<T>(&mut self, call: impl FnOnce(&mut Gather, &mut LatencyTracker) -> T) -> T {
-        match &mut self.own_pace {
+        match self.own_pace.as_deref_mut() {
             Some(pace) => call(&mut self.gather, pace),
             None => call(&mut self.gather, &mut self.context.pace()),
         }
@@ -157,7 +187,7 @@ async fn fetch<E: Env>(
     let started = context.env.now();
     let (class, is_urgent) = match reader {
         Reader::Client { is_urgent } => (Class::Bulk, is_urgent),
-        Reader::Repair => (Class::Background, false),
+        Reader::Repair | Reader::Scrub => (Class::Background, false),
     };
     let bytes = if peer == context.peers.view().own() {
         let read = async { Ok(context.store.get(key).await?) };
@@ -170,7 +200,7 @@ async fn fetch<E: Env>(
         let Reply::Block(bytes) = call.await? else { return Err(unexpected_reply(peer)) };
         bytes
     };
-    if reader != Reader::Repair {
+    if matches!(reader, Reader::Client { .. }) {
         context.metrics.block_requests.inc();
         context.metrics.block_responses.note(context.env.now().since(started));
     }
@@ -181,13 +211,15 @@ async fn fetch<E: Env>(
     })
 }
 
-/// Sends a correct fragment to each peer whose fragment does not fit the block.
-async fn replace_wrong<E: Env>(
+/// Sends a correct fragment to each peer whose fragment does not fit the verified block. Returns
+/// those peers.
+pub(crate) async fn replace_wrong<E: Env>(
     context: ObjectContext<E>,
     block: Bytes,
     key: Cid,
     received: Vec<(PeerId, Fragment)>,
-) {
+) -> Vec<PeerId> {
+    let mut wrong = Vec::new();
     for (peer, fragment) in received {
         let verified = block.clone();
         let fits = move || {
@@ -197,6 +229,7 @@ async fn replace_wrong<E: Env>(
             continue;
         }
         context.state.coding.wrong_fragments.inc();
+        wrong.push(peer);
         warn!(%peer, cid = %key, "a peer sent a wrong fragment");
         let owner = OwnerId::REPAIR;
         let class = Class::Background;
@@ -206,4 +239,5 @@ async fn replace_wrong<E: Env>(
             Err(fault) => debug!(%peer, cid = %key, err = %fault, "read repair failed"),
         }
     }
+    wrong
 }

@@ -1,17 +1,19 @@
 //! Decides when a download decodes a leaf instead of reading a replica.
 //!
 //! A CID does not say how its block is stored. A download therefore starts with replicas, which costs
-//! replicated data nothing, and looks for fragments when an assigned peer lacks a leaf. Once that
-//! succeeds, it decodes the following leaves first.
+//! replicated data nothing, and looks for fragments when an assigned peer lacks a leaf or this
+//! peer holds a fragment of it. Once that succeeds, it decodes the following large leaves first.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, PeerId};
 use protocol_blocks::transfer::DownloadInput;
+use protocol_metadata::metadata::{Source, query};
 
 use super::{DownloadEvent, DownloadTask};
 use crate::objects::coded::{self, Reader};
@@ -43,11 +45,16 @@ pub(super) async fn likely<E: Env>(
 ) -> Option<Vec<Coding>> {
     let view = context.peers.view();
     // The local store is tried whether or not it is assigned the block.
-    if peer == view.own() && !view.assigned(&cid).contains(&peer) {
+    if peer == view.own()
+        && !view.assigned(&cid).contains(&peer)
+        && !holds_fragment(context, cid).await
+    {
         return None;
     }
-    let mut codings = coded::codings(context).await.ok()?;
-    if coded::may_have_unlisted(context).await.ok()? {
+    let read = |state: &dyn Source| Ok((query::codings(state)?, query::gc_paused(state)?));
+    let (mut codings, is_gc_paused) = context.meta.read(Freshness::Local, read).await.ok()?;
+    // Codings are unlisted only while collection is paused, so most reads need no second query.
+    if is_gc_paused && coded::may_have_unlisted(context).await.ok()? {
         let holders = presence::probe(context, &[cid]).await.ok()?.holders.pop()?;
         for (key, _) in holders.readable_forms(cid) {
             codings.extend(key.class().coding().filter(|coding| !codings.contains(coding)));
@@ -62,6 +69,17 @@ pub(super) async fn likely<E: Env>(
     (!codings.is_empty()).then_some(codings)
 }
 
+/// Returns whether this peer is known to hold a fragment of a leaf. A wide class has holders that are
+/// assigned no replica. A peer that has decoded nothing yet skips the lookup, so that a cluster
+/// without coded data never pays for it.
+async fn holds_fragment<E: Env>(context: &ObjectContext<E>, cid: Cid) -> bool {
+    if context.state.coding.decoded_blocks.get() == 0 {
+        return false;
+    }
+    let forms = context.store.forms(vec![cid]).await.unwrap_or_default();
+    forms.iter().flatten().any(|(key, _)| key.is_fragment())
+}
+
 impl<E: Env> DownloadTask<E> {
     pub(super) fn may_be_coded(&self, cid: Cid) -> bool {
         self.stored_as(cid).codec() == Codec::Raw && !self.coded.searched.contains(&cid)
@@ -70,7 +88,9 @@ impl<E: Env> DownloadTask<E> {
     /// Begins a pass for a block. Returns whether it starts with the coding of the last leaf.
     pub(super) fn decode_like_last(&mut self, cid: Cid) -> bool {
         self.coded.forget(&cid);
-        let coding = self.coded.last.filter(|_| self.may_be_coded(cid));
+        // A short last leaf stays replicated, and a search for its fragments would ask every peer.
+        let bytes = self.machine.bytes_expected(&cid).unwrap_or(0);
+        let coding = self.coded.last.filter(|it| it.applies_to(bytes) && self.may_be_coded(cid));
         coding.inspect(|coding| self.decode(cid, vec![*coding])).is_some()
     }
 

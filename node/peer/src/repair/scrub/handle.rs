@@ -1,10 +1,11 @@
 //! The handle to the scrub task.
 
+use prometheus_client::registry::Registry;
 use protocol_base::{Fault, Kind};
 use protocol_blocks::repair::ScrubProgress;
 use tokio::sync::{mpsc, oneshot};
 
-use super::ScrubMetrics;
+use super::metrics::{FragmentCheckMetrics, ScrubMetrics};
 
 /// Queued client requests.
 const QUEUED_MAX: usize = 16;
@@ -23,6 +24,7 @@ pub(super) enum ScrubRequest {
 pub struct Scrub {
     requests: mpsc::Sender<ScrubRequest>,
     metrics: ScrubMetrics,
+    fragment_metrics: FragmentCheckMetrics,
 }
 
 /// The receiving end of the handle's channel.
@@ -30,6 +32,7 @@ pub struct Scrub {
 pub(crate) struct ScrubInbox {
     pub(super) incoming: mpsc::Receiver<ScrubRequest>,
     pub(super) metrics: ScrubMetrics,
+    pub(super) fragment_metrics: FragmentCheckMetrics,
 }
 
 impl Scrub {
@@ -37,8 +40,18 @@ impl Scrub {
     pub(crate) fn new() -> (Self, ScrubInbox) {
         let (requests, incoming) = mpsc::channel(QUEUED_MAX);
         let metrics = ScrubMetrics::default();
-        let inbox = ScrubInbox { incoming, metrics: metrics.clone() };
-        (Self { requests, metrics }, inbox)
+        let fragment_metrics = FragmentCheckMetrics::default();
+        let inbox = ScrubInbox {
+            incoming,
+            metrics: metrics.clone(),
+            fragment_metrics: fragment_metrics.clone(),
+        };
+        (Self { requests, metrics, fragment_metrics }, inbox)
+    }
+
+    pub(crate) fn register_metrics(&self, registry: &mut Registry) {
+        self.metrics.register(registry);
+        self.fragment_metrics.register(registry);
     }
 
     /// Returns the scrub's progress.

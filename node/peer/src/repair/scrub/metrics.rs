@@ -44,3 +44,36 @@ impl ScrubMetrics {
         }
     }
 }
+
+/// Counters of the checks of this peer's fragments against their blocks. Clones share the same values.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FragmentCheckMetrics {
+    pub(super) correct: Counter,
+    pub(super) wrong: Counter,
+    pub(super) postponed: Counter,
+}
+
+impl FragmentCheckMetrics {
+    pub(super) fn register(&self, registry: &mut Registry) {
+        let rows = [
+            (
+                "scrub_correct_fragments",
+                "Fragments that scrub found to fit their block",
+                &self.correct,
+            ),
+            (
+                "scrub_wrong_fragments",
+                "Fragments with a valid checksum that scrub found not to fit their block",
+                &self.wrong,
+            ),
+            (
+                "scrub_postponed_fragments",
+                "Fragments left to the next scrub pass because their block could not be decoded",
+                &self.postponed,
+            ),
+        ];
+        for (name, help, counter) in rows {
+            registry.register(name, help, counter.clone());
+        }
+    }
+}

@@ -4,7 +4,9 @@
 //! under client load. `rewrite` replaces replicas found corrupt by a scrub, a read or compaction
 //! with verified bytes from another peer. It acts at once, because this peer already knows what is
 //! missing, and falls back to anti-entropy on failure. Scrub never deletes a block.
+//! `fragments` checks each fragment against its block once.
 
+mod fragments;
 mod handle;
 mod metrics;
 mod rewrite;

@@ -1,19 +1,23 @@
-//! The scrub task: owns the cursor and verifies blocks as the budget allows. It never waits for
-//! another peer.
+//! The scrub task: owns the cursor and verifies blocks as the budget allows. It keeps answering
+//! requests while the check of a fragment waits for other peers.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, OptionFuture};
 use node_runtime::env::Env;
-use node_services::store::{IndexedBlock, StoreError};
+use node_services::store::{IndexedBlock, StoreError, UncheckedFragment};
+use protocol_base::erasure::Fragment;
 use protocol_base::{Fault, Instant};
 use protocol_blocks::repair::{
     Budget, BudgetSettings, Scrub as Machine, ScrubProgress, ScrubSettings,
 };
+use protocol_blocks::transfer::LatencyTracker;
 use tracing::{debug, info};
 
+use super::fragments::{self, FragmentCheck, FragmentVerdict};
 use super::handle::{ScrubInbox, ScrubRequest};
-use super::metrics::ScrubMetrics;
+use super::metrics::{FragmentCheckMetrics, ScrubMetrics};
 use crate::repair::RepairContext;
 
 /// How often client load is sampled.
@@ -23,11 +27,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// CIDs read ahead: one index page. A block written into that range meanwhile waits for the next
-/// pass, which is fine because it was verified on write.
+/// pass, like one that is written behind the cursor.
 const AHEAD_MAX: usize = 256;
 
 /// Retry delay after a store error.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// The check of the first block in [`Scrubber::ahead`].
+type RunningCheck = BoxFuture<'static, FragmentCheck>;
+
+/// What reading a block shows.
+enum BlockCondition {
+    Intact,
+    Corrupt,
+    /// A fragment whose checksum is valid, but which has not been checked against its block.
+    Unchecked(Fragment, UncheckedFragment),
+}
 
 /// Scrubs until the peer stops.
 pub(crate) async fn scrub<E: Env>(
@@ -35,7 +50,7 @@ pub(crate) async fn scrub<E: Env>(
     settings: ScrubSettings,
     inbox: ScrubInbox,
 ) {
-    let ScrubInbox { mut incoming, metrics } = inbox;
+    let ScrubInbox { mut incoming, metrics, fragment_metrics } = inbox;
     let now = context.env.now();
     let machine = match context.store.scrub_position().await {
         Ok(Some(cursor)) => Machine::resume(now, settings, &cursor),
@@ -49,12 +64,15 @@ pub(crate) async fn scrub<E: Env>(
         machine,
         budget: Budget::new(now, bounds),
         metrics,
+        fragment_metrics,
+        pace: LatencyTracker::default(),
         ahead: VecDeque::new(),
         pause: now,
         checkpoint_at: now.after(CHECKPOINT_INTERVAL),
         context,
     };
     let mut next_poll = now;
+    let mut check: Option<RunningCheck> = None;
     loop {
         let now = env.now();
         if now >= next_poll {
@@ -62,12 +80,22 @@ pub(crate) async fn scrub<E: Env>(
             next_poll = now.after(POLL_INTERVAL);
         }
         let due = scrubber.due();
+        let wake_at = if check.is_some() { next_poll } else { due.min(next_poll) };
         tokio::select! {
             biased; // client requests are rare and cannot starve the timer
-            Some(incoming) = incoming.recv() => scrubber.handle(incoming),
-            () = env.sleep_until(due.min(next_poll)) => {
-                if env.now() >= due {
-                    scrubber.step().await;
+            Some(incoming) = incoming.recv() => {
+                if matches!(incoming, ScrubRequest::Pass(_)) {
+                    check = None;
+                }
+                scrubber.handle(incoming);
+            }
+            Some(finished) = OptionFuture::from(check.as_mut()) => {
+                check = None;
+                scrubber.finish_check(finished);
+            }
+            () = env.sleep_until(wake_at) => {
+                if check.is_none() && env.now() >= due {
+                    check = scrubber.step().await;
                 }
             }
         }
@@ -79,6 +107,9 @@ struct Scrubber<E: Env> {
     machine: Machine,
     budget: Budget,
     metrics: ScrubMetrics,
+    fragment_metrics: FragmentCheckMetrics,
+    /// Latency estimates for the other holders of fragments.
+    pace: LatencyTracker,
     /// The next blocks to verify.
     ahead: VecDeque<IndexedBlock>,
     /// End of the pause after a store error.
@@ -119,61 +150,95 @@ impl<E: Env> Scrubber<E> {
         }
     }
 
-    /// Verifies the next block or ends the pass.
-    async fn step(&mut self) {
-        if let Err(error) = self.read_next().await {
+    /// Verifies the next block, starts its check or ends the pass.
+    async fn step(&mut self) -> Option<RunningCheck> {
+        self.read_next().await.unwrap_or_else(|error| {
             let fault = Fault::from(error);
             debug!(err = %fault, "scrub paused");
             self.pause = self.context.env.now().after(RETRY_DELAY);
-        }
+            None
+        })
     }
 
-    async fn read_next(&mut self) -> Result<(), StoreError> {
+    async fn read_next(&mut self) -> Result<Option<RunningCheck>, StoreError> {
         let store = self.context.store.clone();
         if self.ahead.is_empty() {
             self.ahead = store.blocks_after(self.machine.after(), AHEAD_MAX).await?.into();
         }
         let Some(next) = self.ahead.front().copied() else {
             self.end_pass().await;
-            return Ok(());
+            return Ok(None);
         };
         let now = self.context.env.now();
         let bytes = next.bytes.unwrap_or(0);
         if self.budget.start(now, bytes, false).is_err() {
             // Throttled. The budget sets the next deadline.
-            return Ok(());
+            return Ok(None);
         }
-        let is_intact = self.is_intact(next).await?;
-        self.ahead.pop_front();
+        match self.inspect(next).await? {
+            BlockCondition::Intact => self.advance(true),
+            BlockCondition::Corrupt => self.advance(false),
+            BlockCondition::Unchecked(fragment, stored) => {
+                let objects = self.context.objects.as_ref().clone();
+                let pace = std::mem::take(&mut self.pace);
+                let check: RunningCheck =
+                    Box::pin(fragments::check(objects, next.cid, fragment, stored, pace));
+                return Ok(Some(check));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Counts the next block, and moves the cursor past it.
+    fn advance(&mut self, is_intact: bool) {
+        let Some(block) = self.ahead.pop_front() else { return };
+        let bytes = block.bytes.unwrap_or(0);
         self.metrics.blocks.inc();
         self.metrics.bytes.inc_by(bytes);
         self.metrics.corrupt_blocks.inc_by(u64::from(!is_intact));
-        let held_bytes = store.usage().used_bytes;
-        self.machine.read(self.context.env.now(), next.cid, bytes, is_intact, held_bytes);
-        Ok(())
+        let held_bytes = self.context.store.usage().used_bytes;
+        self.machine.read(self.context.env.now(), block.cid, bytes, is_intact, held_bytes);
     }
 
-    /// Returns whether a block matches its CID, and marks it corrupt if not. A block freed in the
+    fn finish_check(&mut self, check: FragmentCheck) {
+        let counter = match check.verdict {
+            FragmentVerdict::Correct => &self.fragment_metrics.correct,
+            FragmentVerdict::Wrong => &self.fragment_metrics.wrong,
+            FragmentVerdict::Unknown => &self.fragment_metrics.postponed,
+        };
+        counter.inc();
+        self.advance(check.verdict != FragmentVerdict::Wrong);
+        let now = self.context.env.now();
+        self.budget.settle(now, 0, check.network_bytes);
+        self.machine.transferred(now, check.network_bytes, check.elapsed);
+        self.pace = check.pace;
+    }
+
+    /// Compares a block with its CID, and marks it corrupt if they differ. A block freed in the
     /// meantime passes.
-    async fn is_intact(&self, next: IndexedBlock) -> Result<bool, StoreError> {
+    async fn inspect(&self, next: IndexedBlock) -> Result<BlockCondition, StoreError> {
         let store = &self.context.store;
         let cid = next.cid;
         if next.bytes.is_none() {
             // Already known to be corrupt. Retry the rewrite.
             store.report_corrupt(cid).await?;
-            return Ok(true);
+            return Ok(BlockCondition::Intact);
         }
-        let bytes = match store.get_uncached(cid).await {
-            Ok(Some(bytes)) => bytes,
-            Ok(None) => return Ok(true),
-            Err(StoreError::Corrupt { .. }) => return Ok(false),
+        let (bytes, unchecked) = match store.get_for_scrub(cid).await {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(BlockCondition::Intact),
+            Err(StoreError::Corrupt { .. }) => return Ok(BlockCondition::Corrupt),
             Err(error) => return Err(error),
         };
-        let is_intact = self.context.env.hash(bytes.len(), move || cid.matches(&bytes)).await;
-        if !is_intact {
+        let hashed = bytes.clone();
+        if !self.context.env.hash(bytes.len(), move || cid.matches(&hashed)).await {
             store.mark_corrupt(cid).await;
+            return Ok(BlockCondition::Corrupt);
         }
-        Ok(is_intact)
+        Ok(match Fragment::parse(bytes).zip(unchecked) {
+            Some((fragment, stored)) => BlockCondition::Unchecked(fragment, stored),
+            None => BlockCondition::Intact,
+        })
     }
 
     async fn end_pass(&mut self) {
