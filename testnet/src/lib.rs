@@ -10,6 +10,8 @@ pub mod http;
 pub mod plot;
 #[cfg(feature = "fault-tests")]
 mod process;
+#[cfg(feature = "fault-tests")]
+mod sigv4;
 
 pub use testnet_data::content;
 #[cfg(feature = "fault-tests")]

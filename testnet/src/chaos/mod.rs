@@ -33,6 +33,7 @@ mod letters;
 mod liars;
 mod locks;
 mod members;
+mod mid_upload;
 mod monitoring;
 mod nat;
 mod notifications;

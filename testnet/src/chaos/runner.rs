@@ -9,6 +9,7 @@ use futures::future::LocalBoxFuture;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::context::Ctx;
+use super::mid_upload::{self, Role};
 use super::wait::Stopwatch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
@@ -396,6 +397,31 @@ const SCENARIOS: &[Scenario] = &[
         name: "remote-contents",
         shows: "another cluster finds a PDF by its text only when asked to, and only while it is published",
         run: |ctx| super::contents::remote::run(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "forwarder-killed",
+        shows: "no CLI, S3 or WebDAV request fails when a forwarding peer is killed in mid-upload",
+        run: |ctx| mid_upload::run(ctx, Role::Forwarder).boxed_local(),
+    },
+    Scenario {
+        name: "holder-killed",
+        shows: "no request fails when a fragment's holder is killed in mid-upload, and all data ends up coded",
+        run: |ctx| mid_upload::run(ctx, Role::Holder).boxed_local(),
+    },
+    Scenario {
+        name: "upgrade-uploads",
+        shows: "peers upgrade one at a time under large and small uploads to replicated and 2+1 buckets",
+        run: |ctx| super::drills::upgrade_data::under_uploads(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "upgrade-restores",
+        shows: "backups and automatic snapshots from before and after an upgrade restore the cluster",
+        run: |ctx| super::drills::upgrade_data::restores(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "distributor-killed",
+        shows: "no request fails when a peer that distributes fragments for the gateway is killed",
+        run: |ctx| mid_upload::run(ctx, Role::Distributor).boxed_local(),
     },
 ];
 

@@ -3,11 +3,11 @@
 mod batch;
 mod client;
 mod payload;
-mod sigv4;
 
 use anyhow::Context;
 
 use crate::harness::Testnet;
+use crate::sigv4;
 pub(super) use batch::{Batch, Target};
 pub(super) use client::{PAGE_KEYS, Request};
 pub(super) use payload::{Object, Payloads};

@@ -7,3 +7,4 @@ pub(super) mod older_cluster;
 pub(super) mod reconfigure;
 pub(super) mod resync;
 mod site;
+pub(super) mod upgrade_data;

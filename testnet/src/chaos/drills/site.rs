@@ -34,10 +34,16 @@ pub(super) struct Site {
 pub(super) struct Client {
     dir: PathBuf,
     urls: Vec<String>,
+    bucket: &'static str,
     pub(super) token: String,
 }
 
 impl Client {
+    /// Returns a client that uploads to and downloads from `bucket` instead of `drill`.
+    pub(super) fn in_bucket(&self, bucket: &'static str) -> Self {
+        Self { bucket, ..self.clone() }
+    }
+
     /// Runs a command against these peers.
     pub(super) async fn run(
         &self,
@@ -54,9 +60,10 @@ impl Client {
         Ok(serde_json::from_str(&ended.out)?)
     }
 
-    /// Stores the object `drill/SEED`.
+    /// Stores the object `BUCKET/SEED`.
     pub(super) async fn upload(&self, peers: &[usize], content: Content) -> anyhow::Result<()> {
-        let (file, name) = (format!("up-{}", content.seed), format!("drill/{}", content.seed));
+        let file = format!("up-{}", content.seed);
+        let name = format!("{}/{}", self.bucket, content.seed);
         fs::write(self.dir.join(&file), content.slice(0, content.size))?;
         self.run(peers, &["upload", &file, "--to", &name]).await?.expect(0).context(name)?;
         Ok(())
@@ -68,7 +75,8 @@ impl Client {
         peers: &[usize],
         content: Content,
     ) -> anyhow::Result<CommandOutput> {
-        let (file, name) = (format!("down-{}", content.seed), format!("drill/{}", content.seed));
+        let file = format!("down-{}", content.seed);
+        let name = format!("{}/{}", self.bucket, content.seed);
         let ended = self.run(peers, &["download", &name, "-o", &file, "--force"]).await?;
         if ended.status == Some(0) {
             ensure!(
@@ -103,7 +111,8 @@ impl Site {
     ) -> anyhow::Result<Self> {
         let (dir, ports) = (ctx.folder()?, free_ports(2 * peers)?);
         let urls = ports.iter().step_by(2).map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let client = Client { dir: dir.path().join("files"), urls, token: String::new() };
+        let client =
+            Client { dir: dir.path().join("files"), urls, bucket: "drill", token: String::new() };
         fs::create_dir(&client.dir)?;
         let daemons = (0..peers).map(|_| None).collect();
         let mut site = Self { daemons, ports, program, common_flags: Vec::new(), client, dir };

@@ -117,7 +117,7 @@ async fn convert(ctx: &Ctx, cluster: &TestCluster, tree: &Tree, class: &str) -> 
 }
 
 /// Fails while a bucket has versions that are not in its class.
-async fn ensure_converted(ctx: &Ctx, url: &str, bucket: &str) -> anyhow::Result<()> {
+pub(super) async fn ensure_converted(ctx: &Ctx, url: &str, bucket: &str) -> anyhow::Result<()> {
     let shown = ctx.http.get(&format!("{url}/api/v1/buckets/{bucket}")).await?;
     let shown: serde_json::Value = serde_json::from_str(&shown)?;
     ensure!(shown["class"].is_string() && shown["conversion"].is_null(), "{shown}");

@@ -1,0 +1,277 @@
+//! Upgrades from the build in `SHOAL_RELEASED`, with a replicated and a coded bucket: under large
+//! uploads, and followed by restores of both builds' backups and snapshots.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use futures::future::try_join_all;
+use protocol_metadata::backup::{BackupDecoder, BackupHeader, MAGIC};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::site::{Client, Site};
+use crate::chaos::context::Ctx;
+use crate::chaos::heal::REPAIR_TIMEOUT;
+use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::content::Content;
+use crate::harness::program;
+
+const ALL: [usize; 3] = [0, 1, 2];
+const MIB: u64 = 1 << 20;
+
+const REPLICATED: &str = "replicated";
+const CODED: &str = "coded";
+
+/// Inline, single-block and multi-block objects.
+const SMALL_SIZES: [u64; 3] = [900, 200_000, 2_500_000];
+
+/// The feature level that added storage classes.
+const CLASSES_LEVEL: u64 = 3;
+/// The feature level that added direct fragment writes and compressed backups.
+const FILES_LEVEL: u64 = 4;
+
+const SNAPSHOT_FLAGS: [&str; 2] = ["--snapshot-interval", "1s"];
+
+const DIRECT: &str = "shoal_coding_direct_blocks_total";
+const RECEIVED: &str = "shoal_http_received_bytes_total";
+
+#[derive(Clone, Copy)]
+struct TestFile {
+    bucket: &'static str,
+    content: Content,
+}
+
+/// Restarts each peer, and then raises the feature level, while uploads are in flight.
+pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
+    let Some(mut site) = start_released(ctx, &[]).await? else { return Ok(()) };
+    let client = site.client.clone();
+    let mut written = Vec::new();
+    // The CLI uses its first endpoint until that fails, so both builds serve as gateways for each
+    // other. Block requests go to all endpoints, including the peer that restarts.
+    for (round, restarted) in (0..).zip([Some(1), Some(0), Some(2), None]) {
+        let files = [small_files(round), large_files(round)].concat();
+        let before = total(ctx, &site, RECEIVED).await?;
+        let change = Box::pin(async {
+            until(TIMEOUT, async || {
+                let received = total(ctx, &site, RECEIVED).await? - before;
+                ensure!(received > 8 * MIB, "the peers have received only {received} bytes");
+                Ok(())
+            })
+            .await?;
+            match restarted {
+                Some(peer) => restart(ctx, &mut site, peer, &[]).await,
+                None => raise_level(ctx, &site).await,
+            }
+        });
+        tokio::try_join!(upload(&client, &files), change)
+            .with_context(|| format!("round {round}"))?;
+        verify(&client, 2, &files).await.with_context(|| format!("after round {round}"))?;
+        written.extend(files);
+    }
+    settle(&client).await?;
+    // A gateway avoids a holder for a while after a timeout.
+    for round in 10.. {
+        let files = small_files(round);
+        upload(&client, &files).await?;
+        written.extend(files);
+        if total(ctx, &site, DIRECT).await? > 0 {
+            break;
+        }
+        ensure!(round < 20, "no upload wrote fragments directly");
+        pause(Duration::from_secs(4)).await;
+    }
+    settle(&client).await?;
+    verify(&client, 1, &written).await?;
+    ctx.note(format!("{} uploads; none failed", written.len()));
+    Ok(())
+}
+
+/// Restores a backup and an automatic snapshot from after the upgrade, and then two from before it.
+pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
+    let Some(mut site) = start_released(ctx, &SNAPSHOT_FLAGS).await? else { return Ok(()) };
+    let old_files = small_files(0);
+    upload(&site.client, &old_files).await?;
+    save_metadata(&site, "old").await?;
+    for peer in ALL {
+        restart(ctx, &mut site, peer, &SNAPSHOT_FLAGS).await?;
+    }
+    raise_level(ctx, &site).await?;
+    let new_files = small_files(1);
+    upload(&site.client, &new_files).await?;
+    save_metadata(&site, "new").await?;
+
+    for source in ["new.snapshot", "new.backup", "old.snapshot", "old.backup"] {
+        Box::pin(restore(ctx, &mut site, source)).await.context(source)?;
+        verify(&site.client, 2, &old_files).await.context(source)?;
+        let status = if source.starts_with("new") { 0 } else { 3 };
+        for file in &new_files {
+            let client = site.client.in_bucket(file.bucket);
+            client.download(&[1], file.content).await?.expect(status).context(source)?;
+        }
+    }
+    site.client.run(&[0], &["gc", "--resume"]).await?.expect(0)?;
+    settle(&site.client).await?;
+    verify(&site.client, 0, &old_files).await
+}
+
+/// Starts the older build and creates both buckets. Peers that restart then run the current build.
+async fn start_released(ctx: &Ctx, flags: &[&str]) -> anyhow::Result<Option<Site>> {
+    let released = std::env::var_os("SHOAL_RELEASED").map(std::path::absolute).transpose()?;
+    if released.is_none() {
+        ctx.note("SHOAL_RELEASED is not set, so the peers start on the current build");
+    }
+    let first = released.unwrap_or(program("shoald")?);
+    let mut site = Box::pin(Site::start_with(ctx, first, ALL.len(), flags)).await?;
+    site.program = program("shoald")?;
+    if level(&site.client).await? < CLASSES_LEVEL {
+        ctx.skip("the build in SHOAL_RELEASED has no storage classes");
+        return Ok(None);
+    }
+    site.client.run(&[0], &["bucket", "create", REPLICATED]).await?.expect(0)?;
+    // The class is refused until the topology has three peers.
+    let create = ["bucket", "create", CODED, "--class", "2+1"];
+    until(TIMEOUT, async || site.client.run(&[0], &create).await?.expect(0).map(drop)).await?;
+    Ok(Some(site))
+}
+
+fn small_files(round: u32) -> Vec<TestFile> {
+    let files =
+        [REPLICATED, CODED].into_iter().flat_map(|name| SMALL_SIZES.map(|size| (name, size)));
+    files
+        .zip(100 * round..)
+        .map(|((bucket, size), seed)| TestFile { bucket, content: Content { seed, size } })
+        .collect()
+}
+
+/// Returns a file that the CLI sends block by block, and one that it sends in a request long enough
+/// to be forwarded. The two swap buckets in each round.
+fn large_files(round: u32) -> Vec<TestFile> {
+    let [first, second] =
+        if round.is_multiple_of(2) { [CODED, REPLICATED] } else { [REPLICATED, CODED] };
+    vec![
+        TestFile { bucket: first, content: Content { seed: 100 * round + 50, size: 32 * MIB + 1 } },
+        TestFile { bucket: second, content: Content { seed: 100 * round + 51, size: 12 * MIB } },
+    ]
+}
+
+async fn upload(client: &Client, files: &[TestFile]) -> anyhow::Result<()> {
+    let uploads = files.iter().map(|file| async move {
+        let client = client.in_bucket(file.bucket);
+        client.upload(&ALL, file.content).await
+    });
+    try_join_all(uploads).await.map(drop)
+}
+
+async fn verify(client: &Client, peer: usize, files: &[TestFile]) -> anyhow::Result<()> {
+    for file in files {
+        client.in_bucket(file.bucket).verify(&[peer], &[file.content]).await?;
+    }
+    Ok(())
+}
+
+/// Sums a counter over all peers.
+async fn total(ctx: &Ctx, site: &Site, counter: &str) -> anyhow::Result<u64> {
+    let mut sum = 0;
+    for peer in ALL {
+        sum += ctx.http.metric(site.url(peer), counter).await?;
+    }
+    Ok(sum)
+}
+
+async fn level(client: &Client) -> anyhow::Result<u64> {
+    let settings = client.json(&[0], &["cluster", "config"]).await?;
+    settings["feature_level"].as_u64().context("no feature level")
+}
+
+async fn restart(ctx: &Ctx, site: &mut Site, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
+    site.stop(peer, Signal::TERM).await?;
+    site.launch(peer, flags)?;
+    site.wait_until_ready(ctx, peer).await?;
+    site.wait_for_voters(0, ALL.len()).await
+}
+
+async fn raise_level(ctx: &Ctx, site: &Site) -> anyhow::Result<()> {
+    if level(&site.client).await? < FILES_LEVEL {
+        let direct = total(ctx, site, DIRECT).await?;
+        ensure!(direct == 0, "{direct} blocks were coded directly before the level was raised");
+    }
+    let settings = site.client.json(&ALL, &["cluster", "upgrade"]).await?;
+    ensure!(settings["feature_level"] == settings["latest_feature_level"], "{settings}");
+    Ok(())
+}
+
+/// Waits until the coded bucket is converted and `shoal fsck` finds no problem.
+async fn settle(client: &Client) -> anyhow::Result<()> {
+    let is_settled = async || {
+        pause(Duration::from_millis(500)).await;
+        let bucket = client.json(&[0], &["bucket", "show", CODED]).await?;
+        ensure!(bucket["class"] == "2+1" && bucket["conversion"].is_null(), "{bucket}");
+        let report = client.json(&[0], &["fsck"]).await?;
+        ensure!(report["problems"] == Value::Array(Vec::new()), "{report}");
+        Ok(())
+    };
+    until(REPAIR_TIMEOUT, is_settled).await.map(drop)
+}
+
+/// Saves `NAME.backup`, and a later automatic snapshot of the first peer as `NAME.snapshot`.
+async fn save_metadata(site: &Site, name: &str) -> anyhow::Result<()> {
+    settle(&site.client).await?;
+    let file = format!("{name}.backup");
+    site.client.run(&[0], &["cluster", "backup", &file]).await?.expect(0)?;
+    let backup = fs::read(site.files().join(file))?;
+    let index = header_of(&backup)?.index;
+    // A peer takes a snapshot only after a change.
+    site.client.run(&[0], &["bucket", "create", name]).await?.expect(0)?;
+    let mut snapshot = Vec::new();
+    until(TIMEOUT, async || {
+        let entries = fs::read_dir(site.data_dir(0).join("snapshots"))?;
+        let paths = entries.flatten().map(|entry| entry.path());
+        let newest = paths.filter(|path| path.extension().is_some_and(|it| it == "backup")).max();
+        snapshot = fs::read(newest.context("the peer has no snapshot")?)?;
+        ensure!(header_of(&snapshot)?.index > index, "no snapshot is newer than the backup");
+        Ok(())
+    })
+    .await?;
+    let level = level(&site.client).await?;
+    for (kind, bytes) in [("backup", &backup), ("snapshot", &snapshot)] {
+        ensure!(
+            is_compressed(bytes) == Some(level >= FILES_LEVEL),
+            "{name}.{kind} has the wrong format for feature level {level}"
+        );
+    }
+    Ok(fs::write(site.files().join(format!("{name}.snapshot")), snapshot)?)
+}
+
+fn header_of(backup: &[u8]) -> anyhow::Result<BackupHeader> {
+    let mut decoder = BackupDecoder::default();
+    decoder.push(backup)?;
+    Ok(decoder.finish()?)
+}
+
+/// Returns whether the first page of a backup is compressed, or `None` if the file is too short.
+fn is_compressed(backup: &[u8]) -> Option<bool> {
+    const COMPRESSED_FRAME: u8 = 3;
+    let (length, rest) = backup.strip_prefix(MAGIC)?.split_first_chunk::<4>()?;
+    // The header's checksum, the page's length and its format version precede the frame's variant.
+    let variant = rest.get(u32::from_be_bytes(*length) as usize + 8 + 4 + 1)?;
+    Some(*variant == COMPRESSED_FRAME)
+}
+
+/// Destroys every peer's metadata, and rebuilds the cluster from the file `source`.
+async fn restore(ctx: &Ctx, site: &mut Site, source: &str) -> anyhow::Result<()> {
+    for peer in ALL {
+        site.stop(peer, Signal::KILL).await?;
+        fs::remove_dir_all(site.data_dir(peer).join("metadata"))?;
+    }
+    site.recover(0, &["--from", source, "--yes"]).await?.expect(0)?;
+    site.launch(0, &[])?;
+    site.wait_until_ready(ctx, 0).await?;
+    for peer in [1, 2] {
+        site.join(ctx, peer, 0, "--rejoin").await?;
+    }
+    for peer in ALL {
+        site.wait_for_voters(peer, ALL.len()).await?;
+    }
+    Ok(())
+}
