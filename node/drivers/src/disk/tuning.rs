@@ -118,11 +118,15 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
             0.25,
         );
     }
+    options.set_memtable_whole_key_filtering(true);
     match map {
         Map::Small => {
             let tables_max = i32::from(level_zero_tables_max(resources.device_bytes, buffer_bytes));
             options.set_level_zero_stop_writes_trigger(tables_max);
             options.set_level_zero_slowdown_writes_trigger((tables_max - 1).min(20));
+            // Every verified read searches the write buffers, and rarely finds its block there. This
+            // ratio gives the filter 16 bits per KiB of blocks.
+            options.set_memtable_prefix_bloom_ratio(0.002);
             // Blocks are either already compressed or not worth compressing.
             options.set_compression_type(DBCompressionType::None);
         }
@@ -137,7 +141,6 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
         | Map::Metadata => {
             // Every new key, block or request id is looked up before it is written, and that lookup
             // misses.
-            options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.05);
             options.set_compression_type(DBCompressionType::Lz4);
         }

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use node_runtime::env::{Batch, Database, Map};
 use protocol_base::{Cid, Codec, index};
-use rocksdb::{DB, Options};
+use rocksdb::perf::set_perf_stats;
+use rocksdb::{DB, Options, PerfContext, PerfMetric, PerfStatsLevel};
 
 use crate::disk::index::{Index, memory};
 use crate::disk::options::{DiskOptions, Resources};
@@ -55,6 +56,24 @@ fn paging_through_a_snapshot_caches_nothing_and_a_lookup_does() {
     let value = index.get(Map::Small, &key(1)).unwrap();
     assert!(value.is_some());
     assert_eq!(index.get_cached(Map::Small, &[key(1)]).unwrap(), Some(vec![value]));
+}
+
+#[test]
+fn reading_a_flushed_small_block_skips_the_write_buffer() {
+    let dir = tempfile::tempdir().unwrap();
+    let resources = Resources::new(&DiskOptions::default());
+    let index = filled(dir.path(), &resources);
+    let mut batch = Batch::default();
+    batch.put(Map::Small, key(BLOCKS), vec![7; 1024]);
+    index.write([&batch].into_iter()).unwrap();
+
+    set_perf_stats(PerfStatsLevel::EnableCount);
+    let mut counters = PerfContext::default();
+    counters.reset();
+    for number in (0..100).chain([BLOCKS]) {
+        assert!(index.get(Map::Small, &key(number)).unwrap().is_some());
+    }
+    assert_eq!(counters.metric(PerfMetric::BloomMemtableMissCount), 100);
 }
 
 /// Returns the size of the files in `dir`. RocksDB may delete one at any moment.
