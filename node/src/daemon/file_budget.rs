@@ -18,6 +18,10 @@ const S3_REJECTIONS_MAX: usize = 64;
 const WEBSITE_CONNECTIONS_MAX: usize = 512;
 const WEBSITE_REJECTIONS_MAX: usize = 64;
 
+/// Further table files per database, if the limit leaves room. A lookup in a table that is not open
+/// must first open it and read its footer and index. In total, 16 GiB of tables stay open.
+const EXTRA_TABLE_FILES_MAX: usize = 1024 - TABLE_FILES_MAX;
+
 /// Descriptors that do not scale with the limit: segment files, 128 pending peer connections, 192
 /// for the content index, and 72 for listeners, write-ahead logs, compactions, the other search
 /// indexes and a parser's pipes.
@@ -37,7 +41,10 @@ pub(crate) struct FileBudget {
 impl FileBudget {
     /// Raises the soft limit to the hard limit and returns budgets that fit within it.
     pub(crate) fn acquire(serves_s3: bool, serves_websites: bool) -> Self {
-        let limit = raise_limit();
+        Self::within(raise_limit(), serves_s3, serves_websites)
+    }
+
+    fn within(limit: usize, serves_s3: bool, serves_websites: bool) -> Self {
         let mut http = ServerOptions::default();
         let s3_wanted = if serves_s3 { S3_CONNECTIONS_MAX + S3_REJECTIONS_MAX } else { 0 };
         let website_wanted =
@@ -71,7 +78,9 @@ impl FileBudget {
                  raise it with ulimit -n or LimitNOFILE"
             );
         }
-        Self { http, s3, website, peer_connections, table_files: share(TABLE_FILES_MAX) }
+        let spare = limit.saturating_sub(FIXED + wanted);
+        let table_files = share(TABLE_FILES_MAX) + (spare / 2).min(EXTRA_TABLE_FILES_MAX);
+        Self { http, s3, website, peer_connections, table_files }
     }
 }
 
@@ -83,4 +92,18 @@ fn raise_limit() -> usize {
     }
     let limit = getrlimit(Resource::Nofile).current;
     limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FileBudget;
+
+    #[test]
+    fn tables_get_only_the_descriptors_that_connections_leave() {
+        for (limit, table_files) in [(3_720, 256), (3_920, 356), (usize::MAX, 1_024)] {
+            let budget = FileBudget::within(limit, true, false);
+            assert_eq!(budget.table_files, table_files);
+            assert_eq!(budget.http.connections_max, 1_024);
+        }
+    }
 }
