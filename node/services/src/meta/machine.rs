@@ -167,6 +167,7 @@ impl<E: Env> Machine<E> {
             retention,
             started_empty: count == 0,
         };
+        view.rows.set_current_generation(Some(progress.generation));
         Ok(Self {
             env: env.clone(),
             progress: Mutex::new(progress),
@@ -275,8 +276,10 @@ impl<E: Env> Machine<E> {
         let mut batch = Batch::default();
         batch.put(Map::RaftState, PROGRESS, bytes);
         batch.delete_range(Map::Metadata, Bytes::new(), key_in(generation, &[]));
+        self.view.rows.set_current_generation(None);
         // Sync the state, because the log up to this point is purged next.
         write_retrying_if_full(&self.env, batch, Durability::Synced).await?;
+        self.view.rows.set_current_generation(Some(generation));
         let applied = progress.applied.map_or(0, |id| id.index + 1);
         self.observer.installed(applied);
         *self.progress() = progress;

@@ -24,7 +24,6 @@ use super::convert;
 use super::handle::Meta;
 use super::propose::leader_of;
 use super::serve::failed;
-use super::source::Generation;
 
 /// Timeout of a linearizable read. It allows for one election and the catch-up after it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,7 +104,7 @@ impl<E: Env> Meta<E> {
         let rows = Arc::clone(self.machine().rows());
         let began = self.machine().rows().epoch();
         let outcome = self.env().disk().query(Database::Metadata, move |reader| {
-            let state = Generation::current(reader)?;
+            let state = rows.current_generation(reader, began)?;
             let result = query_fn(&rows.over(&state, began));
             Ok(state.corruption().map_or(Ok(result), Err))
         });

@@ -11,6 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lru::LruCache;
+use node_runtime::env::{DiskError, MapReader};
 use protocol_metadata::metadata::{Source, SourceError};
 
 use super::machine::Changes;
@@ -37,6 +38,8 @@ pub(super) struct RowCache {
 struct CacheState {
     /// The generation that the cached rows belong to.
     generation: u32,
+    /// The current generation on disk and since when, unless it is being replaced.
+    current: Option<(u32, Epoch)>,
     epoch: Epoch,
     is_writing: bool,
     rows: LruCache<Bytes, CachedRow>,
@@ -63,12 +66,35 @@ impl RowCache {
     pub(super) fn new() -> Self {
         let epoch = Epoch(0);
         let rows = LruCache::unbounded();
-        let cache = CacheState { generation: 0, epoch, is_writing: false, rows, bytes: 0 };
+        let cache =
+            CacheState { generation: 0, current: None, epoch, is_writing: false, rows, bytes: 0 };
         Self { cache: Mutex::new(cache) }
     }
 
     pub(super) fn epoch(&self) -> Epoch {
         self.lock().epoch
+    }
+
+    /// Records the current generation on disk. It must be `None` during a write that replaces it.
+    pub(super) fn set_current_generation(&self, generation: Option<u32>) {
+        let mut cache = self.lock();
+        let epoch = Epoch(cache.epoch.0 + 1);
+        cache.epoch = epoch;
+        cache.current = generation.map(|number| (number, epoch));
+    }
+
+    /// Returns the current generation of `reader`, a snapshot that was taken no earlier than `began`.
+    /// This costs a lookup only if the generation may have changed since then.
+    pub(super) fn current_generation<'a>(
+        &self,
+        reader: &'a dyn MapReader,
+        began: Epoch,
+    ) -> Result<Generation<'a>, DiskError> {
+        let current = self.lock().current;
+        match current {
+            Some((number, since)) if since <= began => Ok(Generation::new(reader, number)),
+            Some(_) | None => Generation::current(reader),
+        }
     }
 
     /// Returns a cached reader of `disk`, a snapshot that was taken no earlier than `began`.

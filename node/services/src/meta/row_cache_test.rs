@@ -6,8 +6,10 @@ use bytes::Bytes;
 use node_runtime::env::{DiskError, Map, MapReader};
 use protocol_base::Prng;
 use protocol_metadata::metadata::Source;
+use protocol_metadata::raft::{Progress, encode};
 
 use super::{CACHE_BYTES_MAX, Epoch, INSERTS_MAX, RowCache};
+use crate::meta::log::PROGRESS;
 use crate::meta::source::{Generation, key_in};
 
 /// An in-memory disk that counts its reads.
@@ -136,4 +138,32 @@ fn cache_size_is_bounded() {
         let bytes: usize = cache.rows.iter().map(|(key, row)| super::weight(key, row)).sum();
         assert!(cache.bytes == bytes && bytes <= CACHE_BYTES_MAX, "{bytes} bytes, {}", cache.bytes);
     }
+}
+
+#[test]
+fn only_a_read_that_overlaps_an_install_looks_up_the_generation() {
+    let rows = RowCache::new();
+    let lookups = |generation: u32, began: Epoch| {
+        let mut disk = Counted::default();
+        let progress = encode("progress", &Progress { generation, ..Progress::default() }).unwrap();
+        disk.rows.insert(Bytes::from_static(PROGRESS), progress);
+        assert_eq!(rows.current_generation(&disk, began).unwrap().number(), generation);
+        disk.reads.get()
+    };
+    rows.set_current_generation(Some(1));
+    let before = rows.epoch();
+    rows.begin_write(&Vec::new());
+    assert_eq!(lookups(1, before), 0);
+    rows.end_write(Vec::new());
+
+    rows.set_current_generation(None);
+    let during = rows.epoch();
+    for current in [None, Some(2)] {
+        rows.set_current_generation(current);
+        for began in [before, during] {
+            assert_eq!(lookups(1, began), 1);
+            assert_eq!(lookups(2, began), 1);
+        }
+    }
+    assert_eq!(lookups(2, rows.epoch()), 0);
 }
