@@ -10,7 +10,7 @@ use node_peer::{Node, UploadOptions};
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
 use protocol_metadata::metadata::{
-    BucketName, ObjectKey, ObjectName, Op, Precondition, Source, query,
+    BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, Source, query,
 };
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
@@ -95,6 +95,31 @@ fn a_read_on_a_follower_does_not_wait_for_a_delayed_notice() {
             assert!(has(&follower, freshness, number).await);
             assert!(Duration::from_nanos(clock.nanos() - began) < NOTICE_DELAY / 2);
         }
+    });
+}
+
+#[test]
+fn reading_back_a_copy_needs_no_read_index() {
+    on_fast_disks(async |_, _, follower| {
+        let meta = follower.meta();
+        let before = meta.metrics().read_indexes.get();
+        for number in 1..=WRITES {
+            let op = Op::Copy {
+                from: name(0),
+                version: None,
+                to: name(number),
+                from_precondition: Precondition::default(),
+                to_precondition: Precondition::default(),
+                tags: None,
+                content_type: None,
+            };
+            let outcome = meta.propose(op, actor(), Duration::from_secs(5)).await.unwrap();
+            let Outcome::Written(written) = outcome else { unreachable!("{outcome:?}") };
+            assert!(has(&follower, Freshness::Since(written.version), number).await);
+        }
+        // Background tasks may request a few.
+        let requests = meta.metrics().read_indexes.get() - before;
+        assert!(requests < 5, "{requests} read indexes");
     });
 }
 

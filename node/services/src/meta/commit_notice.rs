@@ -40,6 +40,11 @@ impl CommitNotices {
         self.sender.modify(|needed| std::mem::replace(needed, index.max(*needed)) < index);
     }
 
+    /// Returns whether the notice for entry `index` is known to be sent without delay.
+    pub(super) fn is_expedited(&self, index: u64) -> bool {
+        index <= *self.needed.value()
+    }
+
     /// Passes on the appends for one follower, except for notices that the next append replaces.
     pub(super) fn coalesce<E: Env>(
         &self,

@@ -82,6 +82,7 @@ impl<E: Env> Meta<E> {
             }
             Some(_) | None => None,
         };
+        let is_expedited = !commit_notice::may_delay(&command.op);
         let bytes = StampedCommand { command, reading: None, client }.encode();
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();
@@ -97,7 +98,13 @@ impl<E: Env> Meta<E> {
         let took = self.env().now().since(began);
         self.metrics().proposal_seconds.observe(took.as_secs_f64());
         match decode_answer(&response?) {
-            Ok(response) => Ok(response),
+            Ok(response) => {
+                // A version is a log index. Reading it back on this peer need not prompt the leader.
+                if is_expedited && let Ok(Outcome::Written(written)) = &response {
+                    self.commit_notices().expedite(written.version);
+                }
+                Ok(response)
+            }
             Err(error) => Err(Fault::new(
                 Kind::Internal,
                 format!("cannot decode the command result: {error}"),
