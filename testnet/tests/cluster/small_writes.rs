@@ -1,5 +1,6 @@
 //! A small write takes few messages, although followers still learn of every commit in time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,5 +131,36 @@ fn other_commands_reach_the_followers_at_once() {
         leader.meta().propose(op, actor(), Duration::from_secs(5)).await.unwrap();
         cluster.world.clock().sleep(NOTICE_DELAY / 2).await;
         assert_eq!(follower.meta().applied(), leader.meta().applied());
+    });
+}
+
+#[test]
+fn a_follower_applies_a_burst_in_batches() {
+    on_fast_disks(async |cluster, leader, follower| {
+        let mut positions = BTreeSet::new();
+        for number in 1..=2 * WRITES {
+            put(&leader, number).await;
+            positions.insert(follower.meta().applied());
+        }
+        assert!(positions.len() < WRITES as usize, "{} batches", positions.len());
+        cluster.world.clock().sleep(3 * NOTICE_DELAY).await;
+        assert!(has(&follower, Freshness::Local, 2 * WRITES).await);
+    });
+}
+
+#[test]
+fn a_read_after_a_burst_is_not_delayed_on_any_peer() {
+    on_fast_disks(async |cluster, leader, _| {
+        let clock = cluster.world.clock();
+        let mut number = 0;
+        for host in cluster.hosts().iter().cycle().take(9) {
+            for _ in 0..WRITES {
+                number += 1;
+                put(&leader, number).await;
+            }
+            let began = clock.nanos();
+            assert!(has(&host.node().unwrap(), Freshness::Latest, number).await);
+            assert!(Duration::from_nanos(clock.nanos() - began) < NOTICE_DELAY / 2);
+        }
     });
 }

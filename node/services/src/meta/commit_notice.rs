@@ -3,20 +3,29 @@
 //! openraft tells each follower about every commit with an empty append, which doubles the messages
 //! of a client that writes one object after another. The leader holds that notice back briefly,
 //! unless a follower needs it. To Raft this looks like a delayed or lost message.
+//!
+//! A *burst* is a series of appends, without a pause, that no follower waits for. During a burst the
+//! commit index that a follower sees advances only once per [`DELAY_MAX`], so it applies many
+//! entries in one write.
 
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
 use node_runtime::env::Env;
 use openraft::raft::AppendEntriesRequest;
+use protocol_base::Instant;
 use protocol_metadata::metadata::Op;
 use protocol_metadata::metadata::s3::S3Op;
 
-use super::types::Types;
+use super::types::{LogId, Types};
 use super::watch::{FairReceiver, FairSender, channel};
 
 /// The longest delay of a notice. It covers the gap between two writes of one client.
 pub(super) const DELAY_MAX: Duration = Duration::from_millis(10);
+
+/// Appends with entries after which a burst begins. Clients that alternate between writes and reads
+/// stay below it.
+const BURST_APPENDS_MIN: u32 = 8;
 
 type Append = AppendEntriesRequest<Types>;
 
@@ -51,8 +60,16 @@ impl CommitNotices {
         env: E,
         appends: impl Stream<Item = Append> + Send + Unpin + 'static,
     ) -> impl Stream<Item = Append> + Send + Unpin + 'static {
-        let follower =
-            Follower { env, appends: appends.fuse(), needed: self.needed.clone(), told: None };
+        let follower = Follower {
+            env,
+            appends: appends.fuse(),
+            needed: self.needed.clone(),
+            needed_seen: 0,
+            told: None,
+            announced: None,
+            streak: 0,
+            pending: None,
+        };
         Box::pin(stream::unfold(follower, |mut follower| async {
             Some((follower.next().await?, follower))
         }))
@@ -78,13 +95,28 @@ struct Follower<E, S> {
     /// The highest entry that the previous append marked as committed. `None` before the first
     /// append, which may be a probe and is never delayed.
     told: Option<u64>,
+    /// The value of `needed` when `streak` was last checked.
+    needed_seen: u64,
+    /// The last commit position that was passed on unchanged, and when.
+    announced: Option<(LogId, Instant)>,
+    /// Appends with entries since the last pause or expedited entry.
+    streak: u32,
+    /// The append that comes before the rest of `appends`.
+    pending: Option<Append>,
 }
 
 impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
     async fn next(&mut self) -> Option<Append> {
-        let mut append = self.appends.next().await?;
+        let idle_since = self.env.now();
+        let mut append = match self.pending.take() {
+            Some(append) => append,
+            None => self.appends.next().await?,
+        };
+        if self.env.now().since(idle_since) >= DELAY_MAX {
+            self.streak = 0;
+        }
         let deadline = self.env.now().after(DELAY_MAX);
-        while append.entries.is_empty() && self.told >= Some(*self.needed.value()) {
+        while self.may_hold(&append) {
             tokio::select! {
                 biased; // a later append carries the same commit index or a higher one
                 later = self.appends.next() => match later {
@@ -95,8 +127,52 @@ impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
                 () = self.env.sleep_until(deadline) => break,
             }
         }
-        let last = append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id);
-        self.told = Some(append.leader_commit.min(last).map_or(0, |committed| committed.index));
+        self.streak = if append.entries.is_empty() { 0 } else { self.streak.saturating_add(1) };
+        self.defer_commit(&mut append);
+        self.told = Some(append.leader_commit.min(last_of(&append)).map_or(0, |id| id.index));
         Some(append)
     }
+
+    fn may_hold(&self, append: &Append) -> bool {
+        append.entries.is_empty() && self.knows_needed()
+    }
+
+    fn knows_needed(&self) -> bool {
+        self.told >= Some(*self.needed.value())
+    }
+
+    /// Returns whether a burst is under way. An expedited entry ends it.
+    fn check_burst(&mut self) -> bool {
+        let needed = *self.needed.value();
+        if std::mem::replace(&mut self.needed_seen, needed) != needed {
+            self.streak = 0;
+        }
+        self.streak >= BURST_APPENDS_MIN && self.knows_needed()
+    }
+
+    /// During a burst, moves the new commit position from `append` to a notice that follows it. A
+    /// follower that is catching up always gets the position, which measures its lag.
+    fn defer_commit(&mut self, append: &mut Append) {
+        let now = self.env.now();
+        let last = last_of(append);
+        if self.check_burst()
+            && append.leader_commit < last
+            && let Some((announced, at)) = self.announced
+            && now.since(at) < DELAY_MAX
+        {
+            let leader_commit = append.leader_commit.replace(announced);
+            if leader_commit != append.leader_commit && self.pending.is_none() {
+                let vote = append.vote;
+                self.pending =
+                    Some(Append { vote, prev_log_id: last, entries: Vec::new(), leader_commit });
+            }
+        } else {
+            self.announced = append.leader_commit.map(|committed| (committed, now));
+        }
+    }
+}
+
+/// Returns the last entry that a follower is known to hold once it has accepted `append`.
+fn last_of(append: &Append) -> Option<LogId> {
+    append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id)
 }
