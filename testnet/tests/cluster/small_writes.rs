@@ -164,3 +164,47 @@ fn a_read_after_a_burst_is_not_delayed_on_any_peer() {
         }
     });
 }
+
+#[test]
+fn a_burst_sends_few_appends_beyond_the_quorum() {
+    on_fast_disks(async |cluster, leader, _| {
+        let hosts = cluster.hosts();
+        let served = || -> u64 {
+            let followers = hosts.iter().filter(|host| !is_leader(host));
+            let nodes = followers.map(|host| host.node().unwrap());
+            nodes.map(|node| node.objects().rpc.metrics().requests_served.get()).sum()
+        };
+        let before = served();
+        let writes = 4 * WRITES;
+        for number in 1..=writes {
+            put(&leader, number).await;
+        }
+        // Each write needs two blocks and one append. An append to both followers would make four.
+        let requests = served() - before;
+        assert!(requests < u64::from(writes) * 7 / 2, "{requests} requests");
+    });
+}
+
+#[test]
+fn a_spare_follower_replaces_a_slow_one_within_one_delay() {
+    on_fast_disks(async |cluster, leader, _| {
+        let clock = cluster.world.clock();
+        let none = (Duration::ZERO, Duration::ZERO);
+        let fast = DiskProfile { read: none, write: none, sync: none, ..DiskProfile::default() };
+        let stall = 20 * NOTICE_DELAY;
+        let hosts = cluster.hosts();
+        let followers = hosts.iter().filter(|host| !is_leader(host));
+        for (round, host) in followers.cycle().take(6).enumerate() {
+            for number in 1..=WRITES {
+                put(&leader, number).await;
+            }
+            host.machine.device().set_profile(DiskProfile { sync: (stall, stall), ..fast });
+            let began = clock.nanos();
+            let op = Op::CreateBucket { name: BucketName::new(&format!("new{round}")).unwrap() };
+            leader.meta().propose(op, actor(), Duration::from_secs(5)).await.unwrap();
+            assert!(Duration::from_nanos(clock.nanos() - began) < 2 * NOTICE_DELAY);
+            host.machine.device().set_profile(fast);
+            clock.sleep(3 * stall).await;
+        }
+    });
+}

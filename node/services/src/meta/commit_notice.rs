@@ -6,8 +6,12 @@
 //!
 //! A *burst* is a series of appends, without a pause, that no follower waits for. During a burst the
 //! commit index that a follower sees advances only once per [`DELAY_MAX`], so it applies many
-//! entries in one write.
+//! entries in one write. A *spare* follower, without which the last entries were committed, also
+//! receives its entries that rarely, in one message and one sync. If the quorum stalls, the spare's
+//! next response commits the entries, and it stops being spare.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
@@ -17,7 +21,8 @@ use protocol_base::Instant;
 use protocol_metadata::metadata::Op;
 use protocol_metadata::metadata::s3::S3Op;
 
-use super::types::{LogId, Types};
+use super::convert::entry_bytes;
+use super::types::{LogId, Payload, Types};
 use super::watch::{FairReceiver, FairSender, channel};
 
 /// The longest delay of a notice. It covers the gap between two writes of one client.
@@ -26,6 +31,9 @@ pub(super) const DELAY_MAX: Duration = Duration::from_millis(10);
 /// Appends with entries after which a burst begins. Clients that alternate between writes and reads
 /// stay below it.
 const BURST_APPENDS_MIN: u32 = 8;
+
+/// Entries of this total size are sent at once, so a follower that is catching up is not slowed.
+const HELD_BYTES_MAX: usize = 16 << 10;
 
 type Append = AppendEntriesRequest<Types>;
 
@@ -58,6 +66,7 @@ impl CommitNotices {
     pub(super) fn coalesce<E: Env>(
         &self,
         env: E,
+        is_spare: Arc<AtomicBool>,
         appends: impl Stream<Item = Append> + Send + Unpin + 'static,
     ) -> impl Stream<Item = Append> + Send + Unpin + 'static {
         let follower = Follower {
@@ -69,6 +78,7 @@ impl CommitNotices {
             announced: None,
             streak: 0,
             pending: None,
+            is_spare,
         };
         Box::pin(stream::unfold(follower, |mut follower| async {
             Some((follower.next().await?, follower))
@@ -103,6 +113,7 @@ struct Follower<E, S> {
     streak: u32,
     /// The append that comes before the rest of `appends`.
     pending: Option<Append>,
+    is_spare: Arc<AtomicBool>,
 }
 
 impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
@@ -120,7 +131,15 @@ impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
             tokio::select! {
                 biased; // a later append carries the same commit index or a higher one
                 later = self.appends.next() => match later {
-                    Some(later) => append = later,
+                    Some(later) if append.entries.is_empty() => append = later,
+                    Some(later) if later.prev_log_id == last_of(&append) && is_light(&later) => {
+                        append.leader_commit = later.leader_commit;
+                        append.entries.extend(later.entries);
+                    }
+                    Some(later) => {
+                        self.pending = Some(later);
+                        break;
+                    }
                     None => break,
                 },
                 changed = self.needed.next() => if changed.is_err() { break },
@@ -133,8 +152,11 @@ impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
         Some(append)
     }
 
-    fn may_hold(&self, append: &Append) -> bool {
-        append.entries.is_empty() && self.knows_needed()
+    fn may_hold(&mut self, append: &Append) -> bool {
+        if append.entries.is_empty() {
+            return self.knows_needed();
+        }
+        self.check_burst() && self.is_spare.load(Ordering::Relaxed) && is_light(append)
     }
 
     fn knows_needed(&self) -> bool {
@@ -175,4 +197,10 @@ impl<E: Env, S: Stream<Item = Append> + Unpin> Follower<E, S> {
 /// Returns the last entry that a follower is known to hold once it has accepted `append`.
 fn last_of(append: &Append) -> Option<LogId> {
     append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id)
+}
+
+/// Returns whether `append` is small and has only commands, so that it may wait for more.
+fn is_light(append: &Append) -> bool {
+    append.entries.iter().all(|entry| matches!(entry.payload, Payload::Normal(_)))
+        && append.entries.iter().map(entry_bytes).sum::<usize>() < HELD_BYTES_MAX
 }

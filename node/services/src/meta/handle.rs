@@ -157,6 +157,7 @@ impl<E: Env> Meta<E> {
             commit_notices.clone(),
             settings.election.0,
             retention,
+            log.clone(),
         );
         let host = MetaHost::new(env.clone(), settings.election.0);
         let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);

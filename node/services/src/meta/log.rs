@@ -236,6 +236,10 @@ impl<E: Env> Log<E> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn committed(&self) -> Option<LogId> {
+        self.lock().committed
+    }
+
     pub(super) fn stall_timer(&self) -> &StallTimer {
         self.flusher.stall_timer()
     }

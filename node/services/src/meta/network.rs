@@ -6,6 +6,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::Stream;
@@ -34,6 +35,7 @@ use tokio::sync::Semaphore;
 
 use super::commit_notice::CommitNotices;
 use super::convert;
+use super::log::Log;
 use super::pause::ReplicationPause;
 use super::retention::LogRetention;
 use super::rollback::RollbackCheck;
@@ -119,6 +121,7 @@ pub(super) struct MemberClients<E: Env> {
     heartbeat_timeout: Duration,
     retention: LogRetention,
     transfers: Arc<Semaphore>,
+    log: Log<E>,
 }
 
 impl<E: Env> MemberClients<E> {
@@ -129,6 +132,7 @@ impl<E: Env> MemberClients<E> {
         commit_notices: CommitNotices,
         heartbeat_timeout: Duration,
         retention: LogRetention,
+        log: Log<E>,
     ) -> Self {
         Self {
             transport,
@@ -138,6 +142,7 @@ impl<E: Env> MemberClients<E> {
             heartbeat_timeout,
             retention,
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            log,
         }
     }
 }
@@ -159,6 +164,8 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
             batch: BatchSize::default(),
             retention: self.retention.clone(),
             transfers: Arc::clone(&self.transfers),
+            log: self.log.clone(),
+            is_spare: Arc::default(),
         }
     }
 }
@@ -176,6 +183,9 @@ pub(super) struct MemberClient<E: Env> {
     batch: BatchSize,
     retention: LogRetention,
     transfers: Arc<Semaphore>,
+    log: Log<E>,
+    /// Whether the last entries sent were committed before this member acknowledged them.
+    is_spare: Arc<AtomicBool>,
 }
 
 impl<E: Env> MemberClient<E> {
@@ -377,6 +387,8 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
             return Err(unexpected());
         };
         if let (Appended::All, Some(last)) = (&appended, batch.last()) {
+            // openraft has not seen this response yet, so the members of a quorum are never spare.
+            self.is_spare.store(self.log.committed() >= Some(last.log_id), Ordering::Relaxed);
             let lag =
                 request.leader_commit.map_or(0, |id| id.index.saturating_sub(last.log_id.index));
             let now = self.transport.env.now();
@@ -405,7 +417,8 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let appends = self.commit_notices.coalesce(self.transport.env.clone(), appends);
+        let is_spare = Arc::clone(&self.is_spare);
+        let appends = self.commit_notices.coalesce(self.transport.env.clone(), is_spare, appends);
         stream_append_sequential(self, appends, option)
     }
 
