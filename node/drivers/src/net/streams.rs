@@ -5,7 +5,9 @@
 //! has its exact size, and is allocated only after the header is validated. Message heads are not
 //! decoded here.
 
+use std::future::poll_fn;
 use std::io;
+use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -94,6 +96,9 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
             () = close(&mut retiring), if retiring.is_some() => retiring = None,
             frame = outbox.recv(), if current.is_some() => {
                 let (Some(frame), Some(stream)) = (frame, current.as_mut()) else { return };
+                if frame.body.len() <= GATHER_BYTES_MAX {
+                    yield_to_ready_tasks().await;
+                }
                 gathered.clear();
                 if write_batch(stream, frame, &mut outbox, &mut gathered, &counters).await.is_err() {
                     // The batch may or may not have arrived. Senders retry.
@@ -103,6 +108,20 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
             }
         }
     }
+}
+
+/// Lets the tasks that are ready queue their frames. Tokio runs a task right after the one that woke
+/// it, so each frame would otherwise get its own system call. `yield_now` would also poll for I/O.
+async fn yield_to_ready_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Flushes and closes a stream. Cancel-safe.
@@ -285,6 +304,24 @@ mod tests {
         let on_first = used.find('b').expect("the newer stream was used");
         assert!(on_first <= 3 * BATCH_FRAMES_MAX, "{on_first} writes to the older stream");
         assert!(used[on_first..].chars().all(|name| name == 'b'));
+    }
+
+    #[test]
+    fn small_frames_of_ready_tasks_share_one_write() {
+        let used = Arc::new(Mutex::new(String::new()));
+        let (frames, outbox) = mpsc::channel(2);
+        let (streams_in, streams) = mpsc::channel(1);
+        let (discarded, _) = mpsc::channel(1);
+        let stream = Flooded { name: 'a', used: Arc::clone(&used), frames: discarded, newer: None };
+        assert!(streams_in.try_send(stream).is_ok());
+        let counters = NetMetrics::default().sent(Class::Bulk);
+        let mut writer = Box::pin(write_frames(outbox, streams, counters, async || {}));
+        for _ in 0..2 {
+            frames.try_send(frame(10, 100)).unwrap();
+            assert!(writer.as_mut().now_or_never().is_none());
+        }
+        assert_eq!(frames.capacity(), 2, "both frames were taken");
+        assert_eq!(*used.lock().unwrap(), "a");
     }
 
     #[test]
