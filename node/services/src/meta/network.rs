@@ -112,7 +112,6 @@ impl<E: Env> RaftTransport<E> {
 }
 
 /// Creates openraft's client for each member.
-#[derive(Debug)]
 pub(super) struct MemberClients<E: Env> {
     transport: RaftTransport<E>,
     rollback_check: RollbackCheck<E>,
@@ -171,7 +170,6 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
 }
 
 /// openraft's client for one member.
-#[derive(Debug)]
 pub(super) struct MemberClient<E: Env> {
     transport: RaftTransport<E>,
     rollback_check: RollbackCheck<E>,
