@@ -149,7 +149,7 @@ impl<E: Env> Meta<E> {
             }
         };
         let prompt_leader = async {
-            if freshness != Freshness::Latest {
+            if freshness != Freshness::Latest && !self.commit_notices().is_expedited(index) {
                 // The leader may be holding back the commit notice. A read index releases it.
                 self.read_index().await.ok();
             }
