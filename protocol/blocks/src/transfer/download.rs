@@ -300,6 +300,7 @@ impl Download {
             let latency = now.since(since);
             if self.config.local == Some(peer) {
                 call.pace.read(now, peer, latency);
+                call.pace.record_local_bytes(now, peer, bytes.len() as u64);
             } else {
                 call.pace.answered(now, peer, latency);
             }

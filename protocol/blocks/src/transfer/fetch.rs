@@ -239,7 +239,8 @@ impl Fetch {
         let mut asked = self.asked();
         let (since, None) = (asked.next()?, asked.next()) else { return None };
         let spare_from = self.spares_from(pace).min()?;
-        Some(since.after(pace.hedge_after()).max(spare_from))
+        let slot = self.slots.iter().find(|slot| slot.state == ReadState::Asked { since })?;
+        Some(pace.hedge_at(slot.candidate.peer, since).max(spare_from))
     }
 
     /// Returns the earliest request time of each live, untried candidate.

@@ -33,6 +33,16 @@ const OTHER_ZONE_MICROS_UNKNOWN: u64 = 250_000;
 /// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
 const QUEUED_WINDOWS_MAX: u64 = 4;
 
+/// A local disk that sustains this rate is busy rather than slow. A remote read would cost more CPU
+/// for encryption and hashing than a local one, and would share the link with the clients.
+const STREAMING_BYTES_PER_SECOND: u64 = 64 << 20;
+/// How far a disk must be ahead of that rate, so that a few blocks from a slow disk do not count.
+const STREAMING_LEAD_MIN: Duration = Duration::from_millis(100);
+/// The largest lead that is remembered, which bounds the time to notice that a disk has stalled.
+const STREAMING_LEAD_MAX: Duration = Duration::from_millis(400);
+/// The longest wait for a streaming disk. One of several volumes can be slow while the others stream.
+const STREAMING_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// The estimates for one remote or local replica holder.
 #[derive(Clone, Copy, Debug, Default)]
 struct HolderEstimate {
@@ -46,6 +56,10 @@ struct HolderEstimate {
     bytes_in_flight: u64,
     /// End of the holder's backoff after a `busy` response.
     backoff_until: Instant,
+    /// When the bytes read so far would be complete at [`STREAMING_BYTES_PER_SECOND`].
+    paced_until: Instant,
+    /// Until when the holder counts as streaming without another read. Only the local one does.
+    streaming_until: Instant,
 }
 
 impl HolderEstimate {
@@ -123,6 +137,17 @@ impl LatencyTracker {
         micros
     }
 
+    /// Records that the disk of the `local` peer delivered `bytes`.
+    pub(super) fn record_local_bytes(&mut self, now: Instant, local: PeerId, bytes: u64) {
+        let holder = self.holders.entry(local).or_default();
+        let micros = bytes.saturating_mul(1_000_000) / STREAMING_BYTES_PER_SECOND;
+        let paced = holder.paced_until.max(now).after(Duration::from_micros(micros));
+        holder.paced_until = paced.min(now.after(STREAMING_LEAD_MAX));
+        if let Some(margin) = holder.paced_until.since(now).checked_sub(STREAMING_LEAD_MIN) {
+            holder.streaming_until = now.after(margin);
+        }
+    }
+
     /// Records that a remote peer delivered a block after `latency`.
     pub(super) fn answered(&mut self, now: Instant, peer: PeerId, latency: Duration) {
         let micros = self.read(now, peer, latency);
@@ -179,6 +204,9 @@ impl LatencyTracker {
     ) -> bool {
         let latency = |peer| self.holders.get(&peer).copied().unwrap_or_default().latency_at(now);
         let own = latency(peer);
+        if now < self.streaming_until(peer) && Duration::from_micros(own) < STREAMING_WAIT_MAX {
+            return false;
+        }
         // Lower latencies may just be scheduling jitter, or the wait behind other downloads'
         // read-ahead on a disk that keeps up.
         let queued = self.holders.get(&peer).map_or(0, |holder| holder.bytes_in_flight);
@@ -246,6 +274,16 @@ impl LatencyTracker {
     /// Returns how long a request may be open before it is hedged.
     pub(super) const fn hedge_after(&self) -> Duration {
         self.hedge_after
+    }
+
+    /// Returns when to hedge a request that was sent to `peer` at `since`.
+    pub(super) fn hedge_at(&self, peer: PeerId, since: Instant) -> Instant {
+        let queued_until = self.streaming_until(peer).min(since.after(STREAMING_WAIT_MAX));
+        since.after(self.hedge_after()).max(queued_until)
+    }
+
+    fn streaming_until(&self, peer: PeerId) -> Instant {
+        self.holders.get(&peer).map_or(Instant::ZERO, |holder| holder.streaming_until)
     }
 
     /// Returns whether a hedge is within the budget and likely to help.

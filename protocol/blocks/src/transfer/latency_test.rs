@@ -277,3 +277,35 @@ fn reads_leave_their_zone_only_for_a_much_faster_replica() {
     assert_eq!(choices(600, 5), [A, B]);
     assert_eq!(choices(5_000, 450), [A, B, C]);
 }
+
+/// Returns a reader whose disk has delivered 1 MiB every `interval_ms`, each after 400 ms in a queue.
+fn reader_with_queued_disk(interval_ms: u64) -> Reader {
+    let mut reader = Reader { local: Some(A), ..Reader::new(1) };
+    reader.pace.answered(ms(0), B, core::time::Duration::from_millis(5));
+    for number in 0..100 {
+        reader.now = ms(number * interval_ms);
+        reader.pace.read(reader.now, A, core::time::Duration::from_millis(400));
+        reader.pace.record_local_bytes(reader.now, A, 1 << 20);
+    }
+    reader
+}
+
+#[test]
+fn reads_stay_on_a_streaming_disk_but_leave_a_slow_or_stalled_one() {
+    let read = |interval_ms: u64, own_ms: u64| {
+        let answer = |peer| (if peer == A { own_ms } else { 5 }, true);
+        reader_with_queued_disk(interval_ms).read(&in_distinct_zones(&[A, B]), answer)
+    };
+    assert_eq!(read(5, 250).asked, [A]);
+    assert_eq!(read(20, 250).asked, [B]);
+    let stalled = read(5, 60_000);
+    assert_eq!(stalled.asked, [A, B]);
+    assert_eq!(stalled.took_ms, 305);
+}
+
+#[test]
+fn a_stuck_read_is_hedged_while_other_volumes_stream() {
+    let reader = reader_with_queued_disk(10);
+    assert_eq!(reader.pace.hedge_at(A, ms(0)), ms(1_000));
+    assert_eq!(reader.pace.hedge_at(B, ms(0)), ms(50));
+}
