@@ -158,6 +158,9 @@ fn a_slow_site_gets_each_block_once_and_does_not_pace_uploads() {
         on_sites(&["home", "home", "far"], has_zones, async |cluster| {
             let throughput = upload_files(cluster).await;
             assert!(throughput >= 60, "the uploads reached {throughput}%");
+            let other = cluster.hosts()[1].node().expect("the peer is running");
+            let status = other.repair_status_of_all().await.expect("the peer responds");
+            assert!(status.blocks_missing_copies >= FILES, "the backlog is hidden: {status:?}");
             wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
             let crossed =
                 percent_sent(cluster, &[0, 1], &[2]) + percent_sent(cluster, &[2], &[0, 1]);

@@ -10,6 +10,7 @@ use node_services::work::Work;
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_blocks::repair::{RepairStatus, Restore};
+use protocol_blocks::work::JobKind;
 use tracing::debug;
 
 use super::Heal;
@@ -22,13 +23,24 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Peers contacted concurrently.
 const FANOUT_MAX: usize = 64;
 
-/// Returns this peer's scrub progress and the repair status of the partitions that it coordinates.
+/// Returns this peer's scrub progress and the repair status of the partitions that it coordinates,
+/// or else of the replicas that its uploads have left to repair.
 ///
 /// # Errors
 /// [`Kind::Unavailable`] during shutdown.
 pub async fn repair_status(heal: &Heal, scrub: &Scrub, work: &Work) -> Result<RepairStatus, Fault> {
-    let status = heal.status().await?;
-    let (_, failed_jobs) = work.inspect().await?;
+    let mut status = heal.status().await?;
+    let (queue, failed_jobs) = work.inspect().await?;
+    // An upload queues the replicas of a slow peer, which no plan has until the next round.
+    if let Some(&queued) = queue.by_kind.get(&JobKind::Repair)
+        && status.blocks_missing_copies == 0
+        && !status.is_more
+    {
+        status.blocks_missing_copies = queued as u64;
+        status.blocks_by_missing_copies = vec![queued as u64];
+        status.bytes_missing = queue.bytes;
+        status.left_ms = None;
+    }
     let copies = failed_jobs.iter().filter(|failed| Restore::of(&failed.job.spec).is_some());
     let copies_given_up = copies.count() as u64;
     Ok(RepairStatus { scrub: scrub.progress().await?, copies_given_up, ..status })
