@@ -164,8 +164,6 @@ impl Cables {
         ensure!(link.bits_per_second > 0, "the link rate must not be zero");
         ensure!(self.wan.is_none(), "the network already has WAN links");
         let router = self.namespace()?;
-        // The interface of an earlier network can outlive it for a moment.
-        drop(ip(&["link", "del", "wan"]));
         connect(("wan", PEERS), (router, PEER_END), &[WAN_ROUTER.to_owned()])?;
         self.wan = Some(Emulator::start(router, link)?);
         laid.iter().try_for_each(|cable| cable.route_through_wan())
@@ -213,6 +211,8 @@ fn connect(
     addresses: &[String],
 ) -> anyhow::Result<()> {
     let netns = holder.to_string();
+    // The interface of an earlier network can outlive it for a moment.
+    drop(ip(&["link", "del", plug]));
     ip(&["link", "add", plug, "type", "veth", "peer", "name", end, "netns", &netns])?;
     ip(&["link", "set", plug, "master", switch])?;
     ip(&["link", "set", plug, "up"])?;

@@ -3,7 +3,7 @@
 //! The follower needs every entry that is written during the transfer, so the leader defers log
 //! compaction, within a bound. A *joiner* is a follower that this process has never seen up to date.
 //! Its bound grows with the snapshot, and proposals are limited to half the rate at which it stores
-//! data, so that it finishes under any load. Other followers never slow the cluster, because a peer
+//! data, as far as [`DELAY_MAX`] allows. Other followers never slow the cluster, because a peer
 //! on a slow link would do so again and again.
 
 use core::time::Duration;

@@ -41,7 +41,7 @@ impl DirectState {
     pub(crate) fn remember_length(&self, leaf: Cid, bytes_len: u32) {
         let mut lengths = lock(&self.lengths);
         if lengths.len() >= LENGTHS_MAX {
-            lengths.clear();
+            lengths.pop_first();
         }
         lengths.insert(leaf, bytes_len);
     }
