@@ -180,7 +180,7 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 pub(crate) struct Search {
     /// Words, prefix*, "a phrase", -not, tag:NAME, tag:NAME=VALUE, type:image, size:>1MB, owner:NAME, bucket:NAME,
-    /// cluster:NAME; all terms must match
+    /// cluster:NAME, taken:2024-07; all terms must match
     #[arg(required_unless_present = "tags", value_name = "QUERY")]
     pub(crate) query: Vec<String>,
     /// Search only this cluster, by name or ID

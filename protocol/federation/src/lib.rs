@@ -1,7 +1,8 @@
-//! The catalogs that clusters exchange, search queries, and the text of documents.
+//! The catalogs that clusters exchange, search queries, the text of documents and the dates of photos.
 //!
 //! This crate is internal; programs depend on `protocol`.
 
 pub mod catalog;
+pub mod media;
 pub mod search;
 pub mod text;

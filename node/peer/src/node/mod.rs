@@ -4,6 +4,7 @@
 //! same code as the daemon.
 
 mod contents;
+mod photos;
 mod planted;
 mod restricted;
 mod settings;

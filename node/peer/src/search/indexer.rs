@@ -4,6 +4,7 @@
 //! id of the final metadata state. If the peer restarts from any other state, or if changes were
 //! missed, it compares every object.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
@@ -13,6 +14,7 @@ use protocol_base::{Fault, Kind};
 use protocol_federation::search::Backlog;
 use tracing::{debug, warn};
 
+use super::photos::run_date_reader;
 use super::progress::IndexProgress;
 use super::updater::IndexUpdater;
 use super::{Search, SearchContext};
@@ -40,13 +42,14 @@ pub(crate) async fn run_indexer<E: Env>(
         return changes.add(Backlog::All);
     };
     index.monitor(&context.env);
-    let updater = IndexUpdater { context: context.clone(), index };
+    let updater = IndexUpdater { context: context.clone(), index, dates: Arc::default() };
     let sealed_at = updater.on_index(Index::sealed_state).await.ok().flatten();
     if opened_at.is_none_or(|state| sealed_at != Some(state.to_string())) {
         changes.add(Backlog::All);
     }
     let env = &context.env;
     let progress = &*search.progress;
+    env.spawn("search.dates", run_date_reader(updater.clone(), progress.stopping.clone()));
     let mut indexer = Indexer { env, changes, progress, updater, uncommitted: Backlog::empty() };
     indexer.run().await;
     if let Err(err) = indexer.seal().await {
@@ -120,6 +123,7 @@ impl<E: Env> Indexer<'_, E> {
                 // private writes. Public objects are therefore committed at once.
                 let has_public = self.updater.reindex(names).await?;
                 if is_busy && !has_public && self.progress.try_defer(self.env.now()) {
+                    self.updater.dates.note_indexed(false);
                     return Ok(());
                 }
             }
@@ -128,6 +132,7 @@ impl<E: Env> Indexer<'_, E> {
             self.updater.commit(position).await?;
             self.uncommitted = Backlog::empty();
         }
+        self.updater.dates.note_indexed(true);
         let waits_since = (!self.changes.is_empty()).then_some(began);
         let mut status = self.progress.status();
         (status.is_built, status.waits_since) = (true, waits_since);
@@ -138,6 +143,8 @@ impl<E: Env> Indexer<'_, E> {
 
     /// Compares every object with the index. Fails if the peer stops meanwhile.
     async fn compare(&self) -> Result<(), Fault> {
+        // A comparison leaves a pending file as it is, even if its date has been read.
+        self.updater.dates.scan_after_commit();
         let position = self.updater.on_index(Index::position).await?;
         // The comparison would miss an uncommitted document whose object has since been deleted.
         self.updater.commit(position).await?;

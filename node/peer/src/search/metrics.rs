@@ -36,6 +36,8 @@ impl SearchMetrics {
 pub(crate) struct IndexerMetrics {
     pub(crate) commits: Counter,
     pub(crate) comparisons: Counter,
+    pub(crate) date_reads: Counter,
+    pub(crate) date_failures: Counter,
 }
 
 impl IndexerMetrics {
@@ -45,6 +47,10 @@ impl IndexerMetrics {
         registry.register("search_index_commits", help, self.commits.clone());
         let help = "Comparisons of the whole search index with the metadata";
         registry.register("search_index_comparisons", help, self.comparisons.clone());
+        let help = "Photos and videos that were read for their date taken";
+        registry.register("photo_date_reads", help, self.date_reads.clone());
+        let help = "Failed attempts to read a photo or video for its date taken";
+        registry.register("photo_date_failures", help, self.date_failures.clone());
     }
 }
 

@@ -10,6 +10,7 @@ mod highlight;
 mod indexer;
 mod metrics;
 mod names;
+mod photos;
 mod progress;
 mod public;
 mod remote;

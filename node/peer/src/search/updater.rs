@@ -1,26 +1,45 @@
 //! Writes the current state of objects to the search index, by name or by comparing all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use node_runtime::env::Env;
-use node_services::index::{Document, Id, Index, IndexChange, guarded};
+use node_services::index::{Document, EmbeddedDate, Id, Index, IndexChange, MediaDate, guarded};
 use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_federation::media::MediaKind;
 use protocol_metadata::metadata::{
     BucketName, ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, query,
 };
 use tracing::debug;
 
 use super::SearchContext;
+use super::photos::{DateQueue, MediaFile};
 
 /// Changes per commit during a rebuild. This bounds the work lost in a crash and the number of
 /// objects not yet searchable.
 const COMMIT_EVERY: usize = 50_000;
 
+#[derive(Clone)]
 pub(super) struct IndexUpdater<E: Env> {
     pub(super) context: SearchContext<E>,
     pub(super) index: Index,
+    pub(super) dates: Arc<DateQueue>,
+}
+
+/// The current state of some objects, ready to be written.
+#[derive(Default)]
+struct IndexBatch {
+    media: Vec<MediaChange>,
+    others: Vec<IndexChange>,
+    has_public: bool,
+}
+
+struct MediaChange {
+    name: ObjectName,
+    document: Document,
+    file: MediaFile,
 }
 
 impl<E: Env> IndexUpdater<E> {
@@ -40,6 +59,33 @@ impl<E: Env> IndexUpdater<E> {
         self.on_index(move |index| index.change(changes)).await
     }
 
+    /// Writes photos and videos, and requests the dates that are not known yet.
+    async fn put_media(&self, changes: Vec<MediaChange>) -> Result<(), Fault> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.context.metrics.indexed.inc_by(changes.len() as u64);
+        let dates = Arc::clone(&self.dates);
+        let write = self.on_index(move |index| {
+            let mut pending = Vec::new();
+            for MediaChange { name, document, file } in changes {
+                let embedded = match dates.result(&file.root) {
+                    Some(date) => date,
+                    None => index.embedded_date(&document.cid)?,
+                };
+                index.put_media(&document, MediaDate { embedded, fallback: file.modified })?;
+                if embedded == EmbeddedDate::Pending {
+                    pending.push(name);
+                }
+            }
+            Ok(pending)
+        });
+        for name in write.await? {
+            self.dates.request(name);
+        }
+        Ok(())
+    }
+
     pub(super) async fn commit(&self, position: u64) -> Result<(), Fault> {
         self.context.indexer_metrics.commits.inc();
         self.on_index(move |index| index.commit(position)).await
@@ -57,20 +103,44 @@ impl<E: Env> IndexUpdater<E> {
 
     async fn reindex_page(&self, names: Vec<ObjectName>) -> Result<bool, Fault> {
         let read = self.context.meta.read(Freshness::Local, move |state| {
-            let change = |name: &ObjectName| {
-                let now = query::object(state, &name.bucket, &name.key)?;
-                let Some(mut version) = now else { return Ok(IndexChange::Remove(id_of(name))) };
+            let mut batch = IndexBatch::default();
+            for name in &names {
+                let Some(mut version) = query::object(state, &name.bucket, &name.key)? else {
+                    batch.others.push(IndexChange::Remove(id_of(name)));
+                    continue;
+                };
                 version.public = query::is_object_public(state, &name.bucket, &version)?;
-                Ok(put(name, &version))
-            };
-            names.iter().map(change).collect::<Result<Vec<IndexChange>, _>>()
+                batch.has_public |= version.public;
+                let document = document_of(name, &version);
+                match MediaFile::of(state, name, &version)? {
+                    Some(file) => {
+                        batch.media.push(MediaChange { name: name.clone(), document, file })
+                    }
+                    None => batch.others.push(IndexChange::Put(Box::new(document))),
+                }
+            }
+            Ok(batch)
         });
-        let changes = read.await?;
-        let has_public = changes
-            .iter()
-            .any(|change| matches!(change, IndexChange::Put(document) if document.public));
-        self.change(changes).await?;
+        let IndexBatch { media, others, has_public } = read.await?;
+        self.put_media(media).await?;
+        self.change(others).await?;
         Ok(has_public)
+    }
+
+    /// Indexes objects from a listing. Photos and videos are looked up again for their attributes.
+    async fn put_listed(&self, objects: Vec<NamedObject>) -> Result<(), Fault> {
+        let mut media = BTreeSet::new();
+        let mut others = Vec::new();
+        for NamedObject { name, object } in objects {
+            let document = document_of(&name, &object);
+            if MediaKind::of(&document.key, &document.content_type, document.size).is_some() {
+                media.insert(name);
+            } else {
+                others.push(IndexChange::Put(Box::new(document)));
+            }
+        }
+        self.change(others).await?;
+        self.reindex(media).await.map(drop)
     }
 
     /// Compares the whole index with the metadata. Missing and outdated documents are written, and
@@ -138,6 +208,7 @@ impl<E: Env> IndexUpdater<E> {
             let held = held.await?;
             let is_last = held.len() < LIST_ROWS_MAX;
             after = held.last().map(|(id, ..)| id.clone());
+            let mut outdated = Vec::new();
             let mut changes = Vec::new();
             let mut names = BTreeSet::new();
             for (id, version, public) in held {
@@ -145,7 +216,7 @@ impl<E: Env> IndexUpdater<E> {
                     // A bucket changes the visibility of its objects without renumbering them.
                     Some(NamedObject { object, .. })
                         if (object.version, object.public) == (version, public) => {}
-                    Some(NamedObject { name, object }) => changes.push(put(&name, &object)),
+                    Some(named) => outdated.push(named),
                     None => match name_of(&id) {
                         Some(name) => {
                             names.insert(name);
@@ -154,24 +225,20 @@ impl<E: Env> IndexUpdater<E> {
                     },
                 }
             }
-            touched += changes.len() + names.len();
+            touched += outdated.len() + changes.len() + names.len();
+            self.put_listed(outdated).await?;
             self.change(changes).await?;
             self.reindex(names).await?;
             if is_last {
                 break;
             }
         }
-        let missing: Vec<IndexChange> =
-            current.into_values().map(|NamedObject { name, object }| put(&name, &object)).collect();
+        let missing: Vec<NamedObject> = current.into_values().collect();
         touched += missing.len();
         debug!(objects = touched, "reindexing outdated objects");
-        self.change(missing).await?;
+        self.put_listed(missing).await?;
         Ok(touched)
     }
-}
-
-fn put(name: &ObjectName, version: &ObjectVersion) -> IndexChange {
-    IndexChange::Put(Box::new(document_of(name, version)))
 }
 
 pub(super) fn id_of(name: &ObjectName) -> Id {

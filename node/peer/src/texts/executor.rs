@@ -3,6 +3,7 @@
 //! A file is read block by block like a repair source, so it passes neither the block cache nor the
 //! limits of client transfers. The queue renews a stolen job's lease for as long as the job runs.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -25,6 +26,9 @@ use crate::repair::read_block;
 
 /// Timeout for reading one block from any of its sources. A hung disk must not hold a job forever.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The most blocks that [`Texts::read_range`] fetches. A client can build a file from tiny blocks.
+const RANGE_BLOCKS_MAX: usize = 64;
 
 /// How long after a client's request a peer counts as serving clients.
 const CLIENTS_LINGER: Duration = Duration::from_secs(1);
@@ -175,6 +179,34 @@ impl<E: Env> Texts<E> {
         self.env().compute(move || StoredText::pack(root, &extraction)).await.map_err(format_fault)
     }
 
+    /// Reads a short range of a file, or as much of it as [`RANGE_BLOCKS_MAX`] allows. Returns `None`
+    /// if the blocks do not form a file that has the range.
+    pub(crate) async fn read_range(
+        &self,
+        root: Cid,
+        range: Range<u64>,
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        let mut reader = Reader::new(root, ByteRange { start: range.start, end: Some(range.end) });
+        let mut bytes = Vec::new();
+        for _ in 0..RANGE_BLOCKS_MAX {
+            let Some(wanted) = reader.next_wanted() else { break };
+            let block = self.block(wanted.cid).await?;
+            if reader.supply(wanted.cid, block).is_err() {
+                return Ok(None);
+            }
+            while let Some(piece) = reader.next_bytes() {
+                bytes.extend_from_slice(&piece);
+            }
+        }
+        Ok(Some(bytes))
+    }
+
+    async fn block(&self, cid: Cid) -> Result<Bytes, Fault> {
+        let context = self.context();
+        let timeout = context.rpc.timeouts().scale(BLOCK_TIMEOUT);
+        context.env.in_time(timeout, Box::pin(read_block(context, cid))).await
+    }
+
     /// Streams a file. If that fails, it sets `failure`.
     fn content(
         &self,
@@ -201,11 +233,7 @@ impl<E: Env> FileStream<E> {
                 return Ok(Some((bytes, self)));
             }
             let Some(wanted) = self.reader.next_wanted() else { return Ok(None) };
-            let context = self.texts.context();
-            let timeout = context.rpc.timeouts().scale(BLOCK_TIMEOUT);
-            let read =
-                context.env.in_time(timeout, Box::pin(read_block(context, wanted.cid))).await;
-            let block = read.inspect_err(|_| {
+            let block = self.texts.block(wanted.cid).await.inspect_err(|_| {
                 self.failure.get_or_init(|| ReadFailure::Unavailable);
             })?;
             if let Err(error) = self.reader.supply(wanted.cid, block) {

@@ -12,6 +12,7 @@ use tantivy::schema::{
     TextFieldIndexing, TextOptions, Value,
 };
 
+use super::dates::DateFields;
 use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 
 /// Separates the parts of a term. It occurs in no name and sorts first, so ids sort like their
@@ -65,6 +66,12 @@ impl Id {
     #[must_use]
     pub fn parts(&self) -> (&str, &str) {
         self.0.split_once(SEPARATOR).unwrap_or((&self.0, ""))
+    }
+
+    /// Returns a hash (FNV-1a) that is the same on every peer and in every build.
+    pub(super) fn stable_hash(&self) -> u64 {
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        self.0.bytes().fold(0xcbf2_9ce4_8422_2325, mix)
     }
 
     pub(super) fn as_str(&self) -> &str {
@@ -157,6 +164,7 @@ pub(super) struct Fields {
     pub(super) cid: Field,
     pub(super) public: Field,
     pub(super) modified: Field,
+    pub(super) dates: DateFields,
     version: Field,
     stored: Field,
 }
@@ -167,7 +175,9 @@ pub(super) const MODIFIED: &str = "modified";
 pub(super) const VERSION: &str = "version";
 
 /// Version of the schema, tokenizers and files. It names the directory of the index.
-pub(super) const LAYOUT: u32 = 7;
+pub(super) const LAYOUT: u32 = 8;
+/// The layout without dates taken.
+pub(super) const UNDATED_LAYOUT: u32 = 7;
 /// The layout without word parts and metadata checksums. It stores documents in the same JSON.
 pub(super) const PREVIOUS_LAYOUT: u32 = 6;
 
@@ -236,6 +246,7 @@ impl Fields {
             modified: schema.add_u64_field(MODIFIED, FAST),
             version: schema.add_u64_field(VERSION, FAST),
             stored: schema.add_bytes_field("kept", STORED),
+            dates: DateFields::added_to(&mut schema),
             schema: schema.build(),
         }
     }

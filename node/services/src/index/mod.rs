@@ -5,6 +5,7 @@
 //! delay an object write.
 
 mod contents;
+mod dates;
 mod directory;
 mod document;
 mod fuzzy;
@@ -18,6 +19,7 @@ mod query;
 mod removal;
 mod search;
 mod storage;
+mod timeline;
 mod unmapped;
 mod visible;
 mod words;
@@ -30,10 +32,12 @@ pub use contents::{
     ContentChange, ContentCounts, ContentDocument, ContentIndex, Progress, Stamp, body_terms,
     snippet,
 };
+pub use dates::{EmbeddedDate, MediaDate};
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;
 pub use search::{Hit, Page, SearchResults};
+pub use timeline::{TimelineCounts, TimelineEntry, TimelineFilter, TimelinePage, TimelinePosition};
 pub use visible::Visible;
 pub use words::Words;
 
@@ -57,3 +61,5 @@ mod integrity_test;
 mod paged_test;
 #[cfg(test)]
 mod parts_test;
+#[cfg(test)]
+mod timeline_test;

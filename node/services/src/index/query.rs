@@ -5,6 +5,7 @@
 use std::ops::Bound;
 
 use protocol_base::ClusterId;
+use protocol_federation::media::{Taken, TakenRange};
 use protocol_federation::search::relevance::{
     ALIKE_SCORE, NAME_BOOST, PART_ALIKE_SCORE, PART_SCORE, PREFIX_SCORE, errors_forgiven,
     part_errors_forgiven,
@@ -63,8 +64,13 @@ pub(super) fn of_condition(
     searched: &SearchFields,
 ) -> BoxedQuery {
     let words = Words::default();
-    let mut compiler =
-        Compiler { owner: fields.owner, fields: searched, words, expansions_max: None };
+    let mut compiler = Compiler {
+        owner: fields.owner,
+        taken: fields.dates.taken,
+        fields: searched,
+        words,
+        expansions_max: None,
+    };
     compiler.wanted(&clause.wanted, clause.excludes)
 }
 
@@ -75,8 +81,9 @@ fn compile(
     expansions_max: Option<u32>,
 ) -> BoxedQuery {
     let owner = fields.owner;
+    let taken = fields.dates.taken;
     let words = Words::default();
-    let mut compiler = Compiler { owner, fields: searched, words, expansions_max };
+    let mut compiler = Compiler { owner, taken, fields: searched, words, expansions_max };
     let mut clauses: Vec<(Occur, BoxedQuery)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
         // The caller has already applied cluster filters.
@@ -95,6 +102,7 @@ fn compile(
 
 struct Compiler<'a> {
     owner: Field,
+    taken: Field,
     fields: &'a SearchFields,
     words: Words,
     /// Limit on fuzzy and prefix expansion, if any.
@@ -180,7 +188,10 @@ impl Compiler<'_> {
                     })),
                 }
             }
-            Condition::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
+            Condition::Tag { name, value } => match wanted.taken_range() {
+                Some(range) => taken_within(self.taken, range),
+                None => exact(fields.tag, &tag_term(name, value.as_deref())),
+            },
             Condition::Type(text) if text.contains('/') => exact(fields.content_type, text),
             // A single word is a main type or a subtype.
             Condition::Type(text) => {
@@ -244,6 +255,13 @@ fn terms(field: Field, words: &[String]) -> Vec<Term> {
 pub(super) fn exact(field: Field, text: &str) -> BoxedQuery {
     let term = TermQuery::new(Term::from_field_text(field, text), IndexRecordOption::Basic);
     Box::new(ConstScoreQuery::new(Box::new(term), 0.0))
+}
+
+/// Returns a filter on the date taken, which only local photos and videos have.
+pub(super) fn taken_within(field: Field, range: TakenRange) -> BoxedQuery {
+    let bound = |taken: Taken| Bound::Included(Term::from_field_u64(field, taken.0));
+    let range = RangeQuery::new(bound(range.first), bound(range.last));
+    Box::new(ConstScoreQuery::new(Box::new(range), 0.0))
 }
 
 fn any(compiled: impl IntoIterator<Item = BoxedQuery>) -> BoxedQuery {

@@ -20,8 +20,9 @@ use tantivy::store::StoreReader;
 use tantivy::{IndexReader, IndexWriter, ReloadPolicy, TantivyDocument, TantivyError};
 use tracing::{info, warn};
 
+use super::dates::MediaDate;
 use super::directory::{self, CheckedDirectory, META_FILE};
-use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT};
+use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT, UNDATED_LAYOUT};
 use super::{contents, words};
 
 /// A larger index of local objects is not copied, because that would delay startup. It is refilled
@@ -62,12 +63,18 @@ impl Storage {
         remove_if_present(&folder.join(STAGING_DIR))?;
         remove_if_present(&folder.join(TRASH_DIR))?;
         let current = folder.join(LAYOUT.to_string());
-        let previous = folder.join(PREVIOUS_LAYOUT.to_string());
-        // If both exist, an older build ran last or an upgrade was interrupted.
-        if previous.is_dir() {
-            info!(path = %folder.display(), "upgrading the search index");
-            rebuild(&CheckedDirectory::open_previous(&previous)?, &current, fields, kind)?;
-            discard(&previous)?;
+        // If several exist, the oldest build ran last or its upgrade was interrupted.
+        for layout in [UNDATED_LAYOUT, PREVIOUS_LAYOUT] {
+            let previous = folder.join(layout.to_string());
+            if previous.is_dir() {
+                info!(path = %folder.display(), "upgrading the search index");
+                let source = match layout {
+                    PREVIOUS_LAYOUT => CheckedDirectory::open_previous(&previous)?,
+                    _ => CheckedDirectory::open(&previous)?,
+                };
+                rebuild(&source, &current, fields, kind)?;
+                discard(&previous)?;
+            }
         }
         Self::open_verified(&current, fields, kind).or_else(|err| {
             if !is_corruption(&err) {
@@ -209,7 +216,11 @@ fn copy_documents(source: &CheckedDirectory, target: &Path, fields: &Fields) -> 
             if document.listed.is_none() && total > LOCAL_COPY_DOCUMENTS_MAX {
                 return Ok(());
             }
-            writer.add_document(fields.document(&document)?)?;
+            let mut doc = fields.document(&document)?;
+            if let Some(date) = MediaDate::pending(&document) {
+                fields.dates.add(&mut doc, &document, date);
+            }
+            writer.add_document(doc)?;
         }
     }
     let mut commit = writer.prepare_commit()?;

@@ -1,13 +1,19 @@
 //! The parser for search queries.
 //!
 //! All terms must match. `word*` matches a prefix, `"two words"` a phrase, and a leading `-`
-//! negates a term. The filters `tag:`, `type:`, `size:`, `owner:`, `bucket:` and `cluster:` each
-//! test one property. Quotes make these characters literal. Tokenisation is left to the index.
+//! negates a term. The filters `tag:`, `type:`, `size:`, `taken:`, `owner:`, `bucket:` and `cluster:`
+//! each test one property. Quotes make these characters literal. Tokenisation is left to the index.
 
 use core::fmt;
 
 use protocol_base::byte_count;
 use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
+
+use crate::media::TakenRange;
+
+/// The variants of [`Condition`] are frozen, so `taken:` is a condition on a tag of this name. No
+/// object can have the tag, because its name has a control character.
+const TAKEN_TAG: &str = "\0taken";
 
 /// A parsed query: a conjunction of clauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +41,7 @@ pub enum Condition {
     Prefix(String),
     /// These exact words occur in the name, tags or content type, in this order.
     Phrase(String),
-    /// The object has this tag.
+    /// The object has this tag. A `taken:` filter also has this form, with a reserved name.
     Tag {
         name: String,
         /// The tag's required value. `None` matches any value.
@@ -52,6 +58,16 @@ pub enum Condition {
     Bucket(String),
     /// The object belongs to the cluster with this name or id.
     Cluster(String),
+}
+
+impl Condition {
+    /// Returns the dates that a `taken:` filter selects, or `None` for any other condition.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn taken_range(&self) -> Option<TakenRange> {
+        let Self::Tag { name, value: Some(value) } = self else { return None };
+        if name == TAKEN_TAG { TakenRange::parse(value) } else { None }
+    }
 }
 
 /// A syntax error in a query.
@@ -75,7 +91,7 @@ impl core::error::Error for QueryError {}
 const NO_WORD_ERROR: &str = "a search term must contain a letter or digit";
 
 /// The available filters, for error messages.
-const FILTER_NAMES: &str = "tag, type, size, owner, bucket, cluster";
+const FILTER_NAMES: &str = "tag, type, size, taken, owner, bucket, cluster";
 
 impl Query {
     /// Parses a query. Cost: O(bytes).
@@ -99,9 +115,9 @@ impl Query {
         Ok(Self { clauses, text: text.to_owned() })
     }
 
-    /// Returns the query as remote clusters may send or receive it. Owner and cluster filters are
-    /// removed, because that information is private or local. Returns `None` if only local objects
-    /// can match.
+    /// Returns the query as remote clusters may send or receive it. Owner, date and cluster filters
+    /// are removed, because that information is private or local. Returns `None` if only local
+    /// objects can match.
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
         let mut reader = QueryParser { rest: &self.text, at: 0 };
@@ -110,6 +126,8 @@ impl Query {
             let before = reader.rest;
             let Ok(Some((_, Clause { excludes, wanted }))) = reader.clause() else { break };
             match wanted {
+                Condition::Tag { name, .. } if name == TAKEN_TAG && !excludes => return None,
+                Condition::Tag { name, .. } if name == TAKEN_TAG => {}
                 Condition::Owner(_) if !excludes => return None,
                 Condition::Owner(_) | Condition::Cluster(_) => {}
                 Condition::Word(_)
@@ -240,6 +258,11 @@ impl<'a> QueryParser<'a> {
                     return Self::error(at, detail);
                 }
             },
+            "taken" if TakenRange::parse(value).is_none() => {
+                let detail = "expected a date such as 2024, 2024-07, >=2024-07-14 or 2020..2024-06";
+                return Self::error(at, detail);
+            }
+            "taken" => Condition::Tag { name: TAKEN_TAG.to_owned(), value: Some(text) },
             "owner" => Condition::Owner(text),
             "bucket" => Condition::Bucket(text),
             "cluster" => Condition::Cluster(text),

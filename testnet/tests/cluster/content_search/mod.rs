@@ -2,6 +2,7 @@
 
 mod indexing;
 mod model;
+mod photos;
 mod searching;
 
 use std::collections::BTreeSet;

@@ -176,7 +176,11 @@ impl<E: Env> SearchRun<'_, E> {
         query: &Query,
         positions: Range<usize>,
     ) -> Result<(Vec<(Hit, CurrentObject)>, u64), Fault> {
-        let mut limit = positions.end.max(1);
+        // Only the name index has dates, so `taken:` filters are applied to the hits afterwards.
+        let (dates, clauses): (Vec<Clause>, Vec<Clause>) =
+            query.clauses.iter().cloned().partition(|clause| clause.wanted.taken_range().is_some());
+        let query = Query { clauses, text: query.text.clone() };
+        let mut limit = if dates.is_empty() { positions.end.max(1) } else { SEARCH_DEPTH_MAX };
         loop {
             let index = index.clone();
             let query = query.clone();
@@ -184,8 +188,12 @@ impl<E: Env> SearchRun<'_, E> {
             let wall = self.wall;
             let search =
                 move || index.search(visible.as_ref(), &query, Page { after: 0, limit }, wall);
-            let SearchResults { hits, total } = self.compute(search).await?;
-            let unchecked = total.saturating_sub(hits.len() as u64);
+            let SearchResults { mut hits, total } = self.compute(search).await?;
+            let mut unchecked = total.saturating_sub(hits.len() as u64);
+            if !dates.is_empty() {
+                hits = self.search.filter_by_date(&self.context.env, hits, dates.clone()).await?;
+                unchecked = 0;
+            }
             let objects = self.recheck(&hits).await?;
             let current: Vec<_> = hits
                 .into_iter()

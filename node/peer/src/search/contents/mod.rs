@@ -26,6 +26,7 @@ pub use coverage::IndexingStatus;
 pub(super) use coverage::{BucketSelection, CoveredBuckets};
 pub(crate) use indexer::run_content_indexer;
 pub use object::TextStatus;
+pub(super) use pacing::pause_after;
 pub(super) use state::ContentState;
 
 /// Runs a blocking operation on the index.

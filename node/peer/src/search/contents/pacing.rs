@@ -15,7 +15,7 @@ const PAUSE_PER_BYTE: Duration = Duration::from_micros(1);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// Returns the pause after background work that indexed `bytes` of text.
-pub(super) fn pause_after(took: Duration, bytes: usize) -> Duration {
+pub(in crate::search) fn pause_after(took: Duration, bytes: usize) -> Duration {
     let for_text = PAUSE_PER_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
     PAUSE_MAX.min(for_text.max(took * PAUSE_FACTOR))
 }

@@ -9,7 +9,7 @@ use tantivy::schema::{
 use tantivy::{DocId, SegmentReader, TantivyDocument, TantivyError};
 
 use super::tokenizer::BODY_TOKENIZER;
-use crate::index::document::{Document, Fields, Id};
+use crate::index::document::{Document, Fields};
 
 /// Name of the field that holds a [`Stamp`] without its version. From the lowest byte: the
 /// progress, whether the object is public, and the lacked tools.
@@ -96,7 +96,7 @@ impl ContentFields {
         let mut doc = names.document(document)?;
         let state = [*progress as u8, u8::from(document.public), lacked.bits(), 0, 0, 0, 0, 0];
         doc.add_u64(self.state, u64::from_le_bytes(state));
-        doc.add_u64(self.tie_break, fnv1a(&id));
+        doc.add_u64(self.tie_break, id.stable_hash());
         doc.add_bool(self.has_published_body, content.has_published_body());
         if *progress == Progress::Pending {
             doc.add_text(self.pending, id.as_str());
@@ -109,12 +109,6 @@ impl ContentFields {
         doc.shrink_to_fit();
         Ok(doc)
     }
-}
-
-/// Returns a hash that is the same on every peer and in every build.
-fn fnv1a(id: &Id) -> u64 {
-    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    id.as_str().bytes().fold(0xcbf2_9ce4_8422_2325, mix)
 }
 
 /// The [`STATE`] of a segment's documents.

@@ -1,0 +1,63 @@
+//! Decides from an object's metadata whether it is a photo or a video.
+
+/// The extensions and `image/` subtypes of photos.
+const PHOTOS: &[&str] =
+    &["avif", "gif", "heic", "heif", "hif", "jpeg", "jpg", "png", "tif", "tiff", "webp"];
+
+/// The extensions and `video/` subtypes of videos.
+const VIDEOS: &[&str] = &["3gp", "3gpp", "avi", "m4v", "mkv", "mov", "mp4", "quicktime", "webm"];
+
+/// The kinds of file that have a date taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MediaKind {
+    Photo,
+    Video,
+}
+
+impl MediaKind {
+    /// Classifies an object. A known extension overrides the content type, which clients guess.
+    /// Hidden files and folders are left out, because other programs keep their previews there.
+    #[must_use]
+    pub fn of(key: &str, content_type: &str, size: u64) -> Option<Self> {
+        if size == 0 || key.split('/').any(|part| part.starts_with('.')) {
+            return None;
+        }
+        key.rsplit_once('.').and_then(|(_, extension)| Self::of_format(extension)).or_else(|| {
+            let (main, subtype) = content_type.split(';').next()?.trim().split_once('/')?;
+            Self::of_format(subtype).filter(|_| is_among(main, &["image", "video"]))
+        })
+    }
+
+    fn of_format(name: &str) -> Option<Self> {
+        if is_among(name, PHOTOS) {
+            Some(Self::Photo)
+        } else {
+            is_among(name, VIDEOS).then_some(Self::Video)
+        }
+    }
+}
+
+fn is_among(name: &str, names: &[&str]) -> bool {
+    names.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::MediaKind;
+
+    #[test]
+    fn media_is_recognised_by_extension_or_content_type() {
+        for (key, content_type, expected) in [
+            ("a/IMG_1.HEIC", "application/octet-stream", Some(MediaKind::Photo)),
+            ("scan", "Image/PNG; a=b", Some(MediaKind::Photo)),
+            ("clip", "video/quicktime", Some(MediaKind::Video)),
+            ("song.m4a", "audio/mp4", None),
+            ("main.ts", "video/mp2t", None),
+            ("a/._IMG_1.jpg", "image/jpeg", None),
+            (".thumbnails/1.jpg", "image/jpeg", None),
+        ] {
+            assert_eq!(MediaKind::of(key, content_type, 1), expected, "{key}");
+        }
+        assert_eq!(MediaKind::of("a.jpg", "image/jpeg", 0), None);
+    }
+}
