@@ -23,6 +23,7 @@ pub mod documents;
 mod encryption;
 mod endpoints;
 mod file_attributes;
+mod file_grant;
 mod fsck;
 pub mod gateway;
 mod health;
@@ -30,8 +31,10 @@ mod info;
 mod listeners;
 mod lock;
 mod object;
+pub mod oidc;
 mod peer_details;
 mod permissions;
+mod photos;
 mod queue;
 mod quota;
 mod range;
@@ -82,6 +85,10 @@ pub use endpoints::{
     certificate_fingerprint,
 };
 pub use file_attributes::{FileAttributes, InvalidAttribute};
+pub use file_grant::{
+    CreateFileGrant, FileGrantInfo, FileGrantList, HOME_FOLDER, Home, People, SHARED_FOLDER,
+    SharedItem, SharedList,
+};
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, clock_error, quorum_error};
 pub use info::{
@@ -100,6 +107,7 @@ pub use permissions::{
     GrantDetails, Grants, NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails,
     SetGrant, SetUser, TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
 };
+pub use photos::{Photo, PhotoList, PhotoMonth, PhotoMonths};
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};
 pub use queue::{DeadLetter, Moved, Queue};
 pub use quota::{QuotaReport, SetQuota};

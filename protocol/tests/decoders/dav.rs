@@ -1,7 +1,7 @@
 //! Checks for the WebDAV parsers. `testnet/fuzz` includes this file too.
 
 use protocol_api::dav::{
-    DavPath, Holder, IfHeader, LockRequest, Properties, PropertyQuery, PropertyUpdate,
+    DavPath, DavUrl, Holder, IfHeader, LockRequest, Properties, PropertyQuery, PropertyUpdate,
     ResourceState, lock_seconds,
 };
 use protocol_metadata::metadata::{LockName, UserName};
@@ -61,6 +61,13 @@ pub(crate) fn check_header(input: &[u8]) -> bool {
     if let Ok(path) = &path {
         assert!(path.has_url() && path.overlaps(&path.parent()));
         assert_eq!(DavPath::parse(&path.href()).as_ref(), Ok(path));
+    }
+    match DavUrl::parse(text) {
+        Ok(DavUrl::Path(same)) => assert_eq!(path, Ok(same)),
+        Ok(DavUrl::Home(relative) | DavUrl::Shared(relative)) => {
+            assert!(DavPath::default().with_key(relative).has_url());
+        }
+        Err(_) => assert!(path.is_err()),
     }
     let conditions = IfHeader::parse(text);
     if let Ok(conditions) = &conditions {

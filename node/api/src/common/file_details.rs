@@ -15,6 +15,11 @@ pub(crate) fn guess_type(name: &str) -> ContentType {
     guess.and_then(|guess| ContentType::new(guess).ok()).unwrap_or_default()
 }
 
+/// Returns the type that other S3 tools give a folder's marker.
+pub(crate) fn marker_type() -> ContentType {
+    ContentType::new("application/x-directory").unwrap_or_default()
+}
+
 /// Returns the user metadata that records the date in `X-OC-Mtime`, the header that WebDAV clients use.
 ///
 /// Clients send it without being asked to. A cluster below the `required` level therefore stores the

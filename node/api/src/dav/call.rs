@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
 use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
-use protocol_api::dav::{DavPath, IfHeader};
+use protocol_api::dav::{DavPath, DavUrl, IfHeader};
 use protocol_base::{Kind, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{Op, Outcome, Source};
@@ -27,6 +27,7 @@ pub(super) enum Depth {
 pub(super) struct DavRequest {
     pub(super) caller: Caller,
     pub(super) method: Method,
+    url: DavUrl,
     /// The path in its stored spelling, once the call is [prepared](Call::prepared).
     pub(super) path: DavPath,
     /// The path in the client's spelling.
@@ -47,15 +48,12 @@ impl DavRequest {
             Some(url) if !method.is_safe() => url.as_str(),
             Some(_) | None => uri.path(),
         };
-        let path = DavPath::parse(url).map_err(|fault| match method.as_str() {
-            "PUT" | "MKCOL" | "LOCK" => {
-                DavError::Fault(fault).with_kind(Kind::NotFound, Kind::Denied)
-            }
-            _ => DavError::Fault(fault),
-        })?;
+        let url = DavUrl::parse(url).map_err(|fault| path_error(&method, fault.into()))?;
+        let path = if let DavUrl::Path(path) = &url { path.clone() } else { DavPath::default() };
         let mut request = Self {
             caller,
             method,
+            url,
             sent_path: path.clone(),
             path,
             received,
@@ -97,6 +95,14 @@ impl DavRequest {
     }
 }
 
+/// Reports a path that cannot exist as forbidden, if the request would create it.
+fn path_error(method: &Method, error: DavError) -> DavError {
+    match method.as_str() {
+        "PUT" | "MKCOL" | "LOCK" => error.with_kind(Kind::NotFound, Kind::Denied),
+        _ => error,
+    }
+}
+
 /// A request and one snapshot of the metadata.
 pub(super) struct DavView<'a> {
     pub(super) state: &'a dyn Source,
@@ -111,14 +117,22 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Finds the stored spelling of the path, and marks a request that may be a step of a save.
+    /// Finds the stored key of the path, and marks a request that may be a step of a save.
     pub(super) async fn prepared(mut self) -> Result<Self> {
         let method = self.request.method.clone();
-        if !self.request.path.key().is_ascii() {
+        let is_literal = matches!(&self.request.url, DavUrl::Path(path) if path.key().is_ascii());
+        if !is_literal && method != Method::OPTIONS {
             // Every method but PUT has already caught up with the leader.
             let freshness = if method == Method::PUT { Freshness::Latest } else { GUARDED };
-            let path = self.read(freshness, |view| view.stored_path(&view.request.path)).await?;
-            Arc::make_mut(&mut self.request).path = path;
+            let resolve = |view: &DavView<'_>| -> Result<[DavPath; 2]> {
+                let sent = view.resolve(&view.request.url)?;
+                Ok([view.stored_path(&sent)?, sent])
+            };
+            let resolved = self.read(freshness, resolve).await;
+            let [stored, sent] = resolved.map_err(|error| path_error(&method, error))?;
+            let request = Arc::make_mut(&mut self.request);
+            request.path = stored;
+            request.sent_path = sent;
         }
         // MKCOL is left out, so that a new folder does not get the links of a deleted one.
         if ["PUT", "LOCK", "COPY", "MOVE", "DELETE"].contains(&method.as_str()) {

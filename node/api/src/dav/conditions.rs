@@ -47,13 +47,14 @@ impl DavView<'_> {
             let Some(url) = url else {
                 let mut state = self.state_of(&request.path, entry)?;
                 // Some clients send the token of a MOVE's destination without its URL.
-                if let Some(Ok(target)) = request.header("destination")?.map(DavPath::parse) {
-                    state.tokens.extend(self.state_of(&self.stored_path(&target)?, None)?.tokens);
+                if let Some(url) = request.header("destination")?
+                    && let Some(target) = self.try_resolve(url)?
+                {
+                    state.tokens.extend(self.state_of(&target, None)?.tokens);
                 }
                 return Ok(state);
             };
-            let Ok(path) = DavPath::parse(url) else { return Ok(ResourceState::default()) };
-            let path = self.stored_path(&path)?;
+            let Some(path) = self.try_resolve(url)? else { return Ok(ResourceState::default()) };
             let found = match self.tree(&path) {
                 Ok(tree) => tree.find(&path)?,
                 Err(error @ DavError::Unreadable(_)) => return Err(error),

@@ -9,8 +9,8 @@ use protocol_metadata::metadata::policy::Action;
 
 use super::call::{Call, DavView, Depth};
 use super::error::{DavError, Result};
-use super::folder;
 use super::members::{self, MemberJob, MemberReport, MemberStep};
+use super::{aliases, folder};
 use crate::common::auth::GUARDED;
 
 struct DeletePlan {
@@ -39,6 +39,7 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
 }
 
 fn plan(view: &DavView<'_>) -> Result<DeletePlan> {
+    aliases::check_removable(&view.request.path)?;
     let tree = view.tree(&view.request.path)?;
     let entry = tree.get(&view.request.path)?;
     if !entry.path.key().is_empty() {

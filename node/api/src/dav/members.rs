@@ -73,6 +73,11 @@ impl MemberStep {
         Ok(Self { op, lock: None })
     }
 
+    /// Makes a copy end the lock on its source, as a move does.
+    pub(super) fn unlocking(self, view: &DavView<'_>, source: &DavPath) -> Result<Self> {
+        Ok(Self { lock: view.check_unlocked(source)?, ..self })
+    }
+
     /// Returns the version that the command wrote, unless it deleted.
     pub(super) async fn run(self, call: &Call) -> Result<Option<u64>> {
         let outcome = call.propose(self.op).await?;

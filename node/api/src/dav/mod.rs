@@ -3,6 +3,7 @@
 //! Each method plans its change on one snapshot of the metadata, and then proposes the same
 //! conditional commands as the native API. `protocol_api::dav` parses the requests.
 
+mod aliases;
 mod call;
 mod conditions;
 mod cross_origin;

@@ -16,9 +16,9 @@ use time::format_description::well_known::Rfc3339;
 use super::call::{Call, DavView, Depth};
 use super::error::Result;
 use super::get::media_type;
-use super::multistatus;
 use super::quota::{self, Space};
 use super::tree::DavEntry;
+use super::{aliases, multistatus};
 use crate::common::auth::GUARDED;
 
 /// The live properties that `allprop` returns.
@@ -102,10 +102,7 @@ impl PropertySelection {
             let tree = view.tree(path)?;
             (tree.get(path)?, self.space(|| view.bucket_space(&tree.rights, free))?)
         } else {
-            (
-                DavEntry::implicit(DavPath::default(), self.now),
-                self.space(|| view.user_space(free))?,
-            )
+            (DavEntry::implicit(path.clone(), self.now), self.space(|| view.user_space(free))?)
         };
         view.check_conditions(Some(&entry))?;
         let mut page = match (entry.path.is_folder(), depth) {
@@ -119,6 +116,9 @@ impl PropertySelection {
 
     fn members(&self, view: &DavView<'_>, after: Option<&str>) -> Result<PropfindPage> {
         let folder = view.request.path.as_folder();
+        if aliases::is_shared_folder(&folder) {
+            return self.shares(view);
+        }
         if folder.bucket().is_none() {
             return self.buckets(view, after);
         }
@@ -142,14 +142,38 @@ impl PropertySelection {
         Ok(PropfindPage { responses, next: listing.next })
     }
 
+    fn shares(&self, view: &DavView<'_>) -> Result<PropfindPage> {
+        let mut responses = String::new();
+        for paths in view.shared_members()?.chunk_by(|one, other| one.bucket() == other.bucket()) {
+            let tree = view.tree(&paths[0])?;
+            let space = self.space(|| view.bucket_space(&tree.rights, self.cluster_free))?;
+            for path in paths {
+                if let Some(entry) = tree.find(path)? {
+                    responses += &self.describe(view, &entry, space)?;
+                }
+            }
+        }
+        Ok(PropfindPage { responses, next: None })
+    }
+
+    /// Lists the user's home only as `Home`, so that a client which copies everything gets it once.
     fn buckets(&self, view: &DavView<'_>, after: Option<&str>) -> Result<PropfindPage> {
         let after = after.and_then(|name| BucketName::new(name).ok());
         let principal = &view.request.caller.principal;
         let found = principal.listed_buckets(view.state, after.as_ref(), PAGE_BUCKETS)?;
         let mut responses = String::new();
+        if after.is_none()
+            && let Some(shared) = view.shared_folder()?
+        {
+            let space = self.space(|| view.user_space(self.cluster_free))?;
+            responses += &self.describe(view, &DavEntry::implicit(shared, self.now), space)?;
+        }
+        let home = view.home()?;
         for rights in &found {
             let bucket = rights.bucket();
-            let entry = DavEntry::implicit(DavPath::new(bucket.name.clone(), ""), bucket.created);
+            let path = DavPath::new(bucket.name.clone(), "");
+            let path = home.clone().filter(|home| *home == path).unwrap_or(path);
+            let entry = DavEntry::implicit(path, bucket.created);
             let space = self.space(|| view.bucket_space(rights, self.cluster_free))?;
             responses += &self.describe(view, &entry, space)?;
         }

@@ -16,6 +16,7 @@ use protocol_metadata::metadata::{ContentType, Precondition, Written, query};
 use super::call::{Call, DavRequest, DavView};
 use super::error::{DavError, Result};
 use super::get::media_type;
+use crate::common::file_details::marker_type;
 use crate::common::headers::insert;
 
 /// The modification time in Unix seconds, which rclone and ownCloud clients send.
@@ -23,9 +24,6 @@ const MTIME_HEADER: &str = "x-oc-mtime";
 
 /// The length of a chunked body, which Finder sends.
 const EXPECTED_LENGTH: &str = "x-expected-entity-length";
-
-/// The type that other S3 tools give a folder's marker.
-const MARKER_TYPE: &str = "application/x-directory";
 
 pub(super) async fn file(
     call: &Call,
@@ -121,7 +119,7 @@ pub(super) async fn empty(
         properties.set_modified(api.node.env().wall());
     }
     let content_type = match path.is_folder() {
-        true => ContentType::new(MARKER_TYPE).unwrap_or_default(),
+        true => marker_type(),
         false => media_type(path, &ContentType::default()),
     };
     let metadata = properties.into_metadata()?;

@@ -5,16 +5,16 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use protocol_api::dav::{DavPath, Properties};
+use protocol_api::dav::{DavPath, DavUrl, Properties};
 use protocol_base::Kind;
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::{FeatureLevel, Precondition, query};
 
-use super::call::{Call, DavRequest, DavView, Depth};
+use super::call::{Call, DavView, Depth};
 use super::conditions::unchanged;
 use super::error::{DavError, Result};
 use super::members::{self, MemberJob, MemberReport, MemberStep};
-use super::{folder, put};
+use super::{aliases, folder, put};
 use crate::common::auth::GUARDED;
 use crate::common::folder_links;
 
@@ -87,17 +87,28 @@ async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<(
 
 fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
     let request = view.request;
-    let (destination, may_overwrite) = destination(request)?;
-    let is_move = request.method == "MOVE";
+    let (destination, may_overwrite) = destination(view)?;
+    // A shared file stays with its owner, so an editor's rename to a backup name copies it.
+    let is_backup = request.method == "MOVE"
+        && aliases::is_root(&request.path)
+        && !request.path.is_folder()
+        && aliases::is_draft(&destination);
+    let is_move = request.method == "MOVE" && !is_backup;
     let from = view.tree(&request.path)?;
     let source = from.get(&request.path)?;
     if source.path.key().is_empty() {
         return Err(DavError::new(Kind::Denied, "a bucket cannot be copied, moved or renamed"));
     }
     if is_move {
+        aliases::check_removable(&source.path)?;
         from.check(Action::DeleteObject, &source)?;
+    } else if is_backup {
+        from.check_write(&source.path)?;
     }
     let is_folder = source.path.is_folder();
+    if is_folder || destination.is_folder() {
+        aliases::check_removable(&destination)?;
+    }
     let mut target = view.stored_path(&destination.as_file())?;
     if is_move && target == source.path.as_file() {
         // The rename changes only the name's Unicode form.
@@ -111,7 +122,10 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
     }
     let replaced = to.occupant(&target)?;
     let from_precondition = view.check_conditions(Some(&source))?;
-    if replaced.is_some() && !may_overwrite {
+    let is_save = aliases::is_draft(&source.path) && aliases::is_root(&target);
+    if let Some(old) = replaced.as_ref().filter(|_| !may_overwrite)
+        && !(is_save && view.has_backup(old)?)
+    {
         return Err(DavError::new(
             Kind::Precondition,
             format!("{target} exists and Overwrite is F"),
@@ -125,7 +139,9 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
             };
             let from = (&source.path, from_precondition);
             let to = (&target, to_precondition);
-            TransferWork::File(Box::new(MemberStep::transfer(view, is_move, from, to)?))
+            let step = MemberStep::transfer(view, is_move, from, to)?;
+            let step = if is_backup { step.unlocking(view, &source.path)? } else { step };
+            TransferWork::File(Box::new(step))
         }
         (true, Depth::Infinity) => {
             let precondition =
@@ -162,11 +178,12 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
 }
 
 /// Parses `Destination` and `Overwrite`.
-fn destination(request: &DavRequest) -> Result<(DavPath, bool)> {
+fn destination(view: &DavView<'_>) -> Result<(DavPath, bool)> {
+    let request = view.request;
     let invalid = |detail: &str| DavError::new(Kind::Invalid, detail);
     let url = request.header("destination")?.ok_or_else(|| invalid("Destination is required"))?;
-    let path = DavPath::parse(url)
-        .map_err(|fault| DavError::Fault(fault).with_kind(Kind::NotFound, Kind::Denied))?;
+    let path = DavUrl::parse(url).map_err(DavError::Fault).and_then(|url| view.resolve(&url));
+    let path = path.map_err(|error| error.with_kind(Kind::NotFound, Kind::Denied))?;
     match request.header("overwrite")? {
         Some("T" | "t") | None => Ok((path, true)),
         Some("F" | "f") => Ok((path, false)),

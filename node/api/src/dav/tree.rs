@@ -10,6 +10,7 @@ use protocol_metadata::metadata::{
     BucketName, Content, ListQuery, Listing, ObjectName, ObjectVersion, Source, Tags, query, s3,
 };
 
+use super::aliases;
 use super::call::DavView;
 use super::error::{DavError, Result};
 use crate::common::conditions::Validators;
@@ -121,7 +122,7 @@ impl Tree<'_> {
     /// the user always exist, so they reveal nothing.
     pub(super) fn has_folder(&self, folder: &DavPath) -> Result<bool> {
         let prefix = folder.key();
-        if prefix.is_empty() {
+        if prefix.is_empty() || aliases::is_shared_folder(folder) {
             return Ok(true);
         }
         let is_on_the_way = !self.may_list(&folder.parent())

@@ -11,7 +11,7 @@ use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupGrant, Gr
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::{
     Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, SourceError, UserName,
-    query,
+    home, query,
 };
 
 use super::groups::group_name;
@@ -129,10 +129,8 @@ pub(super) async fn set(
 ) -> Result<Json<api::GrantDetails>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let grantee = Grantee::parse(&user)?;
-    let access = match set.access {
-        GrantAccess::Read => Access::Read,
-        GrantAccess::Write => Access::Write,
-    };
+    let access = access_of(set.access);
+    let name = bucket.clone();
     let grant = document(&bucket, &grantee, access);
     let op = match grantee.clone() {
         Grantee::User(user) => Op::Access(AccessOp::Grant(Grant { bucket, user, access })),
@@ -141,9 +139,12 @@ pub(super) async fn set(
     proposed(&api, &caller, &headers, op).await?;
     let mut unrestricted = false;
     if let Grantee::User(user) = grantee {
-        let read = move |state: &dyn Source| Principal::named(state, &user);
-        let found = api.node.meta().read(GUARDED, read).await?;
-        unrestricted = found.is_some_and(|user| !user.is_restricted());
+        // Being unrestricted gives no access to a home.
+        let read = move |state: &dyn Source| {
+            let found = Principal::named(state, &user)?;
+            Ok(found.is_some_and(|user| !user.is_restricted()) && !home::is_private(state, &name)?)
+        };
+        unrestricted = api.node.meta().read(GUARDED, read).await?;
     }
     Ok(Json(api::GrantDetails { grant, unrestricted }))
 }
@@ -172,9 +173,20 @@ fn of_user(Grant { bucket, user, access }: Grant) -> api::Grant {
 }
 
 fn document(bucket: &BucketName, grantee: &Grantee, access: Access) -> api::Grant {
-    let access = match access {
+    let access = access_document(access);
+    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access }
+}
+
+pub(super) const fn access_of(access: GrantAccess) -> Access {
+    match access {
+        GrantAccess::Read => Access::Read,
+        GrantAccess::Write => Access::Write,
+    }
+}
+
+pub(super) const fn access_document(access: Access) -> GrantAccess {
+    match access {
         Access::Read => GrantAccess::Read,
         Access::Write | Access::Manage => GrantAccess::Write,
-    };
-    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access }
+    }
 }

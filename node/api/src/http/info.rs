@@ -132,7 +132,7 @@ pub(super) fn bucket(
         details.bucket.quota_bytes = None;
         details.bucket.quota_objects = None;
     }
-    let info = api::BucketInfo {
+    let mut info = api::BucketInfo {
         details,
         class: stored.class.to_string(),
         conversion: (conversion.pending_versions > 0 || conversion.scanning).then_some(conversion),
@@ -149,7 +149,24 @@ pub(super) fn bucket(
         active_lifecycle_rules: rules.iter().filter(|rule| rule.enabled).count() as u64,
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
     };
+    if rights.has_shares() && !rights.is_listed() {
+        conceal_settings(&mut info);
+    }
     Ok(api::BucketReport { info, index_contents: query::indexes_contents(state, name)? })
+}
+
+/// Leaves the recipient of a share only what says how the shared files are stored and kept, and
+/// whether they are published.
+fn conceal_settings(info: &mut api::BucketInfo) {
+    info.details.scanning = false;
+    info.conversion = None;
+    info.keep_deleted_ms = None;
+    info.public_read = false;
+    info.policy = false;
+    info.public_access = false;
+    info.website = false;
+    info.object_lock = false;
+    info.default_retention = None;
 }
 
 fn mode_name(mode: RetentionMode) -> String {

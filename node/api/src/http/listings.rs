@@ -9,7 +9,8 @@ use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::query::ListQuery;
 use protocol_metadata::metadata::s3::{self, PageQuery, VersionId};
 use protocol_metadata::metadata::{
-    BucketName, ObjectName, ObjectVersion, Source, SourceError, UserName, query,
+    BucketName, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError, UserName,
+    query,
 };
 
 use super::objects::{name_of, version_of};
@@ -46,6 +47,13 @@ pub(super) async fn list(
         let listing =
             Operation::listing(Action::ListBucket, &list.prefix, list.delimiter.as_deref());
         if let Err(denied) = access::check(rights, &listing) {
+            if let Some(file) = shared_file(state, rights, &list.prefix)? {
+                let is_selected = list.after.as_ref().is_none_or(|after| *after < list.prefix)
+                    && list.owner.as_ref().is_none_or(|owner| *owner == file.object.owner);
+                let listed = info::listed(state, rights, &file, with_metadata)?;
+                let objects = Vec::from_iter(is_selected.then_some(listed));
+                return Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next: None });
+            }
             let prefixes = rights.folders_towards(&list.prefix);
             let is_on_the_way = list.delimiter.as_deref() == Some("/")
                 && !prefixes.is_empty()
@@ -61,6 +69,21 @@ pub(super) async fn list(
         Ok(api::ObjectInfoList { objects, prefixes: found.prefixes, next: found.next })
     };
     access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
+}
+
+/// Returns the file that was shared under exactly this key. Clients look a file up by listing its
+/// key, which must not show the longer names beside it.
+fn shared_file(
+    state: &dyn Source,
+    rights: &Rights,
+    key: &str,
+) -> Result<Option<NamedObject>, SourceError> {
+    let is_shared = !key.ends_with('/')
+        && rights.shared_paths().contains(&key)
+        && rights.may_list_key(Action::ListBucket, key);
+    let Some(key) = ObjectKey::new(key).ok().filter(|_| is_shared) else { return Ok(None) };
+    let name = ObjectName { bucket: rights.bucket().name.clone(), key };
+    Ok(query::object(state, &name.bucket, &name.key)?.map(|object| NamedObject { name, object }))
 }
 
 /// Lists the older versions in a bucket that anyone can download over S3.
@@ -185,8 +208,10 @@ pub(super) async fn versions(
     let limit = limit_of(&mut params)?;
     let wanted = name.clone();
     let read = move |state: &dyn Source, rights: &Rights| {
-        let listing = Operation::listing(Action::ListBucketVersions, wanted.key.as_str(), None);
-        access::check(rights, &listing)?;
+        let key = wanted.key.as_str();
+        if !rights.may_list_key(Action::ListBucketVersions, key) {
+            access::check(rights, &Operation::listing(Action::ListBucketVersions, key, None))?;
+        }
         let current =
             query::object(state, &wanted.bucket, &wanted.key)?.map(|current| current.version);
         let limit = rights.page_rows(limit);

@@ -21,12 +21,14 @@ mod disclosure;
 mod documents;
 mod encryption;
 mod endpoints;
+mod file_grants;
 mod fsck;
 mod grants;
 mod groups;
 mod headers;
 mod health;
 mod health_socket;
+mod home;
 mod info;
 mod invitations;
 mod listeners;
@@ -35,8 +37,11 @@ mod locks;
 mod missing;
 mod objects;
 mod observe;
+mod oidc;
 mod openapi;
 mod passwords;
+mod people;
+mod photos;
 mod public;
 mod queue;
 mod quotas;
@@ -187,6 +192,8 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(buckets::publish, buckets::unpublish))
         .merge(bucket_settings::routes())
         .merge(shares::routes())
+        .merge(file_grants::routes())
+        .routes(routes!(people::suggest))
         .merge(trash::routes())
         .merge(changes::routes())
         .routes(routes!(classes::list))
@@ -202,6 +209,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(unreadable::list_unreadable))
         .routes(routes!(search::find))
         .merge(text::routes())
+        .merge(photos::routes())
         .routes(routes!(catalog::clusters))
         .routes(routes!(locks::list))
         .routes(routes!(locks::show, locks::change))
@@ -218,6 +226,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(users::show, users::set, users::remove))
         .merge(passwords::routes())
         .merge(invitations::routes())
+        .merge(oidc::routes())
         .merge(browser_sessions::routes())
         .merge(groups::routes())
         .merge(webhooks::routes())
@@ -235,6 +244,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(settings::show, settings::set))
         .routes(routes!(encryption::show, encryption::set))
         .routes(routes!(cluster_options::show, cluster_options::set))
+        .routes(routes!(home::show, home::create))
         .routes(routes!(endpoints::show))
         .routes(routes!(listeners::show))
         .routes(routes!(cluster::peers, cluster::add))
@@ -247,6 +257,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
     let session = OpenApiRouter::new()
         .routes(routes!(session::show, session::create, session::delete))
         .merge(passwords::anonymous_routes())
+        .merge(oidc::anonymous_routes())
         .merge(invitations::anonymous_routes());
     let local = middleware::from_fn_with_state(Arc::clone(&api), auth::guard_local);
     let guard = middleware::from_fn_with_state(Arc::clone(&api), auth::guard);

@@ -185,6 +185,8 @@ fn is_repeatable(path: &str) -> bool {
     let is_kind = [
         "buckets",
         "grants",
+        "file-grants",
+        "home",
         "users",
         "content",
         "trash",

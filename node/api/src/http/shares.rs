@@ -184,7 +184,7 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes the links and drop boxes of a moved folder follow it.
+/// Makes the links, drop boxes and shares with people of a moved folder follow it.
 ///
 /// Send this after moving all of the folder's files. Requires permission to read and delete them.
 #[utoipa::path(post, path = "/api/v1/shares/follow", request_body = api::MovedFolder,

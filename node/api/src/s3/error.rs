@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use protocol_api::s3::Rejection;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::s3::{S3Refusal, SchemaError};
+use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{Bounded, Refusal, SettingRefusal, SourceError};
 use s3s::{S3Error, S3ErrorCode as Code, StdError};
 
@@ -132,7 +133,9 @@ impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
         let code = match refusal {
             Refusal::S3(refusal) => return refusal.into(),
-            Refusal::QuotaExceeded { .. } | Refusal::UserQuotaExceeded { .. } => {
+            Refusal::QuotaExceeded { .. }
+            | Refusal::UserQuotaExceeded { .. }
+            | Refusal::Share(ShareRefusal::OwnerFull) => {
                 return Self::custom("QuotaExceeded", StatusCode::FORBIDDEN, refusal.to_string());
             }
             Refusal::Setting(SettingRefusal::AclsDisabled) => Code::AccessControlListNotSupported,

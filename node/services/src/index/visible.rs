@@ -1,5 +1,6 @@
 //! Limits a search to the local objects that one user may find.
 
+use std::iter::repeat;
 use std::sync::Arc;
 
 use protocol_metadata::metadata::policy::Rights;
@@ -16,7 +17,7 @@ use super::document::{Fields, Id};
 #[derive(Clone, Debug, Default)]
 pub struct Visible {
     whole: Vec<BucketName>,
-    /// The buckets in which a policy decides about each key.
+    /// The buckets in which a policy or a share decides about each key.
     by_key: Vec<Rights>,
 }
 
@@ -29,7 +30,7 @@ impl Visible {
         if user.may_find_all(state)? {
             return Ok(None);
         }
-        let buckets = user.listed_buckets(state, None, usize::MAX)?;
+        let buckets = user.searchable_buckets(state)?;
         let (whole, by_key): (Vec<_>, _) = buckets.into_iter().partition(Rights::may_find_all);
         Ok(Some(Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }))
     }
@@ -43,11 +44,10 @@ impl Visible {
     #[doc(hidden)]
     #[must_use]
     pub fn allows(&self, bucket: &str, key: &str) -> bool {
-        self.has_whole(bucket)
-            || self.rights(bucket).is_some_and(|rights| rights.may_find(key, None))
+        self.has_whole(bucket) || self.rights(bucket).is_some_and(|rights| is_found(rights, key))
     }
 
-    /// Returns whether a bucket is in the user's list of buckets.
+    /// Returns whether a bucket is in the user's list of buckets, or holds a share of theirs.
     #[doc(hidden)]
     #[must_use]
     pub fn has_bucket(&self, bucket: &str) -> bool {
@@ -82,7 +82,22 @@ impl Visible {
     }
 }
 
-/// Matches the keys that policies allow. Cost: one check for each object in their buckets.
+/// A share does not bring the rest of a public bucket into the recipient's searches.
+fn is_found(rights: &Rights, key: &str) -> bool {
+    rights.may_find(key, None) && (rights.shared_access(key).is_some() || rights.is_listed())
+}
+
+/// Returns prefixes that cover every key which the user may find. None starts with another.
+fn ranges(rights: &Rights) -> Vec<&str> {
+    if rights.is_listed() {
+        return vec![""];
+    }
+    let mut prefixes = rights.shared_paths();
+    prefixes.dedup_by(|prefix, kept| prefix.starts_with(*kept));
+    prefixes
+}
+
+/// Matches the keys that policies and shares allow. Cost: one check for each object in [`ranges`].
 #[derive(Clone, Debug)]
 struct AllowedKeys {
     id: Field,
@@ -99,13 +114,15 @@ impl Weight for AllowedKeys {
     fn scorer(&self, segment: &SegmentReader, boost: Score) -> tantivy::Result<Box<dyn Scorer>> {
         let index = segment.inverted_index(self.id)?;
         let mut documents = Vec::new();
-        for rights in self.buckets.iter() {
-            let first = Id::of(rights.bucket().name.as_str(), "");
+        let scans = self.buckets.iter().flat_map(|rights| repeat(rights).zip(ranges(rights)));
+        for (rights, prefix) in scans {
+            let first = Id::of(rights.bucket().name.as_str(), prefix);
+            let key_offset = first.as_str().len() - prefix.len();
             let mut ids = index.terms().range().ge(first.as_str()).into_stream()?;
             while let Some((id, info)) = ids.next()
-                && let Some(key) = id.strip_prefix(first.as_str().as_bytes())
+                && id.starts_with(first.as_str().as_bytes())
             {
-                if str::from_utf8(key).is_ok_and(|key| rights.may_find(key, None)) {
+                if str::from_utf8(&id[key_offset..]).is_ok_and(|key| is_found(rights, key)) {
                     let mut found =
                         index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
                     while found.doc() != TERMINATED {
@@ -120,7 +137,7 @@ impl Weight for AllowedKeys {
     }
 
     fn explain(&self, _: &SegmentReader, _: DocId) -> tantivy::Result<Explanation> {
-        Ok(Explanation::new("allowed by a policy", 0.0))
+        Ok(Explanation::new("allowed by a policy or a share", 0.0))
     }
 }
 

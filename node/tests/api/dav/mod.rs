@@ -6,6 +6,7 @@ mod files;
 mod folders;
 mod lifetimes;
 mod locks;
+mod shared;
 
 use reqwest::RequestBuilder;
 

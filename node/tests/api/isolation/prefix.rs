@@ -1,9 +1,10 @@
-//! A user whom a policy allows one prefix learns no name outside it.
+//! A user whom a policy or a share allows one prefix learns no name outside it.
 
 use serde_json::json;
 
 use super::{MARKER, Names, absent_names, fill, hide, normalized, scan, wait_for_index};
 use crate::api::daemon::{Daemon, Expect, User};
+use crate::api::file_grants::share;
 use crate::api::policy_documents::{allow, deny, when};
 use crate::api::s3::{ENABLE_VERSIONING, start_upload};
 use crate::api::s3_client::S3;
@@ -35,6 +36,9 @@ async fn plant(owner: &User<'_>, s3: &S3) {
     lifecycle.json(&json!({ "Rules": [rule] })).expect(204).await;
     let index = "<IndexDocument><Suffix>walrus.html</Suffix></IndexDocument>";
     s3.put(&format!("{BUCKET}?website="), &configuration(index)).await;
+}
+
+async fn allow_by_policy(s3: &S3) {
     let home = |user, name| {
         let listing = allow(user, "List*", BUCKET);
         let objects = allow(user, "*", &format!("{BUCKET}/home/{name}/*"));
@@ -174,6 +178,20 @@ async fn check_own_view(user: &User<'_>) {
 
 #[tokio::test]
 async fn a_user_who_is_allowed_one_prefix_learns_no_name_outside_it_by_any_route() {
+    Box::pin(check(AllowedBy::Policy)).await;
+}
+
+#[tokio::test]
+async fn the_recipient_of_a_folder_learns_no_name_outside_it_by_any_route() {
+    Box::pin(check(AllowedBy::Share)).await;
+}
+
+enum AllowedBy {
+    Policy,
+    Share,
+}
+
+async fn check(allowed_by: AllowedBy) {
     let daemon = Daemon::start(&[]).await;
     let admin = User { daemon: &daemon, token: daemon.token.clone() };
     let (owner, user) = (daemon.restricted("vault-owner").await, daemon.restricted("eve").await);
@@ -196,7 +214,17 @@ async fn a_user_who_is_allowed_one_prefix_learns_no_name_outside_it_by_any_route
     let secrets: Vec<&str> = secrets.chain([MARKER, PLANTED]).collect();
     wait_for_index(&admin, 7).await;
 
-    check_own_view(&user).await;
+    match allowed_by {
+        AllowedBy::Policy => {
+            allow_by_policy(&owner_s3).await;
+            check_own_view(&user).await;
+        }
+        AllowedBy::Share => {
+            share(&owner, &format!("{BUCKET}/home/eve/"), "eve", "write").await;
+            // Sharing added the folder's marker.
+            wait_for_index(&admin, 8).await;
+        }
+    }
     scan_s3(&user_s3, &owner_s3, [&real, &absent], &secrets).await;
     scan(&user, &admin, [&real, &absent], &secrets).await;
     let object = owner.request(&fill("GET objects/$bucket/$key?meta", &real)).expect(200).await;

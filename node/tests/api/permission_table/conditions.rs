@@ -2,7 +2,7 @@
 //! A route that skips a condition, or tests it against the wrong request, then differs from the table.
 
 use super::check_columns;
-use super::table::{self, ACTORS, FIRST_POLICY_COLUMN};
+use super::table::{self, FIRST_POLICY_COLUMN, FIRST_SHARE_COLUMN};
 use super::world::World;
 use crate::api::policy_documents::{allow, deny, document, when};
 
@@ -48,7 +48,8 @@ async fn check(mode: &'static str) {
     rows.retain(|row| row.modes.contains(&mode));
     let mut world = World::start(Some(mode)).await;
     world.use_policy(conditional_policy);
-    let differences = check_columns(&mut world, &rows, FIRST_POLICY_COLUMN..ACTORS.len()).await;
+    let differences =
+        check_columns(&mut world, &rows, FIRST_POLICY_COLUMN..FIRST_SHARE_COLUMN).await;
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 

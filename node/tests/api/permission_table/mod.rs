@@ -6,10 +6,12 @@
 mod accounts;
 mod conditions;
 mod dav;
+mod recipients;
 mod requests;
 mod routes;
 mod settings;
 mod shares;
+mod snapshot;
 mod table;
 mod world;
 
@@ -20,7 +22,7 @@ use reqwest::RequestBuilder;
 
 use super::daemon::Daemon;
 pub(super) use settings::sample as sample_setting;
-use table::{ACTORS, Expected, FIRST_POLICY_COLUMN, MODES, Row};
+use table::{ACTORS, Expected, FIRST_POLICY_COLUMN, FIRST_SHARE_COLUMN, MODES, Row};
 use world::{CONTENT_MARKER, World};
 
 /// One cell of the table, ready to be sent.
@@ -83,8 +85,9 @@ async fn check(mode: Option<&'static str>) {
     let mut differences = check_columns(&mut world, &rows, 0..FIRST_POLICY_COLUMN).await;
     if mode.is_some() {
         world.use_policy(settings::table_policy);
-        differences
-            .extend(check_columns(&mut world, &rows, FIRST_POLICY_COLUMN..ACTORS.len()).await);
+        differences.extend(
+            check_columns(&mut world, &rows, FIRST_POLICY_COLUMN..FIRST_SHARE_COLUMN).await,
+        );
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }

@@ -255,6 +255,10 @@ fn native(row: &Row) -> Template {
             Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
         }
         "indexing" => Some(request.query("bucket={searchable}").shows("\"indexed\":1")),
+        "photos" if route.ends_with("months") => {
+            Some(request.query("bucket={album}").shows("\"count\""))
+        }
+        "photos" => Some(request.query("bucket={album}").shows("\"taken\"")),
         "thumbnails" => Some(send("GET /api/v1/thumbnails/{bucket}/{photo}").shows("WEBP")),
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
@@ -491,6 +495,15 @@ impl Native<'_> {
             ("GET sessions", _) => self.query("user=owner").shows("{session.client}"),
             ("DELETE sessions", _) => self.query("user=owner"),
             ("DELETE sessions/{id}", _) => with("{session}", ""),
+            ("GET oidc" | "DELETE oidc/provider", _) => plain,
+            ("POST oidc/start", _) => plain.header("x-shoal-csrf", "1").json(&json!({})),
+            ("POST oidc/finish", _) => {
+                plain.header("x-shoal-csrf", "1").json(&json!({ "code": "c", "state": "s" }))
+            }
+            ("GET oidc/provider", _) => plain.shows("redirect_uri"),
+            ("PATCH oidc/provider", _) => plain.json(&json!({})),
+            ("GET users/{name}/oidc", _) => with("owner", "").shows("identity"),
+            ("DELETE users/{name}/oidc", _) => with("owner", ""),
             ("GET webhooks", "") => plain.shows("{webhook}"),
             ("GET webhooks", _) => plain.shows("{webhook.url}"),
             ("POST webhooks", _) => plain.json(&json!({ "name": "{new}", "url": "{webhook.url}" })),

@@ -40,7 +40,7 @@ pub(super) fn s3_documents(bucket: &str) -> [(&'static str, String); 5] {
     ]
 }
 
-/// Returns the policy that the last columns of the table describe.
+/// Returns the policy that the policy columns of the table describe.
 pub(super) fn table_policy(bucket: &str) -> String {
     let all = format!("{bucket} {bucket}/*");
     let mut statements = vec![

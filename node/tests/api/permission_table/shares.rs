@@ -1,4 +1,4 @@
-//! The requests for the rows of share links and archives.
+//! The requests for the rows of shares and archives.
 
 use serde_json::{Value, json};
 
@@ -55,6 +55,20 @@ pub(super) fn request(row: &Row) -> Option<Template> {
             with_body(row.operation, "application/json", &body.to_string(), "")
         }
         ("DELETE /api/v1/shares/{id}", _) => send("DELETE /api/v1/shares/{folder_link.id}", ""),
+        ("POST /api/v1/file-grants", access) => {
+            let body =
+                json!({ "bucket": "{bucket}", "key": "{key}", "user": "{user}", "access": access });
+            with_body(row.operation, "application/json", &body.to_string(), "{user}")
+        }
+        ("GET /api/v1/file-grants", _) => {
+            send("GET /api/v1/file-grants?bucket={bucket}", "{file_grant.user}")
+        }
+        ("DELETE /api/v1/file-grants/{id}", _) => {
+            send("DELETE /api/v1/file-grants/{file_grant}", "")
+        }
+        ("GET /api/v1/shared", _) => send(row.operation, "{bucket}"),
+        ("GET /api/v1/people", "whole name") => send("GET /api/v1/people?prefix={user}", "{user}"),
+        ("GET /api/v1/people", _) => send("GET /api/v1/people?prefix=insid", "inside"),
         ("GET /s/{secret}", "unknown") => send("GET /s/{new}?download", ""),
         ("GET /s/{secret}", "password") => send("GET {locked_link}?download", ""),
         ("GET /s/{secret}", "ZIP") => send("GET {folder_link}?download", CONTENT_MARKER),
@@ -63,6 +77,18 @@ pub(super) fn request(row: &Row) -> Option<Template> {
         ("GET /s/{secret}/", _) => send("GET {folder_link}/", "seed"),
         ("GET /s/{secret}/{path}", "drop box") => send("GET {drop_link}/seed?download", ""),
         ("GET /s/{secret}/{path}", "file link") => send("GET {file_link}/{key}?download", ""),
+        ("GET /s/{secret}/{path}", "thumbnail") => {
+            send("GET {folder_link}/{photo}?thumbnail", "WEBP")
+        }
+        ("GET /s/{secret}/{path}", "thumbnail, password") => {
+            send("GET {locked_link}/{photo}?thumbnail", "")
+        }
+        ("GET /s/{secret}/{path}", "thumbnail, file link") => {
+            send("GET {file_link}/{photo}?thumbnail", "")
+        }
+        ("GET /s/{secret}/{path}", "thumbnail, drop box") => {
+            send("GET {drop_link}/{photo}?thumbnail", "")
+        }
         ("GET /s/{secret}/{path}", _) => send("GET {folder_link}/seed?download", CONTENT_MARKER),
         ("PUT /s/{secret}/{path}", "drop box") => {
             with_body("PUT {drop_link}/{new}", "text/plain", "{new}", "")

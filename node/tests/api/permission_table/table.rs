@@ -3,13 +3,16 @@
 use std::fmt;
 
 /// The users, in the order of the table's columns.
-pub(super) const ACTORS: [&str; 11] = [
+pub(super) const ACTORS: [&str; 14] = [
     "anon", "none", "unres", "reader", "writer", "owner", "admin", "public", "inside", "outside",
-    "denied",
+    "denied", "viewer", "editor", "beside",
 ];
 
 /// The first column that needs buckets with a policy. Rows without a bucket end before it.
 pub(super) const FIRST_POLICY_COLUMN: usize = 7;
+
+/// The first column that needs a shared folder instead of a policy.
+pub(super) const FIRST_SHARE_COLUMN: usize = 11;
 
 /// The actors who send no credentials.
 pub(super) const GUESTS: [&str; 2] = ["anon", "public"];

@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use protocol_base::dag::directory::{self, Entry};
 use protocol_base::{Cid, Codec};
-use protocol_metadata::backup::BackupDecoder;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 
-use super::accounts;
 use super::requests::{CORS, LIFECYCLE, TAGS, Template, versioning};
 use super::settings::s3_documents;
 use super::shares::link_document;
 use super::table::{ACTORS, GUESTS};
+use super::{accounts, recipients, snapshot};
 use crate::api::content_search::{set_indexed, wait_for_hits};
 use crate::api::daemon::{Daemon, Expect, KEY_FILE, Reply, User, eventually};
+use crate::api::file_grants::share;
 use crate::api::s3_client::S3;
 
 /// All stored content starts with this.
@@ -28,19 +28,6 @@ pub(super) const CONTENT_MARKER: &str = "plankton";
 /// The fixtures that `forget_fixtures` keeps. They can be reused because no request destroys them,
 /// except in the last rows of the table.
 const LASTING: [&str; 6] = ["bucket", "own", "indexed", "remote", "peer", "draining"];
-
-/// Key prefixes of the metadata tables that peers update in the background: cached responses,
-/// sessions, counters, addresses and topologies. `World::state` ignores them. A change to a cluster
-/// member is still detected, because it appears in the audit log.
-const BACKGROUND_TABLES: &[u8] = b"qQsSnmeE";
-
-/// Whether `key` is an entry of the due list that the leader is about to purge, such as that of a
-/// multipart upload that an earlier request ended.
-fn is_due(key: &[u8]) -> bool {
-    let [b'd', rest @ ..] = key else { return false };
-    let at = Duration::from_millis(u64::from_be_bytes(rest[..8].try_into().unwrap()));
-    UNIX_EPOCH + at <= SystemTime::now()
-}
 
 /// A fixture's values, keyed by the `field` in `{fixture.field}`. The empty key holds the value of
 /// `{fixture}`.
@@ -51,6 +38,8 @@ pub(super) struct World {
     mode: Option<&'static str>,
     /// Returns the policy for a new bucket, given its name.
     policy: Option<fn(&str) -> String>,
+    /// The shared folder that holds the requested keys, or the empty string.
+    pub(super) folder: &'static str,
     users: BTreeMap<&'static str, (String, S3)>,
     /// The fixtures created so far, keyed by fixture name and by the user who created the fixture.
     fixtures: BTreeMap<(String, &'static str), Fixture>,
@@ -98,7 +87,7 @@ impl World {
             unrestrict.json(&json!({ "restricted": false })).expect(200).await;
         }
         let (fixtures, others) = (BTreeMap::new(), Vec::new());
-        Self { daemon, mode, policy: None, users, fixtures, others, names: 0 }
+        Self { daemon, mode, policy: None, folder: "", users, fixtures, others, names: 0 }
     }
 
     /// Makes later requests use new buckets that have a policy.
@@ -116,26 +105,7 @@ impl World {
     /// The block count is omitted once other daemons run, because peers move blocks in the
     /// background.
     pub(super) async fn state(&self) -> BTreeSet<String> {
-        let rows = eventually("a backup with no purge pending", async || {
-            let response = self.daemon.admin("GET /api/v1/cluster/backup").send().await.ok()?;
-            let backup = response.error_for_status().ok()?.bytes().await.ok()?;
-            let mut decoder = BackupDecoder::default();
-            let rows = decoder.push(&backup).unwrap();
-            decoder.finish().unwrap();
-            (!rows.iter().any(|(key, _)| is_due(key))).then_some(rows)
-        })
-        .await;
-        let describe = |(key, value): &(bytes::Bytes, bytes::Bytes)| match key[..] {
-            [table, ..] if BACKGROUND_TABLES.contains(&table) => None,
-            // Ignore session leases and cluster time, which change in the background.
-            [b'l', 0, ..] => None,
-            [b'@', section, ..] if section != b'v' => None,
-            // Compare only the key of an upload lease, because even a rejected commit renews the
-            // sender's own lease.
-            [b'l', 1, ..] => Some(key.escape_ascii().to_string()),
-            _ => Some(format!("{} = {}", key.escape_ascii(), value.escape_ascii())),
-        };
-        let mut state: BTreeSet<String> = rows.iter().filter_map(describe).collect();
+        let mut state = snapshot::metadata_rows(&self.daemon).await;
         if self.others.is_empty() {
             let metrics = self.daemon.guest("GET /metrics").expect(200).await.body;
             let blocks = metrics.lines().find(|line| line.starts_with("shoal_store_blocks "));
@@ -165,7 +135,8 @@ impl World {
         };
         let request = match (self.users.get(actor), template.is_s3) {
             (Some((_, s3)), true) if template.is_form => {
-                s3.form(line.trim_start_matches("POST /"), &[("key", &body)], &body)
+                let key = format!("{}{body}", self.folder);
+                s3.form(line.trim_start_matches("POST /"), &[("key", &key)], &body)
             }
             (None, true) if template.is_form => {
                 let head = "--edge\r\nContent-Disposition: form-data; name=";
@@ -185,7 +156,8 @@ impl World {
 
     /// Replaces each `{fixture}` and `{fixture.field}`, and creates the fixtures that are missing.
     async fn fill(&mut self, text: &str, actor: &'static str) -> String {
-        let mut filled = text.to_owned();
+        let mut filled =
+            if self.folder.is_empty() { text.to_owned() } else { recipients::in_folder(text) };
         let candidates = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
         for placeholder in candidates.filter(|name| name.starts_with(char::is_alphabetic)) {
             let (name, field) = placeholder.split_once('.').unwrap_or((placeholder, ""));
@@ -213,6 +185,7 @@ impl World {
     async fn create(&mut self, fixture: &str, user: &'static str) -> Fixture {
         self.names += 1;
         let name = format!("name-{:05}", self.names);
+        let key = format!("{}{name}", self.folder);
         match fixture {
             "new" => [("cid", raw_cid(&name).to_string()), ("", name)].into(),
             "bucket" | "empty" | "configured" | "listable" | "users_only" | "writable"
@@ -229,28 +202,43 @@ impl World {
             | "indexed" => {
                 let parent = if fixture.starts_with("own") { "own" } else { "bucket" };
                 let bucket = self.fixture(parent, user).await[""].clone();
-                self.in_bucket(fixture, user, &bucket, name).await
+                self.in_bucket(fixture, user, &bucket, key).await
             }
             "upload" | "own_upload" | "pin" | "tree" => self.unnamed(fixture, user, &name).await,
             "peer" | "draining" | "remote" | "failed_job" => self.in_cluster(fixture, &name).await,
             "photo" => {
                 let bucket = self.fixture("bucket", user).await[""].clone();
                 let file = include_bytes!("../../fixtures/images/baseline.jpg").to_vec();
-                succeed(self.api(user, &format!("PUT objects/{bucket}/{name}")).body(file)).await;
-                single(name)
+                succeed(self.api(user, &format!("PUT objects/{bucket}/{key}")).body(file)).await;
+                single(key)
+            }
+            "album" => {
+                let photo = self.fixture("photo", user).await[""].clone();
+                let bucket = self.fixture("bucket", user).await[""].clone();
+                eventually("the timeline", async || {
+                    let page = succeed(self.api("admin", &format!("GET photos?bucket={bucket}")));
+                    page.await.body.contains(&photo).then_some(())
+                })
+                .await;
+                single(bucket)
             }
             "deleted" => {
                 let bucket = self.fixture("bucket", user).await[""].clone();
-                let mut fields = self.object(fixture, user, &bucket, name.clone()).await;
+                let mut fields = self.object(fixture, user, &bucket, key.clone()).await;
                 // The deletion needs a later timestamp than the write.
                 tokio::time::sleep(Duration::from_millis(2)).await;
-                let deleted = succeed(self.api(user, &format!("DELETE objects/{bucket}/{name}")));
+                let deleted = succeed(self.api(user, &format!("DELETE objects/{bucket}/{key}")));
                 fields.insert("marker", deleted.await.text("version"));
                 fields
             }
             "account" | "group" | "session" => {
-                let owner = User { daemon: &self.daemon, token: self.users[user].0.clone() };
-                accounts::fixture(owner, fixture, name).await
+                accounts::fixture(self.user(user), fixture, name).await
+            }
+            "file_grant" => {
+                let bucket = self.fixture("bucket", user).await[""].clone();
+                self.daemon.restricted(&name).await;
+                let id = share(&self.user(user), &format!("{bucket}/seed"), &name, "read").await;
+                [("", id), ("user", name)].into()
             }
             "file_link" | "folder_link" | "locked_link" | "drop_link" => {
                 let bucket = self.fixture("bucket", user).await[""].clone();
@@ -285,6 +273,10 @@ impl World {
         self.daemon.guest(&line.replacen(' ', " /api/v1/", 1)).bearer_auth(&self.users[user].0)
     }
 
+    fn user(&self, name: &str) -> User<'_> {
+        User { daemon: &self.daemon, token: self.users[name].0.clone() }
+    }
+
     fn s3(&self, user: &str) -> &S3 {
         &self.users[user].1
     }
@@ -311,6 +303,10 @@ impl World {
             let grant = self.api("owner", &format!("PUT grants/{name}/{user}"));
             succeed(grant.json(&json!({ "access": access }))).await;
         }
+        if !self.folder.is_empty() {
+            let seed = if fixture == "searchable" { "seed.txt" } else { "seed" };
+            recipients::share_folders(&self.user("owner"), name, seed).await;
+        }
         if let "bucket" | "configured" = fixture {
             for (section, body) in [("tagging", TAGS), ("cors", CORS), ("lifecycle", LIFECYCLE)] {
                 configure(section, body.to_owned()).await;
@@ -321,10 +317,11 @@ impl World {
                 configure(section, body).await;
             }
         } else if fixture == "searchable" {
-            s3.put(&format!("{name}/seed.txt"), &format!("{CONTENT_MARKER} {name}")).await;
+            let key = format!("{}seed.txt", self.folder);
+            s3.put(&format!("{name}/{key}"), &format!("{CONTENT_MARKER} {name}")).await;
             set_indexed(&self.daemon, name, true).await;
             let query = format!("{CONTENT_MARKER}+bucket:{name}");
-            wait_for_hits(&self.daemon, &query, &["seed.txt"]).await;
+            wait_for_hits(&self.daemon, &query, &[key.as_str()]).await;
         } else if fixture != "empty" {
             s3.put(&format!("{name}/seed"), &format!("{CONTENT_MARKER} {name}")).await;
         }
@@ -395,7 +392,9 @@ impl World {
             _ => self.api(user, &format!("GET objects/{name}?meta")),
         };
         let details = succeed(details).await;
-        let versions = succeed(s3.request(&format!("GET /{bucket}?prefix={key}&versions="))).await;
+        let prefix = key.replace('/', "%2F");
+        let versions =
+            succeed(s3.request(&format!("GET /{bucket}?prefix={prefix}&versions="))).await;
         if fixture == "overwritten" {
             s3.put(&name, "newer").await;
         }

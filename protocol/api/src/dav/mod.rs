@@ -8,6 +8,7 @@ mod lock;
 mod path;
 mod properties;
 mod request;
+mod url;
 mod xml;
 mod xml_cost;
 
@@ -16,6 +17,7 @@ pub use lock::{Holder, is_lock_name, lock_name, lock_seconds};
 pub use path::DavPath;
 pub use properties::Properties;
 pub use request::{LockRequest, PropertyQuery, PropertyUpdate};
+pub use url::DavUrl;
 pub use xml::{BODY_BYTES_MAX, PropertyName, escape};
 
 use protocol_base::{Fault, Kind};

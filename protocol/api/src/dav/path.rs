@@ -1,29 +1,48 @@
 //! Maps URLs below `/dav/` to buckets and keys.
 
 use core::fmt;
+use std::sync::Arc;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName};
 
 use super::invalid;
+use super::url::{is_name, split};
 
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// The list of buckets, a bucket, a folder or a file. The default is the list of buckets.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct DavPath {
     bucket: Option<BucketName>,
     /// Empty for a bucket. A folder's ends in a slash.
     key: String,
+    alias: Option<Arc<Alias>>,
 }
+
+/// Another URL for a key or prefix, such as `Shared/Photos/`.
+#[derive(Debug)]
+struct Alias {
+    shown: String,
+    key: String,
+}
+
+/// Paths are equal if they name the same key, under whichever URL.
+impl PartialEq for DavPath {
+    fn eq(&self, other: &Self) -> bool {
+        self.bucket == other.bucket && self.key == other.key
+    }
+}
+
+impl Eq for DavPath {}
 
 impl DavPath {
     /// Returns the path of a key or prefix.
     #[must_use]
     pub fn new(bucket: BucketName, key: impl Into<String>) -> Self {
-        Self { bucket: Some(bucket), key: key.into() }
+        Self { bucket: Some(bucket), key: key.into(), alias: None }
     }
 
     /// Parses a path or an absolute URL. The host is ignored, because a proxy may have another one.
@@ -32,36 +51,45 @@ impl DavPath {
     /// # Errors
     /// [`Kind::NotFound`] if no bucket can have the name, and otherwise [`Kind::Invalid`].
     pub fn parse(url: &str) -> Result<Self, Fault> {
-        let error = |reason: &str| invalid(format!("the path {url:.200} {reason}"));
-        if url.contains(['?', '#']) {
-            return Err(error("has a query or a fragment; encode ? as %3F and # as %23"));
-        }
-        let path = match url.split_once("://").filter(|_| !url.starts_with('/')) {
-            Some((_, rest)) => rest.find('/').map_or("", |start| &rest[start..]),
-            None => url,
-        };
-        let mut segments = path.split('/').filter(|segment| !segment.is_empty());
-        if !path.starts_with('/') || segments.next() != Some("dav") {
-            return Err(error("is not below /dav/"));
-        }
-        let mut names = Vec::new();
-        for segment in segments {
-            let name =
-                percent_decode_str(segment).decode_utf8().map_err(|_| error("is not UTF-8"))?;
-            if !is_name(&name) {
-                return Err(error("has a name that is . or .. or contains an encoded slash"));
-            }
-            names.push(name);
-        }
-        let Some((bucket, names)) = names.split_first() else { return Ok(Self::default()) };
+        split(url)?.map_or_else(|| Ok(Self::default()), |(top, key)| Self::in_bucket(&top, key))
+    }
+
+    pub(super) fn in_bucket(bucket: &str, key: String) -> Result<Self, Fault> {
         let bucket = BucketName::new(bucket)
             .map_err(|error| Fault::new(Kind::NotFound, error.to_string()))?;
-        let file = Self::new(bucket, names.join("/"));
-        let parsed = if path.ends_with('/') { file.as_folder() } else { file };
-        if !parsed.key.is_empty() {
-            parsed.object()?;
+        Self::new(bucket, key).checked()
+    }
+
+    fn checked(self) -> Result<Self, Fault> {
+        if !self.key.is_empty() {
+            self.object()?;
         }
-        Ok(parsed)
+        Ok(self)
+    }
+
+    /// Gives this path, and those derived from it, a URL that starts with `/dav/` and `alias`. A
+    /// folder's alias must end in a slash.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shown_as(self, alias: String) -> Self {
+        Self { alias: Some(Arc::new(Alias { shown: alias, key: self.key.clone() })), ..self }
+    }
+
+    /// Returns the alias under which this path is shown, and the rest of its URL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn alias(&self) -> Option<(&str, &str)> {
+        let alias = self.alias.as_ref()?;
+        Some((alias.shown.as_str(), self.key.strip_prefix(alias.key.as_str())?))
+    }
+
+    /// Returns a path below this folder.
+    ///
+    /// # Errors
+    /// [`Kind::Invalid`] if no object can have the key.
+    #[doc(hidden)]
+    pub fn join(&self, relative: &str) -> Result<Self, Fault> {
+        self.with_key(format!("{}{relative}", self.key)).checked()
     }
 
     /// Returns `None` for the list of buckets.
@@ -101,7 +129,7 @@ impl DavPath {
     /// Returns the path of another key in the same bucket.
     #[must_use]
     pub fn with_key(&self, key: impl Into<String>) -> Self {
-        Self { bucket: self.bucket.clone(), key: key.into() }
+        Self { bucket: self.bucket.clone(), key: key.into(), alias: self.alias.clone() }
     }
 
     /// Returns the path with a trailing slash.
@@ -125,6 +153,9 @@ impl DavPath {
     /// Returns the last segment.
     #[must_use]
     pub fn name(&self) -> &str {
+        if let Some((alias, "")) = self.alias() {
+            return alias.rsplit_terminator('/').next().unwrap_or_default();
+        }
         match &self.bucket {
             Some(bucket) if self.key.is_empty() => bucket.as_str(),
             Some(_) => self.stem().rsplit('/').next().unwrap_or_default(),
@@ -154,15 +185,14 @@ impl DavPath {
 
 impl fmt::Display for DavPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((alias, rest)) = self.alias() {
+            return write!(f, "/dav/{alias}{rest}");
+        }
         match &self.bucket {
             Some(bucket) => write!(f, "/dav/{bucket}/{}", self.key),
             None => f.write_str("/dav/"),
         }
     }
-}
-
-fn is_name(segment: &str) -> bool {
-    !matches!(segment, "" | "." | "..") && !segment.contains('/')
 }
 
 #[cfg(test)]
@@ -198,6 +228,17 @@ mod tests {
             assert_eq!(DavPath::parse(url).unwrap_err().kind, Kind::Invalid, "{url}");
         }
         assert_eq!(DavPath::parse("/dav/.DS_Store").unwrap_err().kind, Kind::NotFound);
+    }
+
+    #[test]
+    fn an_alias_changes_only_the_url() {
+        let folder = path("/dav/box/a/b/").shown_as("Shared/b (2)/".to_owned());
+        let file = folder.join("c").unwrap();
+        assert_eq!([folder.name(), file.name()], ["b (2)", "c"]);
+        assert_eq!(file.href(), "/dav/Shared/b%20%282%29/c");
+        assert_eq!(file, path("/dav/box/a/b/c"));
+        assert_eq!(folder.parent().alias(), None);
+        assert_eq!(folder.join(&"k".repeat(1024)).unwrap_err().kind, Kind::Invalid);
     }
 
     #[test]

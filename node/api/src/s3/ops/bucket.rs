@@ -123,6 +123,9 @@ pub(in crate::s3) async fn create(
     if !settings.is_empty() {
         auth::require_level_3(&call.node).await?;
     }
+    let is_plain =
+        !object_lock && acl == Acl::Private && ownership.is_none() && tags.as_map().is_empty();
+    let created = CreateBucketOutput { location: Some(format!("/{}", call.bucket)) };
     let public_read = acl == Acl::PublicRead;
     let op = S3Op::CreateBucket { name: call.bucket.clone(), object_lock, public_read, location };
     match call.propose(Op::S3(op), None).await? {
@@ -142,6 +145,10 @@ pub(in crate::s3) async fn create(
                 Ok((query::bucket_tags(state, &opened.bucket.name)?, opened))
             };
             let existing = call.inspect(read).await.ok();
+            // The recipient of a share must not learn the settings by comparison.
+            if is_plain && existing.as_ref().is_some_and(|(_, it)| has_writable_share(&it.rights)) {
+                return Ok(created);
+            }
             let is_writable =
                 |rights: &Rights| rights.is_listed() && rights.highest_access() >= Access::Write;
             let Some((stored_tags, Opened { config, rights, .. })) =
@@ -163,7 +170,11 @@ pub(in crate::s3) async fn create(
         }
         Err(refusal) => return Err(refusal.into()),
     }
-    Ok(CreateBucketOutput { location: Some(format!("/{}", call.bucket)) })
+    Ok(created)
+}
+
+fn has_writable_share(rights: &Rights) -> bool {
+    rights.shared_paths().into_iter().any(|key| rights.shared_access(key) >= Some(Access::Write))
 }
 
 /// Reads the tags of a `CreateBucketConfiguration` whose schema was checked. `s3s` skips them.
@@ -189,9 +200,9 @@ pub(in crate::s3) async fn delete(call: &Call, _: DeleteBucketInput) -> Result<D
 
 pub(in crate::s3) async fn head(call: &Call, _: HeadBucketInput) -> Result<HeadBucketOutput> {
     let read = |_: &dyn Source, opened: Opened| {
-        // Clients check their bucket with this, so a policy that allows one prefix is enough.
+        // Clients check their bucket with this, so a share or a policy that allows one prefix is enough.
         let listing = Operation::listing(Action::ListBucket, "", None);
-        if !opened.rights.is_listed() || opened.rights.denies(&listing) {
+        if !opened.rights.is_searchable() || opened.rights.denies(&listing) {
             opened.require(&listing)?;
         }
         Ok(opened.config.location)

@@ -40,9 +40,10 @@ pub(in crate::s3) async fn many(
     if objects.len() > LIST_ROWS_MAX {
         return Err(error!(MalformedXML, "one request can delete at most {LIST_ROWS_MAX} objects"));
     }
-    // A policy decides about each key, so only a bucket without one can refuse them all here.
+    // A policy or a share decides about each key, so only other requests can be refused here.
     let check = |_: &dyn Source, opened: Opened| match opened.rights.settings().policy() {
         Some(_) if opened.rights.is_visible() => Ok(()),
+        None if opened.rights.has_shares() => Ok(()),
         Some(_) | None => opened.require(&Operation::on_object(Action::DeleteObject, "")),
     };
     call.precheck_only(check).await?;

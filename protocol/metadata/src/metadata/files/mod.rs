@@ -17,6 +17,7 @@ use super::source::{Source, SourceError};
 use super::value::ObjectVersion;
 use super::{keys, query, table};
 use rows::LinkTarget;
+pub use scratch::is_scratch_for;
 
 /// Returns whether links from before level 4 still wait for a purge to bind them to their files.
 pub fn has_unbound_links(source: &dyn Source) -> Result<bool, SourceError> {
@@ -68,6 +69,6 @@ pub(super) fn is_recent(
 }
 
 /// The leader's clock can also step back, so the order of the two times does not matter.
-fn is_within(then: WallTime, now: WallTime, window_ms: u64) -> bool {
+pub(super) fn is_within(then: WallTime, now: WallTime, window_ms: u64) -> bool {
     then.as_unix_millis().abs_diff(now.as_unix_millis()) <= window_ms
 }

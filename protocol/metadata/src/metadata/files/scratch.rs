@@ -9,7 +9,8 @@ const EXTENSIONS: [&str; 9] = ["tmp", "temp", "bak", "bk", "backup", "old", "ori
 const PREFIXES: [&str; 6] = ["~", ".~", ".#", ".goutputstream-", ".fuse_hidden", ".dat.nosync"];
 
 /// Returns whether the key `other` looks like a backup or a temporary copy of the key `document`.
-pub(in crate::metadata) fn is_scratch_for(other: &str, document: &str) -> bool {
+#[must_use]
+pub fn is_scratch_for(other: &str, document: &str) -> bool {
     if other.ends_with('/') || document.ends_with('/') {
         return false;
     }

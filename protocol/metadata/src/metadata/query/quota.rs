@@ -3,8 +3,10 @@
 
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::principal::Principal;
 use crate::metadata::quota::{self, CountProgress, Usage, UserQuota};
 use crate::metadata::refusal::{Quota, Refusal};
+use crate::metadata::share::ShareRefusal;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 
@@ -39,12 +41,18 @@ pub fn check_size(
         let bucket = bucket.name.clone();
         return Ok(Err(Refusal::QuotaExceeded { bucket, quota: Quota::Bytes, limit }));
     }
-    let user = bucket.map_or_else(|| user.clone(), |bucket| bucket.owner);
-    let used = user_usage(source, &user)?.total();
-    Ok(match user_quota(source, &user)?.bytes {
-        Some(limit) if size > limit.max(used) => {
-            Err(Refusal::UserQuotaExceeded { user, limit, used })
-        }
-        Some(_) | None => Ok(()),
-    })
+    let payer = bucket.as_ref().map_or(user, |bucket| &bucket.owner);
+    let used = user_usage(source, payer)?.total();
+    let Some(limit) = user_quota(source, payer)?.bytes.filter(|limit| size > used.max(*limit))
+    else {
+        return Ok(Ok(()));
+    };
+    // The recipient of a share must not learn how much its owner stores.
+    if let Some(bucket) = &bucket
+        && let Some(writer) = Principal::named(source, user)?
+        && writer.rights(source, &bucket.name)?.is_some_and(|rights| rights.has_shares())
+    {
+        return Ok(Err(ShareRefusal::OwnerFull.into()));
+    }
+    Ok(Err(Refusal::UserQuotaExceeded { user: payer.clone(), limit, used }))
 }

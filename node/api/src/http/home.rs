@@ -1,0 +1,57 @@
+//! `/api/v1/home`: the caller's private bucket.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use node_services::meta::Freshness;
+use protocol_api as api;
+use protocol_base::Kind;
+use protocol_metadata::metadata::{FeatureLevel, Op, SettingOp, Source, home, query};
+
+use super::proposed;
+use crate::common::Api;
+use crate::common::auth::Caller;
+use crate::common::problem::Failure;
+
+/// Returns the name of the caller's home: a bucket that other unrestricted users cannot see.
+///
+/// Works without quorum.
+#[utoipa::path(get, path = "/api/v1/home", responses((status = 200, body = api::Home)))]
+pub(super) async fn show(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::Home>, Failure> {
+    let local = find(&api, &caller, Freshness::Local).await?;
+    if local.bucket.is_some() || api.node.meta().check_quorum_contact().is_err() {
+        return Ok(Json(local));
+    }
+    // The home may just have been created through another peer.
+    match find(&api, &caller, Freshness::Latest).await {
+        Err(Failure(fault)) if fault.kind == Kind::Unavailable => Ok(Json(local)),
+        latest => latest.map(Json),
+    }
+}
+
+/// Creates the caller's home, unless they have one.
+///
+/// Below feature level 4 there are no homes, and `bucket` is null.
+#[utoipa::path(post, path = "/api/v1/home", responses((status = 200, body = api::Home)))]
+pub(super) async fn create(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Result<Json<api::Home>, Failure> {
+    if api.node.meta().read(Freshness::Latest, query::level).await? < FeatureLevel::FILES {
+        return Ok(Json(api::Home::default()));
+    }
+    proposed(&api, &caller, &headers, Op::Setting(SettingOp::CreateHome)).await?;
+    find(&api, &caller, Freshness::Latest).await.map(Json)
+}
+
+async fn find(api: &Api, caller: &Caller, freshness: Freshness) -> Result<api::Home, Failure> {
+    let user = caller.user().name.clone();
+    let read = move |state: &dyn Source| home::of(state, &user);
+    Ok(api::Home { bucket: api.node.meta().read(freshness, read).await?.map(String::from) })
+}

@@ -1,0 +1,176 @@
+//! Shares with people in the native API and S3. The permission table covers each route's status.
+
+use serde_json::{Value, json};
+
+use super::content_search::{set_indexed, wait_for_hits};
+use super::daemon::{Daemon, Expect, User};
+use super::s3_client::S3;
+
+/// Shares `BUCKET/KEY` with a user, and returns the id.
+pub(super) async fn share(giver: &User<'_>, name: &str, user: &str, access: &str) -> String {
+    let (bucket, key) = name.split_once('/').unwrap();
+    let body = json!({ "bucket": bucket, "key": key, "user": user, "access": access });
+    giver.request("POST file-grants").json(&body).expect(200).await.text("id")
+}
+
+/// Creates `ann`, whose bucket `box` has private names that start like those she will share.
+pub(super) async fn owner(daemon: &Daemon) -> User<'_> {
+    let ann = daemon.restricted("ann").await;
+    for key in ["all/trip/a.txt", "all/trip-secret/b.txt", "plan.txt", "plan.txt-secret.txt"] {
+        put(&ann, key).await;
+    }
+    ann
+}
+
+async fn put(user: &User<'_>, key: &str) {
+    user.request(&format!("PUT objects/box/{key}")).body(format!("walrus {key}")).expect(201).await;
+}
+
+async fn rename(user: &User<'_>, from: &str, to: &str) {
+    let body = json!({ "op": "move", "from": { "bucket": "box", "key": from } });
+    user.request(&format!("POST objects/box/{to}")).json(&body).expect(200).await;
+}
+
+async fn get(user: &User<'_>, path: &str) -> Value {
+    user.request(&format!("GET {path}")).expect(200).await.json()
+}
+
+fn keys(rows: &Value) -> Vec<&str> {
+    let rows = rows.as_array().unwrap();
+    let mut keys: Vec<_> = rows.iter().map(|row| row["key"].as_str().unwrap()).collect();
+    keys.sort_unstable();
+    keys
+}
+
+#[tokio::test]
+async fn a_share_is_changed_moved_and_revoked() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    for (mut body, status) in [
+        (json!({ "key": "all/trip/" }), 400),
+        (json!({ "key": "all/trip/", "user": "bob", "group": "team" }), 400),
+        (json!({ "key": "", "user": "bob" }), 400),
+        (json!({ "key": "all/trip/", "user": "nobody" }), 404),
+        (json!({ "key": "nothing/", "user": "bob" }), 404),
+    ] {
+        body["bucket"] = "box".into();
+        body["access"] = "read".into();
+        ann.request("POST file-grants").json(&body).expect(status).await;
+    }
+    assert_eq!(get(&ann, "buckets/box").await["objects"], 4);
+
+    let id = share(&ann, "box/all/trip/", "bob", "read").await;
+    assert_eq!(share(&ann, "box/all/trip/", "bob", "write").await, id);
+    let given = get(&ann, "file-grants?bucket=box&key=all/trip/a.txt").await;
+    assert_eq!(keys(&given["grants"]), ["all/trip/"]);
+    assert_eq!(get(&ann, "file-grants?bucket=box&key=plan.txt").await["grants"], json!([]));
+
+    rename(&ann, "all/trip/a.txt", "tour/a.txt").await;
+    assert_eq!(get(&bob, "shared").await["shared"][0]["moving"], true);
+    rename(&ann, "all/trip/", "tour/").await;
+    bob.request("GET objects/box?prefix=all/trip/").expect(404).await;
+    let moved = json!({ "bucket": "box", "from": "all/trip/", "to": "tour/" });
+    ann.request("POST shares/follow").json(&moved).expect(204).await;
+    let expected = json!([{ "id": id, "name": "tour", "bucket": "box", "key": "tour/",
+        "kind": "folder", "access": "write", "owner": "ann", "moving": false }]);
+    assert_eq!(get(&bob, "shared").await["shared"], expected);
+
+    bob.request("DELETE objects/box/tour/a.txt").expect(200).await;
+    assert_eq!(keys(&get(&bob, "objects/box?prefix=tour/").await["objects"]), ["tour/"]);
+    ann.request(&format!("DELETE file-grants/{id}")).expect(204).await;
+    bob.request("GET objects/box?prefix=tour/").expect(404).await;
+    assert_eq!(get(&bob, "shared").await["shared"], json!([]));
+}
+
+#[tokio::test]
+async fn a_recipient_sees_nothing_beside_the_share() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    share(&ann, "box/all/trip/", "bob", "write").await;
+    share(&ann, "box/plan.txt", "bob", "write").await;
+    for route in ["objects", "trash", "changes", "unreadable", "public-versions", "zip"] {
+        let inside = bob.request(&format!("GET {route}/box?prefix=all/trip/")).expect(200).await;
+        assert!(!inside.body.contains("secret"), "{route}");
+        bob.request(&format!("GET {route}/box?prefix=all/")).expect(403).await;
+    }
+    let s3 = S3::new(&daemon, "bob").await;
+    for prefix in ["", "all%2F", "all%2Ftrip", "plan"] {
+        bob.request(&format!("GET objects/box?delimiter=/&prefix={prefix}")).expect(403).await;
+        s3.request(&format!("GET /box?prefix={prefix}")).expect(403).await;
+    }
+    s3.request("GET /box?prefix=plan.txt").expect(403).await;
+    bob.request("GET changes/box?prefix=plan.txt").expect(403).await;
+    assert_eq!(keys(&get(&bob, "objects/box?prefix=plan.txt").await["objects"]), ["plan.txt"]);
+    assert_eq!(keys(&get(&bob, "versions/box/plan.txt").await["versions"]), ["plan.txt"]);
+
+    let website = json!({ "IndexDocument": { "Suffix": "index.html" } });
+    let configured = ann.request("PUT buckets/box/website").json(&website).send().await;
+    assert!(configured.unwrap().status().is_success());
+    let bucket = get(&bob, "buckets/box").await;
+    assert_eq!(
+        json!([bucket["objects"], bucket["bytes"], bucket["website"]]),
+        json!([0, 0, false])
+    );
+
+    let feed = "changes/box?prefix=all/trip/&wait_ms=0";
+    let cursor = bob.request(&format!("GET {feed}")).expect(200).await.text("cursor");
+    rename(&ann, "all/trip/a.txt", "all/trip-secret/moved.txt").await;
+    rename(&ann, "all/trip-secret/b.txt", "all/trip/b.txt").await;
+    let page = get(&bob, &format!("{feed}&cursor={cursor}")).await;
+    assert_eq!(keys(&page["changes"]), ["all/trip/a.txt", "all/trip/b.txt"]);
+    assert!(!page.to_string().contains("secret"), "{page}");
+}
+
+#[tokio::test]
+async fn a_search_covers_exactly_the_shared_files() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    // The second share is inside the first, and must not count twice.
+    for name in ["box/all/trip/", "box/all/trip/a.txt"] {
+        share(&ann, name, "bob", "read").await;
+    }
+    let id = share(&ann, "box/plan.txt", "bob", "read").await;
+    set_indexed(&daemon, "box", true).await;
+    let all = ["all/trip-secret/b.txt", "all/trip/a.txt", "plan.txt", "plan.txt-secret.txt"];
+    for word in ["walrus", "txt"] {
+        wait_for_hits(&daemon, word, &all).await;
+        let found = get(&bob, &format!("search?q={word}")).await;
+        assert_eq!(keys(&found["hits"]), ["all/trip/a.txt", "plan.txt"]);
+        assert_eq!(found["total"], 2);
+        assert!(!found.to_string().contains("secret"), "{found}");
+    }
+    assert_eq!(get(&bob, "search?q=secret").await["total"], 0);
+    ann.request(&format!("DELETE file-grants/{id}")).expect(204).await;
+    assert_eq!(keys(&get(&bob, "search?q=walrus").await["hits"]), ["all/trip/a.txt"]);
+}
+
+#[tokio::test]
+async fn suggestions_name_only_contacts_and_a_group_share_reaches_its_members() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bea = daemon.restricted("bea").await;
+    for (user, group) in [("ben", "band"), ("bob", "board")] {
+        daemon.restricted(user).await;
+        daemon.admin("POST /api/v1/groups").json(&json!({ "name": group })).expect(201).await;
+    }
+    for member in ["ann", "bea"] {
+        daemon.admin(&format!("PUT /api/v1/groups/band/members/{member}")).expect(204).await;
+    }
+    share(&ann, "box/plan.txt", "ben", "read").await;
+    let contacts = json!({ "users": ["bea", "ben"], "groups": ["band"] });
+    assert_eq!(get(&ann, "people").await, contacts);
+    assert_eq!(get(&ann, "people?prefix=B").await, contacts);
+    assert_eq!(get(&ann, "people?prefix=bo").await, json!({ "users": [], "groups": [] }));
+    assert_eq!(get(&ann, "people?prefix=bob").await["users"], json!(["bob"]));
+
+    let body = json!({ "bucket": "box", "key": "plan.txt", "group": "band", "access": "read" });
+    ann.request("POST file-grants").json(&body).expect(200).await;
+    let next = ann.request("GET file-grants?limit=1").expect(200).await.text("next");
+    assert_eq!(get(&ann, &format!("file-grants?after={next}")).await["grants"][0]["group"], "band");
+    bea.request("GET objects/box/plan.txt").expect(200).await;
+    daemon.admin("DELETE /api/v1/groups/band/members/bea").expect(204).await;
+    bea.request("GET objects/box/plan.txt").expect(404).await;
+}
