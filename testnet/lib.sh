@@ -100,6 +100,18 @@ need_nginx() {
     as_root service nginx stop >/dev/null
 }
 
+need_glewlwyd() {
+    if have glewlwyd; then return; fi
+    # Without this answer, the package tries to set up a database and fails.
+    if have debconf-set-selections; then
+        echo 'glewlwyd glewlwyd/config_type select No configuration' | as_root debconf-set-selections
+    fi
+    install_packages glewlwyd dbconfig-sqlite3
+    # The tests start their own glewlwyd, on loopback. The packaged service has a default password.
+    as_root update-rc.d glewlwyd disable
+    as_root service glewlwyd stop >/dev/null
+}
+
 # Sets boto3_python to an interpreter that has boto3. Debian installs it only for its own.
 need_boto3() {
     for boto3_python in python3 /usr/bin/python3; do

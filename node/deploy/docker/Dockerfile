@@ -12,10 +12,12 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 FROM debian:bookworm-slim
 # For SHOAL_OCR, build with --build-arg OCR_PACKAGES="tesseract-ocr tesseract-ocr-deu".
 ARG OCR_PACKAGES=""
+# For a smaller image without thumbnails of videos and HEIC photos, build with --build-arg THUMBNAIL_PACKAGES="".
+ARG THUMBNAIL_PACKAGES="ffmpeg heif-thumbnailer"
 # New volumes inherit the owner of their mount point.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates curl libstdc++6 \
-        poppler-data poppler-utils $OCR_PACKAGES \
+        poppler-data poppler-utils $THUMBNAIL_PACKAGES $OCR_PACKAGES \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --user-group --home-dir /var/lib/shoal --no-log-init shoal \
     && install -d -m 700 -o shoal -g shoal /var/lib/shoal /tickets

@@ -1,9 +1,10 @@
-//! Extracts the text of documents in a sandboxed child process.
+//! Extracts the text of documents and makes thumbnails, in a sandboxed child process.
 //!
 //! This crate is internal; programs depend on `node`.
 
 mod child;
 pub mod formats;
+pub mod images;
 mod parent;
 
 pub use child::run_if_child;

@@ -33,6 +33,8 @@ pub struct PeerDetails {
     pub acme_domain: Option<String>,
     /// Why it lacks a certificate for a configured name.
     pub tls_problems: Vec<String>,
+    /// Which kinds of file get no thumbnails on it for lack of a program, and what to do.
+    pub thumbnail_problems: Vec<String>,
 }
 
 /// A member's response to a statistics request. Older members read it as a `PeerStats`.

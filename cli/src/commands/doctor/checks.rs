@@ -37,7 +37,8 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     ];
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
     let findings = findings.chain(classes::check(snapshot));
-    let detailed = [copies::single_copies, https::certificates, https::local_name, versions];
+    let detailed =
+        [copies::single_copies, https::certificates, https::local_name, thumbnails, versions];
     let findings = findings.chain(detailed.iter().flat_map(|check| check(snapshot)));
     let mut findings: Vec<_> = findings.chain(paused_gc(&snapshot.status)).collect();
     if snapshot.has_single_copies() {
@@ -47,6 +48,21 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Reports missing thumbnail programs. They are optional, so `--strict` passes without them.
+fn thumbnails(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut peers_by_problem: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (peer, details) in https::reports(snapshot) {
+        for problem in &details.thumbnail_problems {
+            peers_by_problem.entry(problem.as_str()).or_default().push(peer);
+        }
+    }
+    let findings = peers_by_problem.into_iter().flat_map(|(problem, peers)| {
+        let message = format!("optional, missing on {}: {problem}", peers.join(", "));
+        Check::new("thumbnails").or_pass(message)
+    });
+    findings.collect()
 }
 
 fn paused_gc(status: &Status) -> Vec<Finding> {

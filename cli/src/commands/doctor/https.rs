@@ -48,7 +48,7 @@ pub(super) fn local_name(snapshot: &Snapshot) -> Vec<Finding> {
     check.findings
 }
 
-fn reports(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &PeerDetails)> {
+pub(super) fn reports(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &PeerDetails)> {
     let peers = snapshot.status.peers.iter().map(|member| &member.peer);
     peers.filter_map(|peer| Some((name(peer), snapshot.details.get(&peer.peer_id)?)))
 }

@@ -235,6 +235,17 @@ fn a_peers_own_problems_with_names_are_reported() {
     }
 }
 
+#[test]
+fn a_missing_thumbnail_program_is_reported_once_and_is_no_fault() {
+    let mut details = PeerDetails::default();
+    details.thumbnail_problems.push("videos need ffmpeg".into());
+    let mut findings = checks::all(&two_peers_with(&details));
+    findings.retain(|finding| finding.check == "thumbnails");
+    assert_eq!(findings.len(), 1);
+    assert_eq!(findings[0].message, "optional, missing on a, b: videos need ffmpeg");
+    assert_eq!(findings[0].severity, Severity::Ok);
+}
+
 fn two_peers_with(details: &PeerDetails) -> Snapshot {
     let mut snapshot = Snapshot::default();
     for id in ["a", "b"] {

@@ -1,4 +1,4 @@
-//! `/api/v1/thumbnails/{bucket}/{key}`: reduced copies of images.
+//! `/api/v1/thumbnails/{bucket}/{key}`: reduced copies of images, videos and PDFs.
 
 use std::sync::Arc;
 
@@ -18,9 +18,10 @@ use crate::common::entity::{Entity, Payload};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 
-/// Returns a thumbnail of a JPEG, PNG, GIF or WebP object, as an upright WebP image.
+/// Returns a thumbnail of an image, a video or a PDF, as an upright WebP image without metadata.
 ///
-/// It needs the right to read the object. Other files, and images that exceed a limit, get 400.
+/// It needs the right to read the object. Other files get 400, as do those that exceed a limit or
+/// need a program that the peer lacks.
 #[utoipa::path(get, path = "/api/v1/thumbnails/{bucket}/{*key}",
     params(("version" = Option<String>, Query),
         ("large" = Option<bool>, Query, description = "Up to 1,500 pixels per side instead of 400"),
@@ -54,13 +55,26 @@ pub(super) async fn read(
         let detail = format!("{bucket}/{key} does not have the content given in cid");
         return Err(Fault::new(Kind::Precondition, detail).into());
     }
-    let size = if is_large { ThumbnailSize::Large } else { ThumbnailSize::Small };
-    let webp = thumbnail(api.node.objects(), content.root, content.size, size).await?;
-    let cid = Cid::of(Codec::Raw, &webp);
-    let mut entity = Entity::immutable(cid, Payload::Block(webp), "image/webp");
-    entity.cache_control =
-        if expected.is_some() { "private, max-age=604800, immutable" } else { "private, no-cache" };
+    let mut entity = entity(&api, content.root, content.size, is_large).await?;
+    if expected.is_some() {
+        entity.cache_control = "private, max-age=604800, immutable";
+    }
     // The next user of the same browser must not get the cached copy.
     entity.headers.push((header::VARY, "Cookie, Authorization".to_owned()));
     entity.serve(&api, &method, &headers).await
+}
+
+/// Returns the thumbnail of the file `root`. The caller checks the right to read it.
+pub(crate) async fn entity(
+    api: &Api,
+    root: Cid,
+    file_bytes: u64,
+    is_large: bool,
+) -> Result<Entity, Fault> {
+    let size = if is_large { ThumbnailSize::Large } else { ThumbnailSize::Small };
+    let webp = thumbnail(api.node.objects(), root, file_bytes, size).await?;
+    let cid = Cid::of(Codec::Raw, &webp);
+    let mut entity = Entity::immutable(cid, Payload::Block(webp), "image/webp");
+    entity.cache_control = "private, no-cache";
+    Ok(entity)
 }

@@ -73,6 +73,9 @@ fn details(node: &Node<RealEnv>) -> PeerDetails {
     let mut details = node.peers().stats().details();
     details.verified_stamp = node.verified_stamp();
     details.supported_level = Some(FeatureLevel::LATEST.0);
+    if let Some(extractor) = node.env().extractor() {
+        details.thumbnail_problems = extractor.thumbnail_problems();
+    }
     details
 }
 

@@ -1,8 +1,9 @@
 //! The child process. It confines itself before it reads the first byte of a file, and then either
 //! runs the built-in parsers or replaces itself with a system program.
 //!
-//! Its command line is `shoald --parser-process PARENT_PID CPU_SECONDS [PROGRAM ARGUMENT...]`. The
-//! parent runs its own executable, so neither this nor the output needs a version.
+//! Its command line is `shoald --parser-process PARENT_PID CPU_SECONDS`, followed by nothing for a
+//! document, by `--thumbnail EDGE IMAGE_BYTES`, or by `[--media] PROGRAM ARGUMENT...`. The parent runs
+//! its own executable, so neither this nor the output needs a version.
 
 pub(crate) mod files;
 mod resources;
@@ -16,12 +17,25 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 use protocol_federation::text::SkipReason;
+use tokio_util::sync::CancellationToken;
 
 use crate::formats;
+use crate::images::{self, ColourSpace};
 use system_calls::Profile;
 
 /// The first argument of a child process.
 pub(crate) const FLAG: &str = "--parser-process";
+
+/// Selects the built-in image decoders.
+pub(crate) const THUMBNAIL_FLAG: &str = "--thumbnail";
+
+/// Precedes a program that needs the filter for media decoders.
+pub(crate) const MEDIA_FLAG: &str = "--media";
+
+/// Keeps libraries from starting threads through OpenMP, and glibc from reserving address space for
+/// each thread.
+const PROGRAM_ENVIRONMENT: [(&str, &str); 3] =
+    [("OMP_THREAD_LIMIT", "1"), ("OMP_NUM_THREADS", "1"), ("MALLOC_ARENA_MAX", "1")];
 
 /// The exit status of a child that could not start parsing. The dynamic loader uses it too.
 pub(crate) const CANNOT_START: u8 = 127;
@@ -40,20 +54,34 @@ pub fn run_if_child() -> Option<ExitCode> {
 }
 
 fn run(mut arguments: ArgsOs) -> anyhow::Result<()> {
-    let mut number = || arguments.next()?.to_str()?.parse::<u32>().ok();
-    let parent = number().context("the parent's process id is missing")?;
-    let cpu_seconds = number().context("the time limit is missing")?;
+    let parent = number(&mut arguments).context("the parent's process id is missing")?;
+    let cpu_seconds = number(&mut arguments).context("the time limit is missing")?;
     resources::limit(parent, cpu_seconds.into()).context("cannot limit the parser's resources")?;
     let inherited = resources::inherited_descriptors().context("cannot read /proc/self/fd")?;
-    let Some(program) = arguments.next().map(PathBuf::from) else {
+    let Some(first) = arguments.next() else {
         system_calls::restrict(Profile::BuiltIn, &inherited)?;
         return parse_standard_input();
     };
+    if first == THUMBNAIL_FLAG {
+        system_calls::restrict(Profile::BuiltIn, &inherited)?;
+        let edge = number(&mut arguments).context("the thumbnail's size is missing")?;
+        let image_bytes = number(&mut arguments).context("the image's length is missing")?;
+        return render_standard_input(edge as usize, image_bytes as usize);
+    }
+    let (profile, program) = if first == MEDIA_FLAG {
+        (Profile::Media, arguments.next().context("the program is missing")?)
+    } else {
+        (Profile::Program, first)
+    };
+    let program = PathBuf::from(program);
     files::restrict(&program).context("cannot restrict file access with Landlock")?;
-    system_calls::restrict(Profile::Program, &inherited)?;
-    // The filter allows no threads, and tesseract would start some through OpenMP.
-    let error = Command::new(&program).args(arguments).env("OMP_THREAD_LIMIT", "1").exec();
+    system_calls::restrict(profile, &inherited)?;
+    let error = Command::new(&program).args(arguments).envs(PROGRAM_ENVIRONMENT).exec();
     Err(error).with_context(|| format!("cannot run {}", program.display()))
+}
+
+fn number(arguments: &mut ArgsOs) -> Option<u32> {
+    arguments.next()?.to_str()?.parse().ok()
 }
 
 fn parse_standard_input() -> anyhow::Result<()> {
@@ -62,7 +90,22 @@ fn parse_standard_input() -> anyhow::Result<()> {
     let outcome = formats::sniff(&file[..file.len().min(formats::SNIFF_BYTES)])
         .ok_or(SkipReason::Unsupported)
         .and_then(|format| formats::parse(format, &file));
+    write_output(&postcard::to_stdvec(&outcome)?)
+}
+
+/// If the image was converted from a HEIF file, the content of that file's `colr` box follows it.
+fn render_standard_input(edge: usize, image_bytes: usize) -> anyhow::Result<()> {
+    let mut image = vec![0; image_bytes];
+    io::stdin().read_exact(&mut image).context("cannot read the image")?;
+    let mut colour_box = Vec::new();
+    io::stdin().read_to_end(&mut colour_box).context("cannot read the colour space")?;
+    let assumed = ColourSpace::from_heif(&colour_box);
+    let outcome = images::render_assuming(assumed, &image, edge, &CancellationToken::new());
+    write_output(&postcard::to_stdvec(&outcome)?)
+}
+
+fn write_output(bytes: &[u8]) -> anyhow::Result<()> {
     let mut output = io::stdout().lock();
-    output.write_all(&postcard::to_stdvec(&outcome)?)?;
+    output.write_all(bytes)?;
     Ok(output.flush()?)
 }

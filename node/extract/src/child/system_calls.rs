@@ -1,5 +1,6 @@
 //! The seccomp allow-lists. Every other system call fails with `EPERM`, so a parser cannot create a
-//! socket, a thread or a process, change a file, or signal or trace another process.
+//! socket or a process, change a file, or signal or trace another process. Only media decoders may
+//! create threads.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,9 @@ pub(super) enum Profile {
     BuiltIn,
     /// A system program, which may open the files that Landlock allows, for reading.
     Program,
+    /// libheif or ffmpeg. It may also start threads, and open its output pipe by name. Landlock keeps
+    /// it from opening any file for writing.
+    Media,
 }
 
 /// Calls that affect only the calling process.
@@ -105,10 +109,24 @@ const PROGRAM_CALLS: &[c_long] = &[
 /// Installs the filter. Safe Rust cannot close the `inherited` descriptors, so the filter denies
 /// their use instead.
 pub(super) fn restrict(profile: Profile, inherited: &[u64]) -> anyhow::Result<()> {
-    let filter = compile(profile, inherited).context("cannot build the seccomp filter")?;
-    seccompiler::apply_filter_all_threads(&filter).context(
-        "cannot install a seccomp filter; allow the service to use the seccomp system call",
-    )
+    let install = |filter: Result<BpfProgram, BackendError>| {
+        let filter = filter.context("cannot build the seccomp filter")?;
+        seccompiler::apply_filter_all_threads(&filter).context(
+            "cannot install a seccomp filter; allow the service to use the seccomp system call",
+        )
+    };
+    if profile == Profile::Media {
+        install(hide_clone3())?;
+    }
+    install(compile(profile, inherited))
+}
+
+/// A filter cannot inspect the flags of `clone3`, and glibc falls back to `clone` only on `ENOSYS`.
+fn hide_clone3() -> Result<BpfProgram, BackendError> {
+    let calls = BTreeMap::from([(libc::SYS_clone3, Vec::new())]);
+    let missing = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
+    let architecture = std::env::consts::ARCH.try_into()?;
+    SeccompFilter::new(calls, SeccompAction::Allow, missing, architecture)?.try_into()
 }
 
 fn compile(profile: Profile, inherited: &[u64]) -> Result<BpfProgram, BackendError> {
@@ -130,13 +148,24 @@ fn compile(profile: Profile, inherited: &[u64]) -> Result<BpfProgram, BackendErr
     basic_commands.push(SeccompCondition::new(1, Dword, SeccompCmpOp::Le, widen(libc::F_SETFL))?);
     list.allow(&[libc::SYS_fcntl], &basic_commands)?;
 
-    if profile == Profile::Program {
+    if profile != Profile::BuiltIn {
         list.allow(PROGRAM_CALLS, &[])?;
         list.allow(&[libc::SYS_openat], &[read_only(2)?])?;
         #[cfg(target_arch = "x86_64")]
         list.allow(&[libc::SYS_open], &[read_only(1)?])?;
         let no_new_limit = SeccompCondition::new(2, Qword, SeccompCmpOp::Eq, 0)?;
         list.allow(&[libc::SYS_prlimit64], &[no_new_limit])?;
+    }
+    if profile == Profile::Media {
+        // The filter from `hide_clone3` denies this call. Denying it here would replace its error.
+        list.allow(&[libc::SYS_clone3], &[])?;
+        let thread = widen(libc::CLONE_THREAD);
+        let is_thread = SeccompCondition::new(0, Dword, SeccompCmpOp::MaskedEq(thread), thread)?;
+        list.allow(&[libc::SYS_clone], &[is_thread])?;
+        // Only the flags of `fopen(path, "w")`. Landlock would not stop `O_RDONLY | O_TRUNC`.
+        let output = widen(libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC);
+        let is_output = SeccompCondition::new(2, Dword, SeccompCmpOp::Eq, output)?;
+        list.allow(&[libc::SYS_openat], &[is_output])?;
     }
     let deny = SeccompAction::Errno(libc::EPERM.unsigned_abs());
     let architecture = std::env::consts::ARCH.try_into()?;
@@ -157,7 +186,7 @@ fn widen(constant: c_int) -> u64 {
 struct AllowList(BTreeMap<i64, Vec<SeccompRule>>);
 
 impl AllowList {
-    /// Allows each of `calls` if all `conditions` hold.
+    /// Allows each of `calls` if all `conditions` hold, or those that were given for it earlier.
     fn allow(
         &mut self,
         calls: &[c_long],
@@ -167,7 +196,9 @@ impl AllowList {
             [] => Vec::new(),
             _ => vec![SeccompRule::new(conditions.to_vec())?],
         };
-        self.0.extend(calls.iter().map(|call| (*call, rules.clone())));
+        for call in calls {
+            self.0.entry(*call).or_default().extend_from_slice(&rules);
+        }
         Ok(())
     }
 }

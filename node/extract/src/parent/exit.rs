@@ -44,7 +44,7 @@ pub(super) fn classify(status: ExitStatus, messages: &str, peak_memory_bytes: u6
         // Shells exit like this when they may not start another program.
         (Some(2 | 126 | 254), _) => {
             return Failure::retry(format!(
-                "a system program does not work in the sandbox ({status}); make sure that PATH leads to the real pdftotext, pdftoppm and tesseract, not to wrapper scripts"
+                "a system program does not work in the sandbox ({status}); make sure that PATH leads to the real program, not to a wrapper script"
             ));
         }
         (Some(_), _) => SkipReason::Crashed,

@@ -10,7 +10,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use protocol_base::limits::EXTRACT_FILE_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_federation::text::SkipReason;
-use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
 
 use super::Failure;
 use crate::formats::{self, Format, SNIFF_BYTES};
@@ -26,15 +26,20 @@ pub(super) struct Input<'a> {
     head: Vec<u8>,
     rest: BoxStream<'a, Result<Bytes, Fault>>,
     returned_bytes: u64,
+    bytes_max: u64,
 }
 
 impl<'a> Input<'a> {
     pub(super) fn new(content: BoxStream<'a, Result<Bytes, Fault>>) -> Self {
-        Self { head: Vec::new(), rest: content.fuse().boxed(), returned_bytes: 0 }
+        Self::with_limit(content, EXTRACT_FILE_BYTES_MAX)
+    }
+
+    pub(super) fn with_limit(content: BoxStream<'a, Result<Bytes, Fault>>, bytes_max: u64) -> Self {
+        Self { head: Vec::new(), rest: content.fuse().boxed(), returned_bytes: 0, bytes_max }
     }
 
     pub(super) fn from_bytes(head: Vec<u8>) -> Self {
-        Self { head, rest: stream::empty().boxed(), returned_bytes: 0 }
+        Self { head, ..Self::new(stream::empty().boxed()) }
     }
 
     /// Identifies the format without consuming any bytes.
@@ -53,10 +58,18 @@ impl<'a> Input<'a> {
             Some(Bytes::from(std::mem::take(&mut self.head)))
         };
         self.returned_bytes += chunk.as_ref().map_or(0, Bytes::len) as u64;
-        if self.returned_bytes > EXTRACT_FILE_BYTES_MAX {
+        if self.returned_bytes > self.bytes_max {
             return Err(Failure::Skip(SkipReason::TooLarge));
         }
         Ok(chunk)
+    }
+
+    pub(super) async fn into_bytes(mut self) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::new();
+        while let Some(chunk) = self.next_chunk().await? {
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(bytes)
     }
 
     async fn read(&mut self) -> Result<Option<Bytes>, Fault> {
@@ -65,18 +78,35 @@ impl<'a> Input<'a> {
     }
 }
 
-/// A file that several parsers read in turn. It is an anonymous memory file, because a temporary
-/// file would put the document on disk unencrypted.
+/// A file that several parsers read in turn, or in which one seeks. It is an anonymous memory file,
+/// because a temporary file would put the document on disk unencrypted.
 pub(super) struct Spool(File);
 
 impl Spool {
-    pub(super) async fn fill(mut input: Input<'_>) -> Result<Self, Failure> {
-        let descriptor = memfd_create("document", MemfdFlags::CLOEXEC).map_err(io::Error::from)?;
-        let mut file = File::from(descriptor);
+    pub(super) async fn fill(input: Input<'_>) -> Result<Self, Failure> {
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+        let descriptor = memfd_create("document", flags).map_err(io::Error::from)?;
+        let mut spool = Self(File::from(descriptor));
+        spool.append(input).await?;
+        Ok(spool)
+    }
+
+    pub(super) async fn append(&mut self, mut input: Input<'_>) -> Result<(), Failure> {
         while let Some(chunk) = input.next_chunk().await? {
-            file.write_all(&chunk)?;
+            self.0.write_all(&chunk)?;
         }
-        Ok(Self(file))
+        Ok(())
+    }
+
+    pub(super) fn overwrite(&self, offset: u64, bytes: &[u8]) -> Result<(), Failure> {
+        Ok(self.0.write_all_at(bytes, offset)?)
+    }
+
+    /// Makes the file immutable, and returns it for a child process. A child that could extend the
+    /// file would escape its memory limit.
+    pub(super) fn sealed(&self) -> io::Result<File> {
+        fcntl_add_seals(&self.0, SealFlags::WRITE | SealFlags::GROW | SealFlags::SHRINK)?;
+        self.0.try_clone()
     }
 
     pub(super) fn input(&self) -> Input<'_> {

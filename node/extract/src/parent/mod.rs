@@ -8,6 +8,7 @@ mod ocr;
 mod output;
 mod process;
 mod programs;
+mod thumbnails;
 mod watchdog;
 
 use std::io;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use node_runtime::env::Extractor;
+use node_runtime::env::{Extractor, StoredFile, ThumbnailFuture};
 use protocol_base::limits::{EXTRACT_CPU_MAX, OCR_CPU_MAX};
 use protocol_base::{Fault, Kind};
 use protocol_federation::text::{Extraction, SkipReason, Text, Tools};
@@ -27,10 +28,14 @@ use crate::formats::Format;
 use input::{Input, Spool};
 use ocr::Ocr;
 use process::Parser;
+use thumbnails::Thumbnailer;
 
 /// Elapsed time after which an extraction is abandoned, to be retried. Only a parser that a busy
 /// machine leaves almost no CPU time gets this far.
 const ELAPSED_MAX: Duration = Duration::from_secs(3600);
+
+/// The same limit for a thumbnail, for which a client is waiting.
+const THUMBNAIL_ELAPSED_MAX: Duration = Duration::from_secs(300);
 
 /// The operator's settings for a [`Sandbox`].
 #[derive(Clone, Debug)]
@@ -48,6 +53,7 @@ pub struct SandboxOptions {
 pub struct Sandbox {
     pdftotext: Option<PathBuf>,
     ocr: Option<Ocr>,
+    thumbnailer: Thumbnailer,
     time_limit: Duration,
 }
 
@@ -79,17 +85,18 @@ impl Sandbox {
     /// Text recognition is on, but a program, a language or Landlock is missing.
     pub async fn new(options: SandboxOptions) -> anyhow::Result<Self> {
         let SandboxOptions { ocr, time_limit, private_paths } = options;
+        let thumbnailer = Thumbnailer::new(time_limit, &private_paths);
         let Some(languages) = ocr else {
             let pdftotext = programs::find("pdftotext", &private_paths).unwrap_or_else(|err| {
                 warn!(%err, "using the built-in PDF parser, which finds less text than pdftotext");
                 None
             });
-            return Ok(Self { pdftotext, ocr: None, time_limit });
+            return Ok(Self { pdftotext, ocr: None, thumbnailer, time_limit });
         };
         let ocr_limit = time_limit.mul_f64(OCR_CPU_MAX.div_duration_f64(EXTRACT_CPU_MAX));
         let ocr = Ocr::new(languages, ocr_limit, &private_paths).await?;
         let pdftotext = programs::require("pdftotext", "poppler-utils", &private_paths)?;
-        Ok(Self { pdftotext: Some(pdftotext), ocr: Some(ocr), time_limit })
+        Ok(Self { pdftotext: Some(pdftotext), ocr: Some(ocr), thumbnailer, time_limit })
     }
 
     async fn extract_from(&self, mut input: Input<'_>) -> Result<Extraction, Fault> {
@@ -141,5 +148,18 @@ impl Extractor for Sandbox {
                 Fault::new(Kind::Unavailable, "the machine is too busy to finish parsing the file")
             })?
         })
+    }
+
+    fn thumbnail<'a>(&'a self, file: &'a dyn StoredFile, edge: usize) -> ThumbnailFuture<'a> {
+        let rendering: ThumbnailFuture<'a> = Box::pin(self.thumbnailer.render(file, edge));
+        Box::pin(async move {
+            tokio::time::timeout(THUMBNAIL_ELAPSED_MAX, rendering).await.map_err(|_| {
+                Fault::new(Kind::Unavailable, "the machine is too busy to finish the thumbnail")
+            })?
+        })
+    }
+
+    fn thumbnail_problems(&self) -> Vec<String> {
+        self.thumbnailer.problems()
     }
 }

@@ -1,6 +1,7 @@
 //! Runs one child process: feeds it a file and collects a bounded amount of output.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
@@ -9,13 +10,14 @@ use std::time::Duration;
 use futures::future::try_join3;
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{SkipReason, Text};
-use rustix::process::{Pid, setpriority_process};
+use rustix::process::{Pid, getpriority_process, setpriority_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::input::Input;
 use super::watchdog::Watchdog;
 use super::{Failure, exit};
+use crate::child::{FLAG, MEDIA_FLAG, THUMBNAIL_FLAG};
 
 /// The text that is read from a parser. The margin is for white space that is removed later.
 pub(super) const RAW_TEXT_BYTES_MAX: usize = TEXT_BYTES_MAX + (1 << 20);
@@ -27,9 +29,12 @@ const LOWEST_PRIORITY: i32 = 19;
 
 /// What a child process is to run.
 pub(super) struct Parser {
-    /// A system program and its arguments. Empty for the built-in parsers.
+    /// The arguments that select a program or the image decoders. Empty for the built-in parsers.
     command: Vec<OsString>,
+    /// A file that takes the place of the input pipe.
+    seekable_input: Option<File>,
     pub(super) output_bytes_max: usize,
+    pub(super) niceness: i32,
 }
 
 /// The standard output of a parser. It is untrusted, because a file may have subverted the parser.
@@ -50,19 +55,36 @@ impl Printed {
 
 impl Parser {
     pub(super) fn built_in() -> Self {
-        Self { command: Vec::new(), output_bytes_max: RAW_TEXT_BYTES_MAX }
+        Self {
+            command: Vec::new(),
+            seekable_input: None,
+            output_bytes_max: RAW_TEXT_BYTES_MAX,
+            niceness: LOWEST_PRIORITY,
+        }
     }
 
     pub(super) fn program(path: &Path, arguments: &[&str]) -> Self {
         let mut command = vec![OsString::from(path)];
         command.extend(arguments.iter().map(OsString::from));
-        Self { command, output_bytes_max: RAW_TEXT_BYTES_MAX }
+        Self { command, ..Self::built_in() }
+    }
+
+    /// A program that needs threads, and that reads `input` instead of what [`Self::run`] is given.
+    pub(super) fn media_program(path: &Path, arguments: &[&str], input: File) -> Self {
+        let mut parser = Self { seekable_input: Some(input), ..Self::program(path, arguments) };
+        parser.command.insert(0, MEDIA_FLAG.into());
+        parser
+    }
+
+    pub(super) fn thumbnail(edge: usize, image_bytes: u64) -> Self {
+        let command = [THUMBNAIL_FLAG.to_owned(), edge.to_string(), image_bytes.to_string()];
+        Self { command: command.map(OsString::from).into(), ..Self::built_in() }
     }
 
     /// Runs the parser and subtracts the time that it used from `time_left`. Dropping the future
     /// kills the process.
     pub(super) async fn run(
-        self,
+        mut self,
         input: Input<'_>,
         time_left: &mut Duration,
     ) -> Result<Printed, Failure> {
@@ -71,9 +93,11 @@ impl Parser {
         }
         let mut child = self.spawn(*time_left)?;
         let pid = child.id().expect("the child is not reaped");
+        // An unprivileged daemon cannot give a child a higher priority than its own.
+        let niceness = self.niceness.max(getpriority_process(None).map_err(std::io::Error::from)?);
         // Loading the executable costs more than parsing a small file, so the child would lower its
         // own priority too late.
-        setpriority_process(Pid::from_raw(pid.cast_signed()), LOWEST_PRIORITY)
+        setpriority_process(Pid::from_raw(pid.cast_signed()), niceness)
             .map_err(std::io::Error::from)?;
         let mut watchdog = Watchdog::new(pid, *time_left);
         let stdout = child.stdout.take().expect("standard output is piped");
@@ -95,17 +119,17 @@ impl Parser {
 
     /// The kernel kills the child when the *thread* that started it exits. So this must run on one
     /// of the runtime's workers, and not on a blocking thread, which exits when it is idle.
-    fn spawn(&self, time_limit: Duration) -> std::io::Result<Child> {
+    fn spawn(&mut self, time_limit: Duration) -> std::io::Result<Child> {
         // This link leads to the running executable even after an upgrade has replaced its file.
         Command::new("/proc/self/exe")
             .arg0("shoald")
-            .arg(crate::child::FLAG)
+            .arg(FLAG)
             .arg(std::process::id().to_string())
             .arg((time_limit.as_secs() + 1).to_string())
             .args(&self.command)
             .env_clear()
             .current_dir("/")
-            .stdin(Stdio::piped())
+            .stdin(self.seekable_input.take().map_or_else(Stdio::piped, Stdio::from))
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true)
@@ -120,15 +144,15 @@ async fn feed_and_wait(
     mut input: Input<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<ExitStatus, Failure> {
-    let mut stdin = child.stdin.take().expect("standard input is piped");
-    while let Some(chunk) = input.next_chunk().await? {
-        match watchdog.guard(stdin.write_all(&chunk)).await? {
-            // The exit status tells why the child has stopped reading.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
-            written => written?,
+    if let Some(mut stdin) = child.stdin.take() {
+        while let Some(chunk) = input.next_chunk().await? {
+            match watchdog.guard(stdin.write_all(&chunk)).await? {
+                // The exit status tells why the child has stopped reading.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
+                written => written?,
+            }
         }
     }
-    drop(stdin);
     Ok(watchdog.guard(child.wait()).await??)
 }
 

@@ -1,6 +1,6 @@
 //! Decides when a child process has run out of time.
 //!
-//! Elapsed time says nothing about a file, because the child has the lowest priority. The watchdog
+//! Elapsed time says nothing about a file, because the child has a low priority. The watchdog
 //! therefore counts the time that the child computes or sleeps, but not the time that it waits for
 //! a CPU or a disk, or is suspended.
 
@@ -17,6 +17,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The unit of CPU times in `/proc`.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 
+/// The most threads of a media decoder. Some start one per CPU.
+const THREADS_MAX: usize = 512;
+
 pub(super) struct Watchdog {
     process: u32,
     time_limit: Duration,
@@ -24,6 +27,7 @@ pub(super) struct Watchdog {
     /// How long the child has slept since it last accepted a chunk of the file.
     sleep_time: Duration,
     peak_memory_bytes: u64,
+    threads: usize,
 }
 
 impl Watchdog {
@@ -34,6 +38,7 @@ impl Watchdog {
             cpu_time: Duration::ZERO,
             sleep_time: Duration::ZERO,
             peak_memory_bytes: 0,
+            threads: 1,
         }
     }
 
@@ -47,6 +52,9 @@ impl Watchdog {
             }
             self.sample()
                 .ok_or_else(|| Failure::retry("cannot read the parser's state in /proc"))?;
+            if self.threads > THREADS_MAX {
+                return Err(Failure::Skip(SkipReason::OutOfMemory));
+            }
         }
         Err(Failure::Skip(SkipReason::Timeout))
     }
@@ -64,9 +72,11 @@ impl Watchdog {
         let read = |name: &str| fs::read_to_string(format!("/proc/{}/{name}", self.process)).ok();
         let stat = read("stat")?;
         let status = read("status")?;
+        self.threads =
+            status.split_once("\nThreads:")?.1.split_whitespace().next()?.parse().ok()?;
         // See proc_pid_stat(5). The state follows the program's name, which is in parentheses.
         let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
-        if fields.next()? == "S" {
+        if fields.next()? == "S" && self.are_all_threads_asleep() {
             self.sleep_time += SAMPLE_INTERVAL;
         }
         let user_ticks: u32 = fields.nth(10)?.parse().ok()?;
@@ -77,6 +87,15 @@ impl Watchdog {
             self.peak_memory_bytes = peak.split_whitespace().next()?.parse::<u64>().ok()? << 10;
         }
         Some(())
+    }
+
+    /// The main thread of a media decoder sleeps while its workers compute or wait for a CPU.
+    fn are_all_threads_asleep(&self) -> bool {
+        let Ok(threads) = fs::read_dir(format!("/proc/{}/task", self.process)) else { return true };
+        threads.flatten().take(THREADS_MAX).all(|thread| {
+            let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('S'))
+        })
     }
 }
 

@@ -26,7 +26,7 @@ pub use disk::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
     Space, Volume,
 };
-pub use extractor::Extractor;
+pub use extractor::{Extractor, StoredFile, ThumbnailFuture};
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{

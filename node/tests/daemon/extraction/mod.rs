@@ -1,6 +1,7 @@
 //! Tests that documents are parsed in confinement, and that a hostile one costs one skipped file.
 
 mod documents;
+mod thumbnails;
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

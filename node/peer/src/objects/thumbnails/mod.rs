@@ -1,35 +1,37 @@
-//! Makes reduced copies of stored images on demand. The caller checks the right to read them.
+//! Makes reduced copies of images, videos and PDFs on demand. The caller checks the right to read them.
+//!
+//! The daemon decodes ordinary images itself, and passes other files to the sandbox.
 //!
 //! Concurrent requests for one thumbnail share the work, which stops when the last of them is
 //! dropped. Nothing is written to disk.
 
 mod cache;
-mod decode;
-#[cfg(test)]
-mod decode_test;
-mod headers;
-mod picture;
+mod source;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_runtime::env::Env;
-use protocol_base::dag::ByteRange;
+use futures::StreamExt;
+use node_extract::images::{self, SNIFF_BYTES, isolated};
+use node_runtime::env::{Env, StoredFile};
 use protocol_base::{Cid, Fault, Kind};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use super::{ObjectContext, Root, download};
+use super::ObjectContext;
 use cache::Cache;
+use source::SourceFile;
 
-/// The largest source file, and the total of those in memory. It fits a 50-megapixel photo.
+/// The largest file that the daemon decodes itself, and the total of those in memory. It fits a 50-megapixel photo.
 const FILE_BYTES_MAX: u32 = 32 << 20;
 
-/// Images that are read or decoded at once.
+/// Images that are read or decoded in the daemon at once.
 const RUNNING_MAX: usize = 4;
+
+/// Child processes that decode at once. With two, one slow file does not hold up the rest.
+const SANDBOXED_MAX: usize = 2;
 
 /// Thumbnails that are being made or waited for. A browser requests a few at a time.
 const PENDING_MAX: usize = 256;
@@ -68,6 +70,8 @@ pub(super) struct Thumbnails {
     running: Arc<Semaphore>,
     file_bytes: Arc<Semaphore>,
     working_bytes: Arc<Semaphore>,
+    /// A job that waits for this holds none of the others, so videos do not delay ordinary images.
+    sandboxed: Arc<Semaphore>,
 }
 
 impl Thumbnails {
@@ -78,7 +82,8 @@ impl Thumbnails {
             pending: Mutex::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             file_bytes: Arc::new(Semaphore::new(FILE_BYTES_MAX as usize)),
-            working_bytes: Arc::new(Semaphore::new(decode::WORKING_BYTES_MAX as usize)),
+            working_bytes: Arc::new(Semaphore::new(images::WORKING_BYTES_MAX as usize)),
+            sandboxed: Arc::new(Semaphore::new(SANDBOXED_MAX)),
         }
     }
 
@@ -106,8 +111,8 @@ impl Thumbnails {
 /// Returns a WebP thumbnail of the committed file `root`, which has `file_bytes` bytes.
 ///
 /// # Errors
-/// [`Kind::Invalid`] if the file is not a supported image or exceeds a limit, [`Kind::Busy`] if too
-/// many are queued, or the error from reading it.
+/// [`Kind::Invalid`] if the file is unsupported, exceeds a limit or needs a missing program,
+/// [`Kind::Busy`] if too many are queued, or the error from reading it.
 pub async fn thumbnail<E: Env>(
     context: &ObjectContext<E>,
     root: Cid,
@@ -116,9 +121,6 @@ pub async fn thumbnail<E: Env>(
 ) -> Result<Bytes, Fault> {
     let refuse =
         |reason: String| Fault::new(Kind::Invalid, format!("cannot make a thumbnail: {reason}"));
-    let file_bytes = u32::try_from(file_bytes).ok().filter(|bytes| *bytes <= FILE_BYTES_MAX);
-    let file_bytes = file_bytes
-        .ok_or_else(|| refuse(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)))?;
     let state = &context.state.thumbnails;
     let key = (root, size);
     let cached = state.cache().get(&key);
@@ -134,12 +136,25 @@ pub async fn thumbnail<E: Env>(
 async fn make<E: Env>(
     context: &ObjectContext<E>,
     key: ThumbnailKey,
-    file_bytes: u32,
+    file_bytes: u64,
 ) -> Result<Rendered, Fault> {
-    let (state, (root, size)) = (&context.state.thumbnails, key);
-    let permits = [acquire(&state.running, 1).await, acquire(&state.file_bytes, file_bytes).await];
-    let source = SourceFile { bytes: read(context, root, file_bytes).await?, _permits: permits };
-    let rendered = render(&context.env, state, source, size.edge()).await;
+    let state = &context.state.thumbnails;
+    let (root, size) = key;
+    let file = SourceFile { context, root, size: file_bytes };
+    let in_daemon = match load(state, &file).await? {
+        Some(loaded) => render(&context.env, state, loaded, size.edge()).await.transpose(),
+        None => None,
+    };
+    let webp = match (in_daemon, context.env.extractor()) {
+        (Some(webp), _) => webp,
+        (None, Some(sandbox)) => {
+            let _permit = acquire(&state.sandboxed, 1).await;
+            sandbox.thumbnail(&file, size.edge()).await?
+        }
+        (None, None) => Err("this peer has no sandbox for the file; ask a storage peer".to_owned()),
+    };
+    // A copy, because the cache does not count a vector's spare capacity.
+    let rendered = webp.map(|webp| Bytes::copy_from_slice(&webp));
     // A few large thumbnails would evict a whole folder's small ones.
     if size == ThumbnailSize::Small || rendered.is_err() {
         state.cache().insert(key, rendered.clone(), &context.state.memory);
@@ -148,48 +163,48 @@ async fn make<E: Env>(
 }
 
 /// A file in memory. It holds its permits, because a decoder can outlive its request.
-struct SourceFile {
+struct LoadedFile {
     bytes: Vec<u8>,
     _permits: [OwnedSemaphorePermit; 2],
 }
 
-async fn read<E: Env>(context: &ObjectContext<E>, root: Cid, size: u32) -> Result<Vec<u8>, Fault> {
-    let mut bytes = Vec::with_capacity(size as usize);
-    let range = ByteRange { start: 0, end: Some(u64::from(size)) };
-    if size > 0 {
-        let mut pieces = download(context, Root::Named(root), range).await?;
-        while let Some(piece) = pieces.next().await {
-            bytes.extend_from_slice(&piece?);
+/// Reads a file, unless it is too large for the daemon. It stops after the first bytes if they
+/// show that the daemon cannot decode the format.
+async fn load(state: &Thumbnails, file: &dyn StoredFile) -> Result<Option<LoadedFile>, Fault> {
+    let Ok(size @ ..=FILE_BYTES_MAX) = u32::try_from(file.size()) else { return Ok(None) };
+    let permits = [acquire(&state.running, 1).await, acquire(&state.file_bytes, size).await];
+    let mut bytes: Vec<u8> = Vec::with_capacity(size as usize);
+    let mut pieces = file.read(0..file.size());
+    while let Some(piece) = pieces.next().await {
+        bytes.extend_from_slice(&piece?);
+        let is_decodable = images::sniff(&bytes).is_ok_and(|format| !format.needs_sandbox());
+        if bytes.len() >= SNIFF_BYTES && !is_decodable {
+            break;
         }
     }
-    if bytes.len() != size as usize {
-        // The result would be cached as a corrupt image.
-        return Err(Fault::new(Kind::Unavailable, format!("the read of {root} ended early")));
-    }
-    Ok(bytes)
+    Ok(Some(LoadedFile { bytes, _permits: permits }))
 }
 
-/// Reads the header, waits for the memory that the image needs, and then decodes it.
-async fn render<E: Env>(env: &E, state: &Thumbnails, source: SourceFile, edge: usize) -> Rendered {
+/// Reads the header, waits for the memory that the image needs, and then decodes it. Returns `None`
+/// if the file needs the sandbox.
+async fn render<E: Env>(
+    env: &E,
+    state: &Thumbnails,
+    source: LoadedFile,
+    edge: usize,
+) -> Result<Option<Vec<u8>>, String> {
     let source = Arc::new(source);
     let inspected = Arc::clone(&source);
-    let inspect = move || isolated(|| decode::working_bytes(&inspected.bytes, edge));
-    let working_bytes = env.compute(inspect).await?;
+    let inspect = move || isolated(|| images::working_bytes(&inspected.bytes, edge));
+    let Some(working_bytes) = env.compute(inspect).await? else { return Ok(None) };
     let permit = acquire(&state.working_bytes, working_bytes).await;
     let cancelled = CancellationToken::new();
     let _cancel_on_drop = cancelled.clone().drop_guard();
     let work = move || {
         let _permit = permit;
-        isolated(|| decode::render(&source.bytes, edge, &cancelled))
+        isolated(|| images::render(&source.bytes, edge, &cancelled))
     };
-    // A copy, because the cache does not count a vector's spare capacity.
-    env.compute(work).await.map(|webp| Bytes::copy_from_slice(&webp))
-}
-
-/// Turns a panic in a codec into an error.
-fn isolated<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|_| Err("the decoder failed on this image".to_owned()))
+    env.compute(work).await.map(Some)
 }
 
 async fn acquire(semaphore: &Arc<Semaphore>, permits: u32) -> OwnedSemaphorePermit {
@@ -203,7 +218,7 @@ mod tests {
 
     use protocol_base::{Cid, Codec, Kind};
 
-    use super::{PENDING_MAX, ThumbnailKey, ThumbnailSize, Thumbnails, isolated};
+    use super::{PENDING_MAX, ThumbnailKey, ThumbnailSize, Thumbnails};
 
     fn key(number: usize) -> ThumbnailKey {
         (Cid::of(Codec::Raw, &number.to_le_bytes()), ThumbnailSize::Small)
@@ -217,10 +232,5 @@ mod tests {
         assert_eq!(state.job(key(PENDING_MAX)).unwrap_err().kind, Kind::Busy);
         jobs.pop();
         assert!(state.job(key(PENDING_MAX)).is_ok(), "a dropped request frees its place");
-    }
-
-    #[test]
-    fn a_panic_becomes_an_error() {
-        assert!(isolated::<()>(|| panic!("a decoder bug")).is_err());
     }
 }

@@ -1,33 +1,67 @@
-//! Reads the two things from an image file that its decoder does not report: the EXIF orientation,
-//! and what decoding a WebP file would allocate.
+//! Reads what the decoders do not report about an image file: the orientation and colour space in
+//! its EXIF data, and what decoding a WebP file would allocate.
 
 /// The EXIF orientation of an image that is stored upright.
 pub(super) const UPRIGHT: u16 = 1;
 
 const ORIENTATION_TAG: u16 = 0x0112;
+const EXIF_DIRECTORY_TAG: u16 = 0x8769;
+const COLOUR_SPACE_TAG: u16 = 0xa001;
+const INTEROPERABILITY_DIRECTORY_TAG: u16 = 0xa005;
+const INTEROPERABILITY_INDEX_TAG: u16 = 0x0001;
+
+/// The value of the colour space tag for anything but sRGB.
+const UNCALIBRATED: u16 = 0xffff;
 
 /// Returns the orientation, from 1 to 8, in EXIF data. Invalid data counts as upright.
 pub(super) fn orientation(exif: &[u8]) -> u16 {
-    let tiff = exif.strip_prefix(b"Exif\0\0").unwrap_or(exif);
-    stored_orientation(tiff).filter(|value| (1..=8).contains(value)).unwrap_or(UPRIGHT)
+    let stored = Exif::new(exif).and_then(|exif| exif.short(exif.value(&[ORIENTATION_TAG])?));
+    stored.filter(|value| (1..=8).contains(value)).unwrap_or(UPRIGHT)
 }
 
-/// Searches the first directory of a TIFF structure. It has a count, and entries of 12 bytes.
-fn stored_orientation(tiff: &[u8]) -> Option<u16> {
-    let is_big_endian = match tiff.get(..4)? {
-        b"MM\0*" => true,
-        b"II*\0" => false,
-        _ => return None,
-    };
-    let short = |bytes: &[u8]| {
+/// Returns whether EXIF data declares Adobe RGB. Cameras do this instead of embedding a profile.
+pub(super) fn is_adobe_rgb(exif: &[u8]) -> bool {
+    let Some(exif) = Exif::new(exif) else { return false };
+    let space = exif.value(&[EXIF_DIRECTORY_TAG, COLOUR_SPACE_TAG]);
+    let index = [EXIF_DIRECTORY_TAG, INTEROPERABILITY_DIRECTORY_TAG, INTEROPERABILITY_INDEX_TAG];
+    space.and_then(|value| exif.short(value)) == Some(UNCALIBRATED)
+        && exif.value(&index).is_some_and(|value| value.starts_with(b"R03"))
+}
+
+/// A TIFF structure. Each of its directories has a count, and entries of 12 bytes.
+struct Exif<'a> {
+    tiff: &'a [u8],
+    is_big_endian: bool,
+}
+
+impl<'a> Exif<'a> {
+    fn new(exif: &'a [u8]) -> Option<Self> {
+        let tiff = exif.strip_prefix(b"Exif\0\0").unwrap_or(exif);
+        let is_big_endian = tiff.starts_with(b"MM\0*");
+        (is_big_endian || tiff.starts_with(b"II*\0")).then_some(Self { tiff, is_big_endian })
+    }
+
+    /// Returns the value field of the last tag in `path`. The tags before it lead to its directory.
+    fn value(&self, path: &[u16]) -> Option<&'a [u8]> {
+        let mut field = self.tiff.get(4..8)?;
+        for tag in path {
+            let directory = self.tiff.get(self.long(field)? as usize..)?;
+            let count = usize::from(self.short(directory)?);
+            let mut entries = directory.get(2..)?.chunks_exact(12).take(count);
+            field = &entries.find(|entry| self.short(entry) == Some(*tag))?[8..];
+        }
+        Some(field)
+    }
+
+    fn short(&self, bytes: &[u8]) -> Option<u16> {
         let bytes = *bytes.first_chunk::<2>()?;
-        Some(if is_big_endian { u16::from_be_bytes(bytes) } else { u16::from_le_bytes(bytes) })
-    };
-    let start = *tiff.get(4..)?.first_chunk::<4>()?;
-    let start = if is_big_endian { u32::from_be_bytes(start) } else { u32::from_le_bytes(start) };
-    let directory = tiff.get(start as usize..)?;
-    let mut entries = directory.get(2..)?.chunks_exact(12).take(usize::from(short(directory)?));
-    short(&entries.find(|entry| short(entry) == Some(ORIENTATION_TAG))?[8..])
+        Some(if self.is_big_endian { u16::from_be_bytes(bytes) } else { u16::from_le_bytes(bytes) })
+    }
+
+    fn long(&self, bytes: &[u8]) -> Option<u32> {
+        let bytes = *bytes.first_chunk::<4>()?;
+        Some(if self.is_big_endian { u32::from_be_bytes(bytes) } else { u32::from_le_bytes(bytes) })
+    }
 }
 
 /// The top-level chunks of a WebP file.

@@ -2,21 +2,20 @@
 
 use std::io::Cursor;
 
-use image_webp::{ColorType, WebPDecoder, WebPEncoder};
+use image_webp::{ColorType, EncoderParams, WebPDecoder, WebPEncoder};
 use protocol_base::Prng;
 use tokio_util::sync::CancellationToken;
 
 use super::decode::{render, working_bytes};
 use super::isolated;
-use super::picture::Picture;
 
 const RED: [u8; 4] = [255, 0, 0, 255];
 const BLUE: [u8; 4] = [0, 0, 255, 255];
 
 /// 128 by 64 pixels, like the generated images.
-const BASELINE: &[u8] = include_bytes!("../../../../tests/fixtures/images/baseline.jpg");
-const PROGRESSIVE: &[u8] = include_bytes!("../../../../tests/fixtures/images/progressive.jpg");
-const INTERLACED: &[u8] = include_bytes!("../../../../tests/fixtures/images/interlaced.png");
+const BASELINE: &[u8] = include_bytes!("../../../tests/fixtures/images/baseline.jpg");
+const PROGRESSIVE: &[u8] = include_bytes!("../../../tests/fixtures/images/progressive.jpg");
+const INTERLACED: &[u8] = include_bytes!("../../../tests/fixtures/images/interlaced.png");
 
 /// Orientation 6: the stored image must be turned clockwise.
 const EXIF: &[u8] = b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0\x06\0\0\0\0\0\0";
@@ -54,7 +53,16 @@ fn lossless_webp(exif: &[u8]) -> Vec<u8> {
 }
 
 fn lossy_webp(profile: &[u8]) -> Vec<u8> {
-    Picture { width: 128, height: 64, pixels: halves(RED, BLUE) }.encode(profile.to_vec()).unwrap()
+    let mut params = EncoderParams::default();
+    params.use_lossy = true;
+    params.lossy_quality = 85;
+    let mut file = Vec::new();
+    let mut encoder = WebPEncoder::new(&mut file);
+    encoder.set_params(params);
+    encoder.set_icc_profile(profile.to_vec());
+    let pixels = halves([255_u8, 0, 0], [0, 0, 255]);
+    encoder.encode(pixels.as_flattened(), 128, 64, ColorType::Rgb8).unwrap();
+    file
 }
 
 fn every_format() -> [Vec<u8>; 7] {
@@ -71,7 +79,7 @@ fn every_format() -> [Vec<u8>; 7] {
 
 fn try_thumbnail(file: &[u8], edge: usize) -> Result<Vec<u8>, String> {
     isolated(|| {
-        working_bytes(file, edge)?;
+        working_bytes(file, edge)?.ok_or("it needs the sandbox")?;
         render(file, edge, &CancellationToken::new())
     })
 }
@@ -124,7 +132,7 @@ fn keeps_transparency() {
 }
 
 #[test]
-fn refuses_large_images_by_their_headers() {
+fn headers_decide_which_images_are_refused_and_which_need_the_sandbox() {
     let jpeg = |file: &[u8], marker: &[u8], side: u16| {
         patched(file.to_vec(), marker, 5, &side.to_be_bytes().repeat(2))
     };
@@ -133,17 +141,13 @@ fn refuses_large_images_by_their_headers() {
         let checksum = crc32fast::hash(&file[12..29]);
         patched(file, b"IHDR", 17, &checksum.to_be_bytes())
     };
-    let pixels = "120 megapixels";
-    let memory = "128 MiB";
+    let pixels = "210 megapixels";
     let frame = b"\x2c\0\0\0\0\x80\0\x40\0";
     let start_code = b"\x9d\x01\x2a";
     for (file, reason) in [
-        (jpeg(BASELINE, b"\xff\xc0", 11_000), pixels),
-        (jpeg(PROGRESSIVE, b"\xff\xc2", 6_000), memory),
+        (jpeg(BASELINE, b"\xff\xc0", 15_000), pixels),
         (png(png_file(BLUE, None), 100_000), pixels),
-        (png(INTERLACED.to_vec(), 10_000), memory),
         (patched(gif_file(), frame, 5, &[0xff; 4]), pixels),
-        (patched(gif_file(), frame, 5, &[0x20; 4]), memory),
         (patched(lossy_webp(&[]), start_code, 3, &[0x3f; 4]), pixels),
         (patched(lossy_webp(b"a profile"), start_code, 3, &[0x3f; 4]), "larger than its canvas"),
         (b"<svg/>".to_vec(), "not a JPEG"),
@@ -151,8 +155,16 @@ fn refuses_large_images_by_their_headers() {
         let error = working_bytes(&file, 400).unwrap_err();
         assert!(error.contains(reason), "{error}");
     }
-    assert!(working_bytes(&jpeg(BASELINE, b"\xff\xc0", 10_000), 1500).is_ok());
-    assert!(working_bytes(&jpeg(PROGRESSIVE, b"\xff\xc2", 3_500), 400).is_ok());
+    for file in [
+        jpeg(PROGRESSIVE, b"\xff\xc2", 6_000),
+        png(INTERLACED.to_vec(), 10_000),
+        patched(gif_file(), frame, 5, &[0x20; 4]),
+        b"II*\0".to_vec(),
+    ] {
+        assert_eq!(working_bytes(&file, 400), Ok(None));
+    }
+    assert!(working_bytes(&jpeg(BASELINE, b"\xff\xc0", 10_000), 1500).unwrap().is_some());
+    assert!(working_bytes(&jpeg(PROGRESSIVE, b"\xff\xc2", 3_500), 400).unwrap().is_some());
 }
 
 #[test]
@@ -186,4 +198,17 @@ fn a_damaged_file_gives_an_error_or_a_valid_thumbnail() {
             }
         }
     }
+}
+
+#[test]
+fn an_invalid_profile_is_ignored() {
+    for model in ["RGB ", "GRAY", "CMYK"] {
+        let file = lossy_webp(model.repeat(50).as_bytes());
+        assert_eq!(corners(&file, 32), ((32, 16), RED, BLUE));
+    }
+}
+
+#[test]
+fn a_panic_becomes_an_error() {
+    assert!(isolated::<()>(|| panic!("a decoder bug")).is_err());
 }

@@ -43,8 +43,8 @@ impl Picture {
         Self { width, height, pixels }
     }
 
-    /// Returns a lossy WebP file. `profile` is an ICC profile, or empty.
-    pub(super) fn encode(self, profile: Vec<u8>) -> Result<Vec<u8>, String> {
+    /// Returns a lossy WebP file without metadata.
+    pub(super) fn encode(self) -> Result<Vec<u8>, String> {
         let is_opaque = self.pixels.iter().all(|pixel| pixel[3] == u8::MAX);
         let (color, samples) = if is_opaque {
             let rgb: Vec<[u8; 3]> = self.pixels.iter().map(|&[r, g, b, _]| [r, g, b]).collect();
@@ -58,7 +58,6 @@ impl Picture {
         let mut file = Vec::new();
         let mut encoder = WebPEncoder::new(&mut file);
         encoder.set_params(params);
-        encoder.set_icc_profile(profile);
         let [width, height] = [self.width, self.height].map(|it| u32::try_from(it).unwrap_or(0));
         encoder.encode(&samples, width, height, color).map_err(|error| error.to_string())?;
         Ok(file)

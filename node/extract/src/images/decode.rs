@@ -1,4 +1,4 @@
-//! Decodes JPEG, PNG, GIF and WebP files into thumbnails. The content decides the format.
+//! Decodes JPEG, PNG, GIF, WebP and TIFF files into thumbnails. The content decides the format.
 //!
 //! Opening a file reads only its header, from which the limits are checked.
 
@@ -8,17 +8,20 @@ use std::io::Cursor;
 use tokio_util::sync::CancellationToken;
 use zune_jpeg::JpegDecoder;
 use zune_jpeg::zune_core::bytestream::ZCursor;
+use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
 
+use super::colour::InkConverter;
 use super::headers::{self, UPRIGHT};
 use super::picture::Scaler;
+use super::{ColourSpace, MediaFormat, sniff, tiff_file};
 
-/// Memory for decoding, in total and for one image. It fits a progressive JPEG of 12 megapixels.
-pub(super) const WORKING_BYTES_MAX: u32 = 128 << 20;
+/// Memory for decoding in the daemon, in total and for one image. It fits a progressive JPEG of 12 megapixels.
+pub const WORKING_BYTES_MAX: u32 = 128 << 20;
 
-/// The most pixels in a source image. This bounds the time that an image takes, and admits the 108-megapixel
+/// The most pixels in a source image. This bounds the time that an image takes, and admits the 200-megapixel
 /// photos of phones.
-const PIXELS_MAX: usize = 120_000_000;
+const PIXELS_MAX: usize = 210_000_000;
 /// The maximum width or height of a source image. This bounds the memory for one row.
 const SIDE_MAX: usize = 32_768;
 
@@ -28,68 +31,94 @@ const OVERHEAD_BYTES: usize = 8 << 20;
 const OUTPUT_BYTES_PER_PIXEL: usize = 12;
 /// Ten bytes of lossless WebP data can declare Huffman tables of about 10 KiB.
 const WEBP_TABLE_BYTES_PER_BYTE: usize = 1024;
-/// The largest colour profile that is kept. Those of cameras are smaller. A larger one would outweigh the
-/// thumbnail.
-const PROFILE_BYTES_MAX: usize = 4096;
+/// The memory estimate for an image whose header does not bound it.
+pub(super) const UNBOUNDED: usize = usize::MAX;
 
-type Decode<'a> = Box<dyn FnOnce(&mut Scaler, &CancellationToken) -> Result<(), String> + 'a>;
+/// What a decoder needs in order to deliver its rows.
+pub(super) struct DecodeTarget<'a> {
+    pub(super) scaler: &'a mut Scaler,
+    pub(super) colours: Option<&'a ColourSpace>,
+    cancelled: &'a CancellationToken,
+}
+
+pub(super) type Decode<'a> = Box<dyn FnOnce(DecodeTarget<'_>) -> Result<(), String> + 'a>;
 
 /// An image whose header has been read.
-struct Image<'a> {
+pub(super) struct Image<'a> {
     /// The size at which `decode` produces rows.
-    width: usize,
-    height: usize,
+    pub(super) width: usize,
+    pub(super) height: usize,
     /// An upper estimate of what `decode` allocates.
-    buffer_bytes: usize,
-    orientation: u16,
-    /// An ICC profile for RGB, or nothing.
-    profile: Vec<u8>,
-    decode: Decode<'a>,
+    pub(super) buffer_bytes: usize,
+    pub(super) orientation: u16,
+    pub(super) colours: Option<ColourSpace>,
+    pub(super) decode: Decode<'a>,
 }
 
-/// Returns the memory that [`render`] needs, or why the file has no thumbnail.
-pub(super) fn working_bytes(file: &[u8], edge: usize) -> Result<u32, String> {
+/// Returns the memory that [`render`] needs, or `None` if the file must be decoded in the sandbox.
+///
+/// # Errors
+/// The reason why the file has no thumbnail.
+pub fn working_bytes(file: &[u8], edge: usize) -> Result<Option<u32>, String> {
+    if sniff(file)?.needs_sandbox() {
+        return Ok(None);
+    }
     let image = open(file, edge)?;
-    let bytes = OVERHEAD_BYTES + OUTPUT_BYTES_PER_PIXEL * edge * edge;
+    let table_bytes = image.colours.as_ref().map_or(0, ColourSpace::table_bytes);
+    let bytes = OVERHEAD_BYTES + OUTPUT_BYTES_PER_PIXEL * edge * edge + table_bytes;
     let bytes = u32::try_from(image.buffer_bytes.saturating_add(bytes)).ok();
-    bytes.filter(|bytes| *bytes <= WORKING_BYTES_MAX).ok_or_else(|| {
-        format!("decoding the image could take more than {} MiB", WORKING_BYTES_MAX >> 20)
-    })
+    Ok(bytes.filter(|bytes| *bytes <= WORKING_BYTES_MAX))
 }
 
-/// Returns an upright WebP image whose sides are at most `edge`. Call [`working_bytes`] first.
-pub(super) fn render(
+/// Returns an upright WebP image in sRGB whose sides are at most `edge`. Call [`working_bytes`] first.
+///
+/// # Errors
+/// The reason why the file has no thumbnail.
+pub fn render(file: &[u8], edge: usize, cancelled: &CancellationToken) -> Result<Vec<u8>, String> {
+    render_assuming(None, file, edge, cancelled)
+}
+
+/// Like [`render`], but takes a file that declares no colour space to be in `assumed`.
+pub(crate) fn render_assuming(
+    assumed: Option<ColourSpace>,
     file: &[u8],
     edge: usize,
     cancelled: &CancellationToken,
 ) -> Result<Vec<u8>, String> {
     let image = open(file, edge)?;
+    let colours = image.colours.or(assumed);
     let mut scaler = Scaler::new(image.width, image.height, edge);
-    (image.decode)(&mut scaler, cancelled)?;
+    (image.decode)(DecodeTarget { scaler: &mut scaler, colours: colours.as_ref(), cancelled })?;
     if cancelled.is_cancelled() {
         return Err("the request was cancelled".to_owned());
     }
-    let picture = scaler.finish().ok_or_else(|| unreadable("it ends early"))?;
-    picture.upright(image.orientation).encode(image.profile)
+    let mut picture = scaler.finish().ok_or_else(|| unreadable("it ends early"))?;
+    if let Some(colours) = colours {
+        colours.convert(&mut picture.pixels);
+    }
+    picture.upright(image.orientation).encode()
 }
 
 fn open(file: &[u8], edge: usize) -> Result<Image<'_>, String> {
-    match file {
-        [0xff, 0xd8, ..] => open_jpeg(file, edge),
-        [0x89, b'P', b'N', b'G', ..] => open_png(file),
-        [b'G', b'I', b'F', b'8', ..] => open_gif(file),
-        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => open_webp(file),
-        _ => Err("the file is not a JPEG, PNG, GIF or WebP image".to_owned()),
+    match sniff(file)? {
+        MediaFormat::Jpeg => open_jpeg(file, edge),
+        MediaFormat::Png => open_png(file),
+        MediaFormat::Gif => open_gif(file),
+        MediaFormat::Webp => open_webp(file),
+        MediaFormat::Tiff => tiff_file::open(file),
+        MediaFormat::Heif | MediaFormat::Pdf | MediaFormat::Mp4 | MediaFormat::Stream(_) => {
+            Err(unreadable("it has no built-in decoder"))
+        }
     }
 }
 
-fn unreadable(reason: impl Display) -> String {
+pub(super) fn unreadable(reason: impl Display) -> String {
     let reason: String = reason.to_string().trim().replace('\n', " ").chars().take(200).collect();
     format!("the image is corrupt or unsupported: {reason}")
 }
 
 /// Returns the number of pixels if it is within the limits.
-fn check_size(width: usize, height: usize) -> Result<usize, String> {
+pub(super) fn check_size(width: usize, height: usize) -> Result<usize, String> {
     let is_allowed = |side| (1..=SIDE_MAX).contains(&side);
     if is_allowed(width) && is_allowed(height) && width * height <= PIXELS_MAX {
         return Ok(width * height);
@@ -132,25 +161,39 @@ fn open_jpeg(file: &[u8], edge: usize) -> Result<Image<'_>, String> {
     let coefficient_bytes = if is_buffered { pixels * components / 8 * 17 } else { 0 };
     let plane_bytes = if reduced.is_some() { width * height * components * 2 } else { 0 };
     let orientation = decoder.exif().map_or(UPRIGHT, |exif| headers::orientation(exif));
-    let is_usable = |profile: &Vec<u8>| {
-        profile.len() <= PROFILE_BYTES_MAX && profile.get(16..20) == Some(b"RGB ".as_slice())
-    };
-    let profile = decoder.icc_profile().filter(is_usable).unwrap_or_default();
+    let is_adobe_rgb = decoder.exif().is_some_and(|exif| headers::is_adobe_rgb(exif));
+    let profile = decoder.icc_profile().map(ColourSpace::Icc);
+    let colours = profile.or_else(|| is_adobe_rgb.then_some(ColourSpace::AdobeRgb));
+    let is_cmyk = components == 4;
+    if is_cmyk {
+        decoder.set_options(options.jpeg_set_out_colorspace(ColorSpace::CMYK));
+    }
+    let channels = if is_cmyk { 4 } else { 3 };
+    let sample_bytes = width * height * channels;
 
-    let decode = move |scaler: &mut Scaler, cancelled: &CancellationToken| -> Result<(), String> {
-        let cancelled = cancelled.clone();
+    let decode = move |target: DecodeTarget<'_>| -> Result<(), String> {
+        let cancelled = target.cancelled.clone();
         decoder.set_cancel(move || cancelled.is_cancelled());
-        let mut rgb = vec![0; width * height * 3];
+        let mut samples = vec![0_u8; sample_bytes];
         let decoded = match reduced {
-            Some((scale, _)) => decoder.decode_scaled_into(scale, &mut rgb),
-            None => decoder.decode_into(&mut rgb),
+            Some((scale, _)) => decoder.decode_scaled_into(scale, &mut samples),
+            None => decoder.decode_into(&mut samples),
         };
         decoded.map_err(unreadable)?;
-        push_all(scaler, &rgb, width, 3);
+        if !is_cmyk {
+            push_all(target.scaler, &samples, width, 3);
+            return Ok(());
+        }
+        let mut inks = InkConverter::new(target.colours);
+        for row in samples.chunks_exact_mut(width * 4) {
+            // JPEG files store the amounts of ink inverted.
+            row.iter_mut().for_each(|sample| *sample = !*sample);
+            target.scaler.push(inks.convert(row), 3);
+        }
         Ok(())
     };
-    let buffer_bytes = coefficient_bytes + plane_bytes + width * height * 3;
-    Ok(Image { width, height, buffer_bytes, orientation, profile, decode: Box::new(decode) })
+    let buffer_bytes = coefficient_bytes + plane_bytes + sample_bytes;
+    Ok(Image { width, height, buffer_bytes, orientation, colours, decode: Box::new(decode) })
 }
 
 /// Decodes one row at a time, unless the file is interlaced.
@@ -159,7 +202,6 @@ fn open_png(file: &[u8]) -> Result<Image<'_>, String> {
     let mut decoder = png::Decoder::new_with_limits(Cursor::new(file), limits);
     decoder.set_transformations(png::Transformations::normalize_to_color8());
     decoder.set_ignore_text_chunk(true);
-    decoder.set_ignore_iccp_chunk(true);
     let header = decoder.read_header_info().map_err(unreadable)?;
     let width = header.width as usize;
     let height = header.height as usize;
@@ -168,24 +210,25 @@ fn open_png(file: &[u8]) -> Result<Image<'_>, String> {
     let mut reader = decoder.read_info().map_err(unreadable)?;
     let channels = reader.output_color_type().0.samples();
     let orientation = reader.info().exif_metadata.as_deref().map_or(UPRIGHT, headers::orientation);
+    let colours = ColourSpace::from_png(reader.info());
     let buffer_bytes = if is_interlaced { pixels * channels } else { 0 };
 
-    let decode = move |scaler: &mut Scaler, cancelled: &CancellationToken| -> Result<(), String> {
+    let decode = move |target: DecodeTarget<'_>| -> Result<(), String> {
         if is_interlaced {
             let mut samples = vec![0; buffer_bytes];
             reader.next_frame(&mut samples).map_err(unreadable)?;
-            push_all(scaler, &samples, width, channels);
+            push_all(target.scaler, &samples, width, channels);
             return Ok(());
         }
-        while !cancelled.is_cancelled()
+        while !target.cancelled.is_cancelled()
             && let Some(row) = reader.next_row().map_err(unreadable)?
         {
-            push_all(scaler, row.data(), width, channels);
+            push_all(target.scaler, row.data(), width, channels);
         }
         Ok(())
     };
     let decode = Box::new(decode);
-    Ok(Image { width, height, buffer_bytes, orientation, profile: Vec::new(), decode })
+    Ok(Image { width, height, buffer_bytes, orientation, colours, decode })
 }
 
 /// Decodes the first frame.
@@ -199,24 +242,22 @@ fn open_gif(file: &[u8]) -> Result<Image<'_>, String> {
     let height = usize::from(frame.height);
     let pixels = check_size(width, height)?;
 
-    let decode = move |scaler: &mut Scaler, _: &CancellationToken| -> Result<(), String> {
+    let decode = move |target: DecodeTarget<'_>| -> Result<(), String> {
         let mut rgba = vec![0; pixels * 4];
         decoder.read_into_buffer(&mut rgba).map_err(unreadable)?;
-        push_all(scaler, &rgba, width, 4);
+        push_all(target.scaler, &rgba, width, 4);
         Ok(())
     };
     // The decoder also holds the palette index of each pixel.
     let buffer_bytes = pixels * 5;
     let decode = Box::new(decode);
-    Ok(Image { width, height, buffer_bytes, orientation: UPRIGHT, profile: Vec::new(), decode })
+    Ok(Image { width, height, buffer_bytes, orientation: UPRIGHT, colours: None, decode })
 }
 
-/// The decoder does not limit its own allocations, so they are estimated from the chunks.
+/// Decodes the first frame. The decoder does not limit its own allocations, so they are estimated
+/// from the chunks.
 fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
     let chunks = headers::webp_chunks(file);
-    if chunks.is_animated {
-        return Err(unreadable("it is an animated WebP"));
-    }
     let mut decoder = image_webp::WebPDecoder::new(Cursor::new(file)).map_err(unreadable)?;
     decoder.set_memory_limit(OVERHEAD_BYTES / 2);
     let (width, height) = decoder.dimensions();
@@ -228,20 +269,22 @@ fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
     }
     let exif = decoder.exif_metadata().ok().flatten();
     let orientation = exif.as_deref().map_or(UPRIGHT, headers::orientation);
+    let colours = decoder.icc_profile().ok().flatten().map(ColourSpace::Icc);
     let channels = if decoder.has_alpha() { 4 } else { 3 };
     // Besides the result, the decoder holds two copies of the file and the image in its coded form.
     let coded_bytes = match chunks.lossless_bytes {
         0 => pixels * 2,
         bytes => pixels * 8 + bytes.saturating_mul(WEBP_TABLE_BYTES_PER_BYTE),
     };
-    let buffer_bytes = pixels * channels + file.len() * 2 + coded_bytes;
+    let still_bytes = pixels * channels + file.len() * 2 + coded_bytes;
+    let buffer_bytes = if chunks.is_animated { UNBOUNDED } else { still_bytes };
 
-    let decode = move |scaler: &mut Scaler, _: &CancellationToken| -> Result<(), String> {
+    let decode = move |target: DecodeTarget<'_>| -> Result<(), String> {
         let mut samples = vec![0; pixels * channels];
         decoder.read_image(&mut samples).map_err(unreadable)?;
-        push_all(scaler, &samples, width, channels);
+        push_all(target.scaler, &samples, width, channels);
         Ok(())
     };
     let decode = Box::new(decode);
-    Ok(Image { width, height, buffer_bytes, orientation, profile: Vec::new(), decode })
+    Ok(Image { width, height, buffer_bytes, orientation, colours, decode })
 }

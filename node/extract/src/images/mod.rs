@@ -1,0 +1,30 @@
+//! Decoders that turn the bytes of an image into a thumbnail. They use no files, processes or threads.
+//!
+//! The daemon runs them itself only if [`working_bytes`] can bound their memory. Other files belong
+//! in the sandbox.
+
+pub(crate) mod boxes;
+mod colour;
+mod decode;
+#[cfg(test)]
+mod decode_test;
+mod detect;
+mod headers;
+mod picture;
+mod tiff_file;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+pub(crate) use colour::ColourSpace;
+pub(crate) use decode::render_assuming;
+pub use decode::{WORKING_BYTES_MAX, render, working_bytes};
+pub use detect::{MediaFormat, SNIFF_BYTES, sniff};
+
+/// Runs `work`, and turns a panic in a codec into an error.
+///
+/// # Errors
+/// `work` failed or panicked.
+pub fn isolated<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|_| Err("the decoder failed on this image".to_owned()))
+}
