@@ -83,6 +83,8 @@ pub enum Bug {
     ForgetSingleCopies,
     /// An upload is acknowledged once enough fragments for a read are synced.
     AckBeforeFragments,
+    /// A share with a user or group passes to whatever takes the name of its deleted file.
+    ShareOutlivesFile,
 }
 
 /// A set of bugs, empty by default.

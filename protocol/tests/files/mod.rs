@@ -1,6 +1,7 @@
-//! Tests of editors' saves and of links that follow their files, in the state machine.
+//! Tests of editors' saves and of links and shares that follow their files, in the state machine.
 
 mod golden;
+mod grants;
 mod links;
 mod saves;
 

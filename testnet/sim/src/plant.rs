@@ -32,6 +32,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         property: Property::Permitted,
     },
     NamedBug {
+        name: "share-outlives-file",
+        help: "A share passes to a new file with the name of its deleted one (storage)",
+        bug: Bug::ShareOutlivesFile,
+        scenario: ScenarioName::Storage,
+        property: Property::Permitted,
+    },
+    NamedBug {
         name: "ack-before-fragments",
         help: "An upload is acknowledged before all its fragments are synced (erasure)",
         bug: Bug::AckBeforeFragments,

@@ -1,4 +1,4 @@
-//! Moves the share links and drop boxes (upload links) of a folder after its files have been moved.
+//! Moves the shares, links and drop boxes (upload links) of a folder after its files have been moved.
 //!
 //! The state machine sees only the moves of single files, and moving the last file out of a folder must not
 //! take the folder's links along. The client that moved the whole folder therefore says so.
@@ -7,6 +7,7 @@ use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::path_grant::{self, PathGrantOp};
 use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::share::query::{self, Index};
 use protocol_metadata::metadata::{BucketName, Op, Source};
@@ -14,7 +15,7 @@ use protocol_metadata::metadata::{BucketName, Op, Source};
 use super::Api;
 use super::auth::Caller;
 
-/// Moves the links at or below the prefix `from`. `to` is `None` if the folder left the bucket.
+/// Moves the shares at or below the prefix `from`. `to` is `None` if the folder left the bucket.
 pub(crate) async fn follow(
     api: &Api,
     caller: &Caller,
@@ -23,6 +24,19 @@ pub(crate) async fn follow(
     to: Option<&str>,
 ) -> Result<(), Fault> {
     let meta = caller.meta(api);
+    let read = {
+        let bucket = bucket.clone();
+        let from = from.to_owned();
+        move |state: &dyn Source| path_grant::query::below(state, &bucket, &from)
+    };
+    let mut grants = meta.read(Freshness::Latest, read).await?;
+    grants.retain(path_grant::PathGrant::is_folder);
+    grants.dedup_by(|next, previous| next.key == previous.key);
+    for grant in grants {
+        let to = to.map(|to| grant.key.as_str().replacen(from, to, 1));
+        let op = PathGrantOp::Follow { bucket: grant.bucket, from: grant.key, to };
+        send(api, caller, op.into()).await?;
+    }
     let mut after = None;
     loop {
         let bucket = bucket.clone();
@@ -37,15 +51,19 @@ pub(crate) async fn follow(
                 from: share.scope.key().to_owned(),
                 to: to.map(|to| format!("{to}{relative}")),
             });
-            match propose(&meta, new_request(api.node.env()), op, caller.actor()).await {
-                // The link has just been revoked, or is to a subfolder that the caller cannot move.
-                Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => {}
-                result => _ = result?,
-            }
+            send(api, caller, op).await?;
         }
         if page.len() < LIST_ROWS_MAX {
             return Ok(());
         }
         after = page.last().map(|share| share.id);
+    }
+}
+
+async fn send(api: &Api, caller: &Caller, op: Op) -> Result<(), Fault> {
+    match propose(&caller.meta(api), new_request(api.node.env()), op, caller.actor()).await {
+        // The share has just been revoked, or is of a subfolder that the caller cannot move.
+        Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => Ok(()),
+        result => result.map(drop),
     }
 }

@@ -1,4 +1,4 @@
-//! Limits for recognising an editor's save of a document, and for share links that follow a moved file.
+//! Limits for recognising an editor's save of a document, for shares of files and folders, and for homes.
 
 /// How long a document's name may be free during a save, in milliseconds. A file that takes the name later counts as a
 /// different document.
@@ -19,3 +19,26 @@ pub const SHARE_FOLLOW_MAX: usize = 256;
 
 /// Share links from before feature level 4 that one command binds to their files.
 pub const SHARE_BIND_STEP: usize = 256;
+
+/// Shares with users and groups in one bucket. One command can suspend or end them all.
+pub const BUCKET_PATH_GRANTS_MAX: usize = 1_000;
+
+/// Shares that one user has given. The command that removes the user deletes them.
+pub const GIVEN_PATH_GRANTS_MAX: usize = 1_000;
+
+/// Shares that one user or group has received. The command that removes it deletes them.
+pub const RECEIVED_PATH_GRANTS_MAX: usize = 500;
+
+/// Users and groups with whom one file or folder is shared. One command moves all its shares.
+pub const PATH_RECIPIENTS_MAX: usize = 100;
+
+/// Pairs of a giver and a recipient in one bucket, for each user and for all groups together. A
+/// permission check loads the access of each giver.
+pub const GRANT_PAIRS_MAX: usize = 64;
+
+/// How long a shared folder counts as moving after a file left it for a new folder, in milliseconds.
+/// It covers a client's retries between the moves of two files.
+pub const FOLDER_MOVE_GAP_MS: u64 = 120_000;
+
+/// The trash period of a new home, in milliseconds.
+pub const HOME_TRASH_MS: u64 = 30 * 86_400_000;

@@ -113,6 +113,8 @@ pub(super) mod table {
     pub(crate) const TRASH: u8 = b'^';
     pub(crate) const NOTIFICATION: u8 = b'!';
     pub(crate) const OPTION: u8 = b'+';
+    pub(crate) const PATH_GRANT: u8 = b'=';
+    pub(crate) const HOME: u8 = b'(';
 }
 
 /// Room for most keys, so that adding their parts does not reallocate.

@@ -1,5 +1,6 @@
 //! The feature level that each command requires.
 
+use super::accounts::LoginOp;
 use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
@@ -32,18 +33,20 @@ impl Op {
                 | SettingOp::ClusterUrl(_)
                 | SettingOp::DegradedWrites(_)
                 | SettingOp::Https(_)
+                | SettingOp::CreateHome
                 | SettingOp::MarkSingleCopies { .. }
                 | SettingOp::ClearSingleCopies { .. },
             ) => FeatureLevel::FILES,
             Self::Class(ClassOp::Announce { .. }) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
+            Self::Login(LoginOp::Oidc(_)) => FeatureLevel::FILES,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,
             Self::Notification(
                 NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
             ) => FeatureLevel::FILES,
             Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
-            Self::Share(ShareOp::Follow { .. }) => FeatureLevel::FILES,
+            Self::Share(ShareOp::Follow { .. } | ShareOp::Grant(_)) => FeatureLevel::FILES,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

@@ -2,8 +2,9 @@
 //!
 //! A restricted user sees only the buckets that they own, were granted, or that a policy opens to
 //! them. Any other bucket is reported as missing. All other users can read everything that no policy
-//! denies them. [`Principal::rights`] decides about actions in a bucket. The methods that take or
-//! return an [`Access`] know only roles and grants.
+//! denies them, except for the homes of others. [`Principal::rights`] decides about actions in a
+//! bucket, and applies shares. The methods that take or return an [`Access`] know only roles and
+//! grants on whole buckets.
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use protocol_base::limits::cost::{PAGE_COST_MAX, VERSION_COST};
 use super::access::{Access, Account};
 use super::accounts::query::group_access;
 use super::command::ObjectName;
+use super::home;
 use super::name::{BucketName, LockName, UserName};
 use super::policy::{Action, Operation, RequestContext, Rights, any_denies_reading};
 use super::query::{self, NamedObject, Verdict};
@@ -44,6 +46,15 @@ impl Principal {
         Self { context, ..self }
     }
 
+    /// Returns the user with only what they own or were given, whatever their role lets them read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_privileges(mut self) -> Self {
+        self.user.role = Role::User;
+        self.account.restricted = true;
+        self
+    }
+
     /// Returns the request that policy conditions are tested against.
     #[must_use]
     pub const fn context(&self) -> &Arc<RequestContext> {
@@ -56,7 +67,7 @@ impl Principal {
     }
 
     /// Returns the user's rights in a bucket, even a hidden one, or `None` if it does not exist.
-    /// Cost: at most six reads.
+    /// Cost: at most ten reads, and a few for each giver of a share.
     pub fn rights(
         &self,
         source: &dyn Source,
@@ -77,11 +88,26 @@ impl Principal {
     /// Returns whether the user may read and list every object. Cost: one seek, and a few reads for
     /// each bucket whose policy denies reads.
     pub fn may_find_all(&self, source: &dyn Source) -> Result<bool, SourceError> {
-        Ok(!self.is_restricted() && !any_denies_reading(source, self)?)
+        Ok(self.sees_all_buckets(source)? && !any_denies_reading(source, self)?)
+    }
+
+    fn sees_all_buckets(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        Ok(self.user.role == Role::Admin
+            || !(self.is_restricted() || home::has_others(source, &self.user.name)?))
+    }
+
+    /// Returns whether the user may read a bucket without a grant. Cost: at most one read.
+    pub(super) fn reads_freely(
+        &self,
+        source: &dyn Source,
+        name: &BucketName,
+    ) -> Result<bool, SourceError> {
+        Ok(!self.is_restricted() && !home::is_private(source, name)?)
     }
 
     /// Returns whether knowing a CID lets the user read its content. A CID does not say which
-    /// objects have it, so one Deny anywhere ends that. An administrator could remove the Deny.
+    /// objects have it, so one Deny or another user's home ends that. An administrator could remove
+    /// the Deny.
     pub fn may_read_any_cid(&self, source: &dyn Source) -> Result<bool, SourceError> {
         Ok(self.user.role == Role::Admin || self.may_find_all(source)?)
     }
@@ -126,10 +152,11 @@ impl Principal {
         source: &dyn Source,
         bucket: &Bucket,
     ) -> Result<Option<Access>, SourceError> {
-        Ok(self.granted(source, bucket)?.or((!self.is_restricted()).then_some(Access::Read)))
+        let general = self.reads_freely(source, &bucket.name)?.then_some(Access::Read);
+        Ok(self.granted(source, bucket)?.or(general))
     }
 
-    /// Returns a bucket, unless it is missing or hidden. Cost: at most four reads.
+    /// Returns a bucket, unless it is missing or hidden. Cost: at most five reads.
     pub fn bucket(
         &self,
         source: &dyn Source,
@@ -139,10 +166,9 @@ impl Principal {
         Ok(self.access(source, &bucket)?.map(|access| (bucket, access)))
     }
 
-    /// Returns whether the user may read objects under a bucket name. Cost: at most four reads, and
-    /// none for an unrestricted user.
+    /// Returns whether the user may read objects under a bucket name. Cost: at most six reads.
     pub fn may_read(&self, source: &dyn Source, name: &BucketName) -> Result<bool, SourceError> {
-        Ok(!self.is_restricted() || self.bucket(source, name)?.is_some())
+        Ok(self.reads_freely(source, name)? || self.bucket(source, name)?.is_some())
     }
 
     /// Checks a command's use of a bucket. [`Access::Read`] is for the source of a copy, which takes
@@ -157,7 +183,7 @@ impl Principal {
         let Some(bucket) = query::bucket(source, name)? else { return Ok(Err(missing())) };
         let need = match self.granted(source, &bucket)? {
             Some(access) if access >= needed => return Ok(Ok(bucket)),
-            None if self.is_restricted() => return Ok(Err(missing())),
+            None if !self.reads_freely(source, name)? => return Ok(Err(missing())),
             Some(_) if needed == Access::Write => Need::WriteAccess { bucket: bucket.name },
             Some(_) | None => Need::BucketOwner { bucket: bucket.name },
         };
@@ -202,23 +228,22 @@ impl Principal {
     }
 
     /// Checks the use of a lock. A restricted user needs a name of the form `BUCKET/NAME`, and
-    /// `needed` on that bucket.
+    /// `needed` on that bucket. Other users need that access only if the bucket is private.
     pub fn authorize_lock(
         &self,
         source: &dyn Source,
         name: &LockName,
         needed: Access,
     ) -> Result<Result<(), Refusal>, SourceError> {
-        if !self.is_restricted() {
-            return Ok(Ok(()));
-        }
         let prefix = name.as_str().split_once('/');
-        if let Some(bucket) = prefix.and_then(|(bucket, _)| BucketName::new(bucket).ok())
-            && self.authorize(source, &bucket, needed)?.is_ok()
-        {
-            return Ok(Ok(()));
-        }
-        Ok(Err(self.denied(Need::BucketLock)))
+        let is_allowed = match prefix.and_then(|(bucket, _)| BucketName::new(bucket).ok()) {
+            Some(bucket) => {
+                self.reads_freely(source, &bucket)?
+                    || self.authorize(source, &bucket, needed)?.is_ok()
+            }
+            None => !self.is_restricted(),
+        };
+        Ok(if is_allowed { Ok(()) } else { Err(self.denied(Need::BucketLock)) })
     }
 
     /// Returns up to `limit` visible buckets, sorted by name. For a restricted user this may scan
@@ -243,6 +268,14 @@ impl Principal {
     ) -> Result<Vec<Rights>, SourceError> {
         self.select_buckets(source, after, limit, |bucket| {
             Ok(Some(Rights::of_user(source, self, bucket)?).filter(Rights::is_listed))
+        })
+    }
+
+    /// Returns all listed buckets, and those in which something is shared with the user.
+    #[doc(hidden)]
+    pub fn searchable_buckets(&self, source: &dyn Source) -> Result<Vec<Rights>, SourceError> {
+        self.select_buckets(source, None, usize::MAX, |bucket| {
+            Ok(Some(Rights::of_user(source, self, bucket)?).filter(Rights::is_searchable))
         })
     }
 
@@ -273,7 +306,7 @@ impl Principal {
         &self,
         source: &dyn Source,
     ) -> Result<Option<Vec<BucketName>>, SourceError> {
-        if !self.is_restricted() {
+        if self.sees_all_buckets(source)? {
             return Ok(None);
         }
         let visible = self.buckets(source, None, usize::MAX)?;
@@ -320,7 +353,7 @@ impl Principal {
                 if last.as_ref().is_none_or(|rights| rights.bucket().name != name.bucket) {
                     let rights = self.rights(source, &name.bucket)?;
                     row_cost = VERSION_COST + rights.as_ref().map_or(0, Rights::row_cost);
-                    last = rights.filter(Rights::is_listed);
+                    last = rights.filter(Rights::is_searchable);
                 }
                 cost += row_cost;
                 resume = (cost >= PAGE_COST_MAX).then(|| name.clone());
@@ -360,9 +393,10 @@ impl Principal {
         after: Option<&LockName>,
         limit: usize,
     ) -> Result<Vec<Lock>, SourceError> {
-        let Some(buckets) = self.bucket_filter(source)? else {
-            return query::locks(source, after, limit);
-        };
+        if !self.is_restricted() {
+            return self.locks_outside_homes(source, after, limit.min(LIST_ROWS_MAX));
+        }
+        let buckets = self.bucket_filter(source)?.unwrap_or_default();
         // The slash changes the order: `ab-c/` precedes `ab/`.
         let mut prefixes: Vec<String> = buckets.iter().map(|name| format!("{name}/")).collect();
         prefixes.sort();
@@ -372,6 +406,27 @@ impl Principal {
                 break;
             }
             locks.extend(query::locks_under(source, &prefix, after, limit - locks.len())?);
+        }
+        Ok(locks)
+    }
+
+    fn locks_outside_homes(
+        &self,
+        source: &dyn Source,
+        after: Option<&LockName>,
+        limit: usize,
+    ) -> Result<Vec<Lock>, SourceError> {
+        let mut locks = Vec::new();
+        let mut after = after.cloned();
+        while locks.len() < limit {
+            let page = query::locks(source, after.as_ref(), limit - locks.len())?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.name.clone());
+            for lock in page {
+                if self.authorize_lock(source, &lock.name, Access::Read)?.is_ok() {
+                    locks.push(lock);
+                }
+            }
         }
         Ok(locks)
     }

@@ -41,6 +41,8 @@ pub enum SettingOp {
     MarkSingleCopies { holder: PeerId },
     /// Removes the mark of `holder`, unless it was renewed after the log entry `index`. For peers.
     ClearSingleCopies { holder: PeerId, index: u64 },
+    /// Creates the actor's home, unless they have one. For any user.
+    CreateHome,
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.

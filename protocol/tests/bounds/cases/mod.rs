@@ -9,6 +9,7 @@ mod folders;
 pub(super) mod inputs;
 mod objects;
 mod options;
+mod path_grants;
 mod peers;
 pub(super) mod world;
 
@@ -21,6 +22,8 @@ pub(super) const GROUPS: &[fn(&mut World)] = &[
     objects::amendments,
     objects::markers,
     folders::deepest,
+    path_grants::nested,
+    path_grants::givers,
     buckets::settings,
     buckets::scans,
     buckets::removal,

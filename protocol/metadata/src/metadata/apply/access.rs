@@ -10,6 +10,7 @@ use crate::metadata::effect::Effect;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
+use crate::metadata::path_grant::Recipient;
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::share::query::Index;
 use crate::metadata::table;
@@ -51,6 +52,8 @@ impl Step<'_> {
 
     pub(super) fn remove_user(&mut self, name: &UserName) -> Result<Outcome, Stop> {
         self.require_admin()?;
+        self.remove_path_grants_of(&Recipient::User(name.clone()))?;
+        self.remove_unused_home(name)?;
         let user = self.existing_user(name)?;
         if user.buckets > 0 {
             let buckets = user.buckets;
@@ -152,6 +155,7 @@ impl Step<'_> {
             self.set(keys::token_expiry(id), &expires)?;
         }
         self.set_flag(keys::tokens_of(&token.user).number(id).end());
+        self.cap_credentials(&token.user)?;
         self.effect(Effect::TokensChanged);
         Ok(Outcome::TokenCreated { id })
     }
@@ -212,7 +216,7 @@ impl Step<'_> {
     }
 
     /// Returns the id and expiry of each of a user's tokens.
-    fn expiries(&self, user: &UserName) -> Result<Vec<(u64, Option<WallTime>)>, Stop> {
+    pub(super) fn expiries(&self, user: &UserName) -> Result<Vec<(u64, Option<WallTime>)>, Stop> {
         let prefix = keys::tokens_of(user).end();
         let mut tokens = Vec::new();
         for (key, _) in table::rows(&self.draft, &prefix, None, USER_TOKENS_MAX as usize)? {

@@ -11,7 +11,7 @@ use crate::metadata::policy::{Action, Operation};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::share::query::Index;
 use crate::metadata::value::{Bucket, User};
-use crate::metadata::{files, keys, query};
+use crate::metadata::{files, keys, path_grant, query};
 
 impl Step<'_> {
     pub(super) fn create_bucket(&mut self, name: &BucketName) -> Result<Outcome, Stop> {
@@ -35,6 +35,11 @@ impl Step<'_> {
             Privilege::System => UserName::admin(),
             Privilege::Admin(user) | Privilege::User(user) => user.clone(),
         };
+        self.insert_bucket(name, owner)?;
+        self.audit(Op::CreateBucket { name: name.clone() })
+    }
+
+    pub(super) fn insert_bucket(&mut self, name: &BucketName, owner: UserName) -> Result<(), Stop> {
         let mut totals = self.totals()?;
         check_limit(Bounded::Buckets, totals.buckets, BUCKETS_MAX)?;
         totals.buckets += 1;
@@ -56,7 +61,7 @@ impl Step<'_> {
             let created = self.index;
             self.set(files::rows::bucket_created(name), &created)?;
         }
-        self.audit(Op::CreateBucket { name: name.clone() })
+        Ok(())
     }
 
     fn own_bucket(&mut self, owner: &UserName) -> Result<(), Stop> {
@@ -91,6 +96,9 @@ impl Step<'_> {
         }
         self.delete_group_grants(name)?;
         self.delete_shares(Index::Bucket(name))?;
+        let path_grants = path_grant::query::below(&self.draft, name, "")?;
+        self.remove_path_grants(&path_grants)?;
+        self.delete_home_rows(&bucket)?;
         self.set_index_contents(name, false)?;
         self.delete_s3_bucket(name)?;
         self.delete_bucket_class(name)?;
@@ -122,6 +130,7 @@ impl Step<'_> {
         {
             self.own_bucket(owner)?;
             self.disown_bucket(&bucket.owner)?;
+            self.vacate_home(&bucket)?;
             bucket.owner = owner.clone();
             self.delete_grant(name, owner);
         }

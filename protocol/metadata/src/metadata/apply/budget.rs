@@ -17,7 +17,7 @@ use crate::metadata::policy::{Action, Operation, Rights};
 use crate::metadata::share::query::{Index, shares};
 use crate::metadata::source::Source;
 use crate::metadata::value::ObjectVersion;
-use crate::metadata::{keys, s3, table};
+use crate::metadata::{keys, path_grant, s3, table};
 
 /// Versions read at a time while their cost is added up.
 const PAGE_ROWS: usize = 64;
@@ -106,8 +106,8 @@ impl Step<'_> {
         )))
     }
 
-    /// Removes some multipart uploads or links of a bucket that has too many to remove with it.
-    /// Returns whether it did.
+    /// Removes some multipart uploads, links or path grants of a bucket that has too many to remove
+    /// with it. Returns whether it did.
     pub(super) fn shrink_bucket(&mut self, bucket: &BucketName) -> Result<bool, Stop> {
         if !self.is_bounded()? {
             return Ok(false);
@@ -124,6 +124,11 @@ impl Step<'_> {
             for link in &links[..REMOVED_SHARES_STEP] {
                 self.delete_share(link)?;
             }
+            return Ok(true);
+        }
+        let grants = path_grant::query::below(&self.draft, bucket, "")?;
+        if grants.len() > REMOVED_SHARES_STEP {
+            self.remove_path_grants(&grants[..REMOVED_SHARES_STEP])?;
             return Ok(true);
         }
         Ok(false)

@@ -20,7 +20,7 @@ use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys, table};
 
 impl Step<'_> {
-    /// Updates the links and backups of the names that a command created or removed.
+    /// Updates the links, path grants and backups of the names that a command created or removed.
     pub(super) fn settle_names(&mut self, op: &Op) -> Result<(), Stop> {
         let changed = self.draft.changed_under(&[keys::table::OBJECT]);
         let names: Vec<ObjectName> = changed.filter_map(object_name).collect();
@@ -32,6 +32,7 @@ impl Step<'_> {
         for name in names {
             if self.draft_has(&keys::object(&name.bucket, &name.key))? {
                 self.settle_written(&name, op)?;
+                self.settle_written_grants(&name, op)?;
             } else {
                 removed.push(name);
             }
@@ -44,6 +45,7 @@ impl Step<'_> {
                 self.settle_removed_file(&name, new_name)?;
                 self.settle_folders(&name, new_name.filter(|to| to.bucket == name.bucket))?;
             }
+            self.settle_removed_grants(&name, new_name)?;
         }
         Ok(())
     }
@@ -60,16 +62,11 @@ impl Step<'_> {
             return Ok(());
         }
         let Some(new) = self.current(bucket, key)? else { return Ok(()) };
-        let is_restored =
-            new.version != self.index || matches!(op, Op::Restore { .. } | Op::Trash(_));
         for path in folders_of(key).chain([key.as_str()]) {
             let row = rows::target(bucket, path);
             let Some(mut target) = self.get::<LinkTarget>(&row)? else { continue };
             let Some(absence) = target.absence.take() else { continue };
-            if is_restored
-                || new.content.as_ref().is_some_and(|it| Some(it.root) == absence.root)
-                || self.drive_user().is_some_and(|user| absence.is_save_by(user, self.at))
-            {
+            if self.is_return(&absence, &new, op) {
                 self.set(row, &target)?;
             } else {
                 self.delete(row);
@@ -78,21 +75,56 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn settle_removed_file(
-        &mut self,
+    /// Returns whether the version `new` brings back the file or folder that was absent.
+    pub(super) fn is_return(&self, absence: &Absence, new: &ObjectVersion, op: &Op) -> bool {
+        let is_restored =
+            new.version != self.index || matches!(op, Op::Restore { .. } | Op::Trash(_));
+        is_restored
+            || new.content.as_ref().is_some_and(|it| Some(it.root) == absence.root)
+            || self.drive_user().is_some_and(|user| absence.is_save_by(user, self.at))
+    }
+
+    /// Describes how this command removed a file, if the file existed.
+    pub(super) fn file_absence(
+        &self,
         ObjectName { bucket, key }: &ObjectName,
         new_name: Option<&ObjectName>,
+    ) -> Result<Option<Absence>, Stop> {
+        let old: Option<ObjectVersion> = table::get(self.draft.base(), &keys::object(bucket, key))?;
+        let Some(content) = old.and_then(|old| old.content) else { return Ok(None) };
+        let root = (content.size > 0).then_some(content.root);
+        // A file that was renamed is not being saved.
+        let drive_user = self.drive_user().filter(|_| new_name.is_none()).cloned();
+        Ok(Some(Absence { since: self.at, drive_user, root }))
+    }
+
+    /// Describes how this command emptied a folder, if the name that it removed was the last one.
+    pub(super) fn folder_absence(
+        &self,
+        folder: &str,
+        ObjectName { bucket, key }: &ObjectName,
+    ) -> Result<Option<Absence>, Stop> {
+        // Clients empty a folder in key order, so the first scan avoids their tombstones.
+        if has_objects(&self.draft, bucket, folder, key.as_str())?
+            || has_objects(&self.draft, bucket, folder, folder)?
+        {
+            return Ok(None);
+        }
+        Ok(Some(Absence { since: self.at, drive_user: self.drive_user().cloned(), root: None }))
+    }
+
+    fn settle_removed_file(
+        &mut self,
+        name: &ObjectName,
+        new_name: Option<&ObjectName>,
     ) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
         let row = rows::target(bucket, key.as_str());
         let Some(mut target) = self.get::<LinkTarget>(&row)?.filter(|_| is_file(key)) else {
             return Ok(());
         };
-        let old: Option<ObjectVersion> = table::get(self.draft.base(), &keys::object(bucket, key))?;
-        let Some(content) = old.and_then(|old| old.content) else { return Ok(()) };
-        let root = (content.size > 0).then_some(content.root);
-        // A file that was renamed is not being saved.
-        let drive_user = self.drive_user().filter(|_| new_name.is_none()).cloned();
-        target.absence = Some(Absence { since: self.at, drive_user, root });
+        let Some(absence) = self.file_absence(name, new_name)? else { return Ok(()) };
+        target.absence = Some(absence);
         self.set(row, &target)?;
         let Some(to) = new_name.filter(|to| to.bucket == *bucket && is_file(&to.key)) else {
             return Ok(());
@@ -111,36 +143,29 @@ impl Step<'_> {
     /// Records which shared folders of a removed name are now empty, and where they may be going.
     fn settle_folders(
         &mut self,
-        ObjectName { bucket, key }: &ObjectName,
+        name: &ObjectName,
         new_name: Option<&ObjectName>,
     ) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
         for folder in folders_of(key) {
             let row = rows::target(bucket, folder);
             let target = self.get::<LinkTarget>(&row)?.filter(|it| it.absence.is_none());
             let Some(mut target) = target else { continue };
-            let relative = &key.as_str()[folder.len()..];
-            if let Some(successor) = new_name.and_then(|to| to.key.as_str().strip_suffix(relative))
-                && successor.ends_with('/')
+            if let Some(successor) = new_name.and_then(|to| counterpart(folder, key, &to.key))
                 && !has_objects(self.draft.base(), bucket, successor, successor)?
             {
                 target.successor = Some(successor.to_owned());
             }
-            // Clients empty a folder in key order, so the first scan avoids their tombstones.
-            if !has_objects(&self.draft, bucket, folder, key.as_str())?
-                && !has_objects(&self.draft, bucket, folder, folder)?
-            {
-                let drive_user = self.drive_user().cloned();
-                target.absence = Some(Absence { since: self.at, drive_user, root: None });
-            }
+            target.absence = self.folder_absence(folder, name)?;
             self.set(row, &target)?;
         }
         Ok(())
     }
 
-    /// Returns whether the actor could share `scope`. A link has its creator's rights, so a user who
+    /// Returns whether the actor was given `scope`. A link has its creator's rights, so a user who
     /// knows its URL must not be able to steer it to a name that is closed to them.
-    fn may_lead_to(&self, bucket: &BucketName, scope: &Scope) -> Result<bool, Stop> {
-        let Some(rights) = self.rights(bucket)?.map(Rights::for_link) else { return Ok(true) };
+    pub(super) fn may_lead_to(&self, bucket: &BucketName, scope: &Scope) -> Result<bool, Stop> {
+        let Some(rights) = self.rights(bucket)?.map(Rights::restricted) else { return Ok(true) };
         Ok(scope.check(&self.draft, &rights)?.is_ok()
             && (!matches!(scope, Scope::Folder(_))
                 || rights.allows(&Operation::on_object(Action::GetObject, scope.key()))))
@@ -286,17 +311,27 @@ fn object_name(row: &[u8]) -> Option<ObjectName> {
     Some(ObjectName { bucket: bucket.parse().ok()?, key: key.parse().ok()? })
 }
 
-fn is_file(key: &ObjectKey) -> bool {
+pub(super) fn is_file(key: &ObjectKey) -> bool {
     !key.as_str().ends_with('/')
 }
 
 /// Returns the prefixes of the folders that exist because of a key.
-fn folders_of(key: &ObjectKey) -> impl Iterator<Item = &str> {
+pub(super) fn folders_of(key: &ObjectKey) -> impl Iterator<Item = &str> {
     key.as_str().match_indices('/').map(|(slash, _)| &key.as_str()[..=slash])
 }
 
+/// Returns the folder in which `to` has the same relative name as `from` has in `folder`.
+pub(super) fn counterpart<'a>(
+    folder: &str,
+    from: &ObjectKey,
+    to: &'a ObjectKey,
+) -> Option<&'a str> {
+    let relative = from.as_str().strip_prefix(folder)?;
+    to.as_str().strip_suffix(relative).filter(|other| other.ends_with('/'))
+}
+
 /// Returns whether a folder has an object at or after the key `start`.
-fn has_objects(
+pub(super) fn has_objects(
     source: &dyn Source,
     bucket: &BucketName,
     folder: &str,

@@ -12,6 +12,7 @@ use crate::metadata::accounts::{AccountRefusal, Group, GroupGrant, GroupName, Gr
 use crate::metadata::command::Op;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
+use crate::metadata::path_grant::Recipient;
 use crate::metadata::policy::Action;
 
 /// Rejects an addition once `count` has reached `limit`.
@@ -35,7 +36,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    fn existing_group(&self, name: &GroupName) -> Result<Group, Stop> {
+    pub(super) fn existing_group(&self, name: &GroupName) -> Result<Group, Stop> {
         Ok(query::group(&self.draft, name)?.ok_or_else(|| AccountRefusal::NoGroup(name.clone()))?)
     }
 
@@ -62,11 +63,17 @@ impl Step<'_> {
         for grant in query::grants_of(&self.draft, name)? {
             self.delete_group_grant(&grant.bucket, name)?;
         }
+        self.remove_path_grants_of(&Recipient::Group(name.clone()))?;
+        self.unmap_group(name)?;
         self.delete(Section::Group.of(name.as_str()));
         Ok(())
     }
 
-    fn add_group_member(&mut self, name: &GroupName, user: &UserName) -> Result<(), Stop> {
+    pub(super) fn add_group_member(
+        &mut self,
+        name: &GroupName,
+        user: &UserName,
+    ) -> Result<(), Stop> {
         self.require_admin()?;
         let mut group = self.existing_group(name)?;
         self.existing_user(user)?;
@@ -94,7 +101,11 @@ impl Step<'_> {
         self.delete_group_member(group, user)
     }
 
-    fn delete_group_member(&mut self, name: &GroupName, user: &UserName) -> Result<(), Stop> {
+    pub(super) fn delete_group_member(
+        &mut self,
+        name: &GroupName,
+        user: &UserName,
+    ) -> Result<(), Stop> {
         let mut group = self.existing_group(name)?;
         group.members = group.members.saturating_sub(1);
         self.set(Section::Group.of(name.as_str()), &group)?;
@@ -139,7 +150,7 @@ impl Step<'_> {
         self.set_unless_empty(Section::BucketGroups.of(bucket.as_str()), &grants, grants.is_empty())
     }
 
-    fn set_unless_empty(
+    pub(super) fn set_unless_empty(
         &mut self,
         key: Vec<u8>,
         collection: &impl Serialize,

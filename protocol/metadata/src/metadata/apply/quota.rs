@@ -18,6 +18,7 @@ use crate::metadata::quota::{self, CountProgress, QuotaOp, UploadCharge, Usage, 
 use crate::metadata::refusal::{Quota, Refusal};
 use crate::metadata::s3::Pending;
 use crate::metadata::s3::keys::Section;
+use crate::metadata::share::ShareRefusal;
 use crate::metadata::source::Source;
 use crate::metadata::value::{Bucket, Pin, Upload};
 use crate::metadata::{keys, query, table};
@@ -94,10 +95,26 @@ impl Step<'_> {
         }
         for user in self.record_usage(changes)? {
             if is_enforced {
-                check_user(before, &self.draft, user)?;
+                check_user(before, &self.draft, user).or_else(|stop| self.conceal_usage(stop))?;
             }
         }
         Ok(())
+    }
+
+    /// Fails with `stop`, but does not tell the recipient of a share how much its owner stores.
+    fn conceal_usage(&self, stop: Stop) -> Result<(), Stop> {
+        let Stop::Refused(Refusal::UserQuotaExceeded { user, .. }) = &stop else {
+            return Err(stop);
+        };
+        for key in self.changed_rows() {
+            if key.first() == Some(&keys::table::BUCKET)
+                && let Some(bucket) = self.get::<Bucket>(&key)?.filter(|it| it.owner == *user)
+                && self.rights(&bucket.name)?.is_some_and(|rights| rights.has_shares())
+            {
+                return Err(ShareRefusal::OwnerFull.into());
+            }
+        }
+        Err(stop)
     }
 
     /// Returns the keys of the buckets and pins whose cost may have changed.

@@ -70,6 +70,12 @@ impl Step<'_> {
             return Ok(None);
         }
         let ObjectName { bucket, key } = from;
+        // The recipient of a share must not take the owner's history away.
+        if to.bucket != *bucket
+            && self.rights(bucket)?.is_some_and(|rights| rights.edits_by_share(key.as_str()))
+        {
+            return Ok(None);
+        }
         let limit = self.affordable_versions(from, Some(to), MOVE_VERSIONS_MAX)?;
         let history = self.newest(bucket, key, limit + 1)?;
         let contents = history.iter().filter(|version| !version.is_delete_marker()).count();
@@ -119,14 +125,17 @@ impl Step<'_> {
         Ok(Some(history))
     }
 
-    /// Moving a version reads it and removes it for good, which a policy may not allow.
+    /// Moving a version reads it and removes it for good, which a policy may not allow. A share
+    /// allows it within the bucket, where the owner keeps the version.
     fn may_move(&self, name: &ObjectName, history: &[ObjectVersion]) -> Result<bool, Stop> {
         let rights = self.rights(&name.bucket)?.filter(|it| it.settings().policy().is_some());
         Ok(rights.is_none_or(|rights| {
+            let is_recipient = rights.edits_by_share(name.key.as_str());
             rights.distinct(history).all(|version| {
                 let on = |action| on_object(action, name, Some(version));
+                let removal = on(Action::DeleteObjectVersion);
                 rights.check_source(&on(Action::GetObjectVersion)).is_ok()
-                    && rights.allows(&on(Action::DeleteObjectVersion))
+                    && if is_recipient { !rights.denies(&removal) } else { rights.allows(&removal) }
             })
         }))
     }

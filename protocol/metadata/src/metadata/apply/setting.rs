@@ -65,6 +65,7 @@ impl Step<'_> {
             SettingOp::ClearSingleCopies { holder, index } => {
                 self.clear_single_copies(*holder, *index)?;
             }
+            SettingOp::CreateHome => self.create_home()?,
             SettingOp::Https(op) => {
                 self.check_cluster_option()?;
                 self.https(op)?;

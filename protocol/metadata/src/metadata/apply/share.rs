@@ -47,6 +47,7 @@ impl Step<'_> {
                 self.receive_file(*id, name, content, attributes)
             }
             ShareOp::Follow { id, from, to } => self.follow_folder(*id, from, to.as_deref()),
+            ShareOp::Grant(op) => self.path_grant(op),
         }
     }
 
@@ -107,7 +108,11 @@ impl Step<'_> {
     }
 
     /// Refuses a link that would have nothing to serve, which usually means a mistyped name.
-    fn check_share_target(&self, bucket: &BucketName, scope: &Scope) -> Result<(), Stop> {
+    pub(super) fn check_share_target(
+        &self,
+        bucket: &BucketName,
+        scope: &Scope,
+    ) -> Result<(), Stop> {
         let path = format!("{bucket}/{}", scope.key());
         match scope {
             Scope::File(key) => {
@@ -226,10 +231,7 @@ impl Step<'_> {
             self.delete(key);
         }
         for key in [keys::user_count(&share.creator), keys::bucket_count(&share.bucket)] {
-            match self.get::<u64>(&key)? {
-                Some(count @ 2..) => self.set(key, &(count - 1))?,
-                Some(_) | None => self.delete(key),
-            }
+            self.decrement(key)?;
         }
         Ok(())
     }

@@ -174,6 +174,22 @@ impl<'a> Step<'a> {
         self.draft.delete(key);
     }
 
+    /// Adds one to a counter, and returns its new value.
+    pub(super) fn increment(&mut self, key: Vec<u8>) -> Result<usize, ApplyError> {
+        let count = self.get::<usize>(&key)?.unwrap_or(0) + 1;
+        self.set(key, &count)?;
+        Ok(count)
+    }
+
+    /// Subtracts one from a counter. A counter at zero has no row.
+    pub(super) fn decrement(&mut self, key: Vec<u8>) -> Result<(), ApplyError> {
+        match self.get::<u64>(&key)? {
+            Some(count @ 2..) => self.set(key, &(count - 1))?,
+            Some(_) | None => self.delete(key),
+        }
+        Ok(())
+    }
+
     pub(super) fn effect(&mut self, effect: Effect) {
         self.draft.effect(effect);
     }

@@ -61,11 +61,15 @@ impl Scope {
         let is_restricting = settings.block.is_some_and(|block| block.restrict_public_buckets);
         // Read and write access show the same objects.
         let is_granted = rights.base_access().is_some();
+        let mut access = format!("{policy} {is_restricting} {is_granted} {user}");
+        if !is_granted {
+            access.extend(rights.shared_paths().into_iter().flat_map(|path| ["\0", path]));
+        }
         let terms = Terms {
             cluster: *cluster.as_bytes(),
             generation: query::recovery(source)?.map_or(0, |last| last.generation),
             bucket: fingerprint(&format!("{} {}", bucket.created.as_unix_millis(), bucket.name)),
-            rights: fingerprint(&format!("{policy} {is_restricting} {is_granted} {user}")),
+            rights: fingerprint(&access),
         };
         // The secret is missing only while the cluster is being founded.
         Ok(Self { terms, secret: ClusterSeed(query::catalog_key(source)?.unwrap_or_default()) })

@@ -45,7 +45,7 @@ impl Rights {
 
     /// Returns the cost of one check, which is never zero.
     pub(in crate::metadata) fn check_cost(&self) -> usize {
-        CLAUSE_COST + self.settings().policy().map_or(0, policy_cost)
+        CLAUSE_COST + self.policy_passes() * self.settings().policy().map_or(0, policy_cost)
     }
 
     /// Returns whether a check can depend on the names and values of a version's tags.

@@ -1,9 +1,11 @@
 //! Decides what one requester may do in one bucket.
 //!
 //! A Deny always wins, except that an administrator can read, replace and remove the policy.
-//! Otherwise an action is allowed by the user's role, ownership or grant, by an Allow, or by an ACL.
+//! Otherwise an action is allowed by the user's role, ownership or grant, by a share, by an Allow, or
+//! by an ACL.
 
 mod indirect;
+mod shared;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Need, Refusal};
 use crate::metadata::s3::keys::Section;
 use crate::metadata::setting::SettingRefusal;
+use crate::metadata::share::ShareRefusal;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::{Bucket, Role};
 use crate::metadata::{keys, query, table};
@@ -43,7 +46,9 @@ pub struct Rights {
     is_admin: bool,
     /// The access as administrator, owner or grantee.
     granted: Option<Access>,
+    /// Whether the user may read the bucket without a grant.
     is_unrestricted: bool,
+    shares: Vec<shared::SharedKeys>,
     /// Whether the user existed when the policy was set.
     predates_policy: bool,
     /// The bucket's ACL, as far as it applies to this request.
@@ -51,23 +56,28 @@ pub struct Rights {
 }
 
 impl Rights {
-    /// Loads a user's rights. Cost: at most five reads.
+    /// Loads a user's rights. Cost: at most nine reads, and a few for each giver of a share.
     pub(in crate::metadata) fn of_user(
         source: &dyn Source,
         principal: &Principal,
         bucket: Bucket,
     ) -> Result<Self, SourceError> {
         let granted = principal.granted(source, &bucket)?;
+        let is_unrestricted = granted.is_none() && principal.reads_freely(source, &bucket.name)?;
         let anonymous = Self::anonymous_in(source, bucket, Arc::clone(principal.context()))?;
-        let set_at = anonymous.settings.policy.as_ref().map(|stored| stored.index);
-        Ok(Self {
+        let rights = Self { granted, is_unrestricted, ..anonymous.identified_as(principal) };
+        rights.with_shares(source, &principal.user().name)
+    }
+
+    /// Sets the user that the policy's statements are tested against.
+    fn identified_as(self, principal: &Principal) -> Self {
+        let set_at = self.settings.policy.as_ref().map(|stored| stored.index);
+        Self {
             user: Some(principal.user().name.clone()),
             is_admin: principal.user().role == Role::Admin,
-            granted,
-            is_unrestricted: !principal.is_restricted(),
             predates_policy: principal.created_at() < set_at,
-            ..anonymous
-        })
+            ..self
+        }
     }
 
     /// Loads an anonymous client's rights, or `None` if the bucket does not exist.
@@ -104,14 +114,20 @@ impl Rights {
             is_admin: false,
             granted: None,
             is_unrestricted: false,
+            shares: Vec::new(),
             predates_policy: false,
             acl: Acl::Private,
         })
     }
 
     /// Returns the rights that a user can pass on through a share link. As for a copy, being
-    /// unrestricted is not enough.
+    /// unrestricted is not enough, and neither is a share that they received.
     pub(in crate::metadata) fn for_link(self) -> Self {
+        Self { shares: Vec::new(), ..self.restricted() }
+    }
+
+    /// Returns the rights that the user would have if they were restricted.
+    pub(in crate::metadata) fn restricted(self) -> Self {
         Self { is_unrestricted: false, ..self }
     }
 
@@ -132,13 +148,20 @@ impl Rights {
         &self.settings
     }
 
-    /// Returns the access that does not come from a policy or an ACL.
+    /// Returns whether the requester is an administrator, or the bucket's owner or grantee.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn is_granted(&self) -> bool {
+        self.granted.is_some()
+    }
+
+    /// Returns the access that does not come from a share, a policy or an ACL.
     #[must_use]
     pub fn base_access(&self) -> Option<Access> {
         self.granted.or(self.is_unrestricted.then_some(Access::Read))
     }
 
-    /// Returns the highest access that the requester has to any part of the bucket.
+    /// Returns the highest access that the requester has to any part of the bucket, shares aside.
     #[must_use]
     pub fn highest_access(&self) -> Access {
         let may_write = self.offered().any(|statement| statement.has(Action::PutObject));
@@ -153,7 +176,7 @@ impl Rights {
     /// that it does not.
     #[must_use]
     pub fn is_visible(&self) -> bool {
-        self.base_access().is_some() || self.offered().next().is_some()
+        self.base_access().is_some() || self.has_shares() || self.offered().next().is_some()
     }
 
     /// Returns whether the bucket appears in the user's list of buckets. Being public is not enough.
@@ -209,7 +232,7 @@ impl Rights {
         }
     }
 
-    /// Returns whether a Deny applies, or might.
+    /// Returns whether a Deny applies, or might. One that binds a giver also binds their shares.
     #[must_use]
     pub fn denies(&self, operation: &Operation<'_>) -> bool {
         use Action::{DeleteBucketPolicy, GetBucketPolicy, PutBucketPolicy};
@@ -220,7 +243,7 @@ impl Rights {
         }
         let request = self.request(operation);
         let mut denials = self.statements().filter(|it| it.is_deny && self.is_meant_by(it));
-        denials.any(|it| it.applies(&request) != Applies::No)
+        (denials.any(|it| it.applies(&request) != Applies::No) || self.denies_givers(operation))
             && !Bugs::injected().has(Bug::IgnoreDeny)
     }
 
@@ -244,6 +267,7 @@ impl Rights {
 
     fn is_allowed_unless_denied(&self, access: Option<Access>, operation: &Operation<'_>) -> bool {
         access >= Some(operation.action.access())
+            || self.is_allowed_by_share(operation)
             || self.is_allowed_by_acl(operation.action)
             || self.is_allowed_by_policy(operation)
     }
@@ -372,6 +396,9 @@ impl Rights {
         if !self.is_visible() {
             return Refusal::NoBucket { bucket };
         }
+        if self.has_shares() {
+            return ShareRefusal::NotShared { bucket }.into();
+        }
         if self.base_access().is_none() {
             return self.refusal_by_policy(action, false);
         }
@@ -388,7 +415,7 @@ impl Rights {
     pub fn may_find(&self, key: &str, tags: Option<&Tags>) -> bool {
         let existing_tags = tags.map_or(Fact::Unknown, Fact::Is);
         let on = |action| Operation { existing_tags, ..Operation::on_object(action, key) };
-        self.allows(&Operation::listing(Action::ListBucket, key, None))
+        self.may_list_key(Action::ListBucket, key)
             && self.allows(&on(Action::GetObject))
             && !self.denies(&on(Action::GetObjectTagging))
     }

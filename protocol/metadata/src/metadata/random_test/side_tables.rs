@@ -36,6 +36,7 @@ pub(super) fn check(world: &World) {
     super::accounts::check(world);
     check_settings(world);
     super::notifications::check(world);
+    super::path_grants::check(world);
     super::share_ops::check(world);
     super::trash::check(world);
 }

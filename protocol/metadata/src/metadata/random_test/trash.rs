@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::limits::HISTORY_MS_MIN;
 use protocol_base::{Cid, WallTime};
 
+use super::Generator;
 use super::side_tables::names;
-use super::{BUCKETS, Generator};
-use crate::metadata::testing::{World, bucket};
+use crate::metadata::testing::World;
 use crate::metadata::trash::{self, RevertAction, Scope, TrashOp, TrashRefusal, rows};
 use crate::metadata::{
     Bucket, BucketSetting, Due, FeatureLevel, ObjectName, ObjectVersion, Op, Precondition, Refusal,
@@ -44,9 +44,8 @@ pub(super) fn check(world: &World) {
         all.filter(move |key| key.starts_with(&[keys::table::TRASH, number]))
             .map(|key| key.to_vec())
     };
-    let buckets = BUCKETS.map(bucket).into_iter();
-    let existing = buckets.filter(|name| query::bucket(&world.map, name).unwrap().is_some());
-    let allowed: BTreeSet<Vec<u8>> = existing.map(|name| rows::bucket(&name)).collect();
+    let existing = query::buckets(&world.map, None, usize::MAX).unwrap();
+    let allowed: BTreeSet<Vec<u8>> = existing.iter().map(|it| rows::bucket(&it.name)).collect();
     assert!(section(1).all(|key| allowed.contains(&key)), "a period without a bucket");
     let is_latest = query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY;
     for ObjectName { bucket, key } in names() {

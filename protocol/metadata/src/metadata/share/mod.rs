@@ -18,7 +18,10 @@ use protocol_base::{Kind, WallTime, byte_count, duration};
 use serde::{Deserialize, Serialize};
 
 use super::PasswordHash;
+use super::access::Access;
+use super::accounts::GroupName;
 use super::name::{BucketName, Label, ObjectKey, UserName};
+use super::path_grant::PathGrantOp;
 use super::refusal::Refusal;
 use super::s3::UserMetadata;
 use super::s3::hex;
@@ -136,7 +139,7 @@ pub struct Share {
     pub received: Volume,
 }
 
-/// A command on a share link. Variants are only appended.
+/// A command on a share link or a path grant. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ShareOp {
@@ -153,6 +156,8 @@ pub enum ShareOp {
     /// bucket. The link follows if it safely can, and otherwise ends if its folder is gone. For
     /// users who may move the folder, from feature level 4.
     Follow { id: u64, from: String, to: Option<String> },
+    /// Changes a share with a user or a group. From feature level 4.
+    Grant(PathGrantOp),
 }
 
 impl ShareOp {
@@ -177,6 +182,7 @@ impl ShareOp {
                 }
                 ("share.create", text)
             }
+            Self::Grant(op) => op.describe(),
             Self::Revoke { id } => ("share.revoke", format!("revoke link {id}")),
             Self::Receive { id, .. } | Self::ReceiveWithMetadata { id, .. } => {
                 ("share.upload", format!("upload through link {id}"))
@@ -191,7 +197,7 @@ impl ShareOp {
     }
 }
 
-/// Why a command for links was rejected. Variants are only appended.
+/// Why a command for links or path grants was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShareRefusal {
@@ -217,6 +223,20 @@ pub enum ShareRefusal {
         "a file name must have 1 to {DROP_NAME_BYTES_MAX} bytes, no slashes or control characters, and no dot at its start"
     )]
     InvalidName,
+    #[error("share {0} does not exist; list shares with `shoal share ls`")]
+    NoGrant(u64),
+    #[error("only the owner, or a user with {access} access to all of {bucket}, can share this")]
+    CannotGive { bucket: BucketName, access: Access },
+    #[error("{0} has already shared this with that recipient; ask them or the owner to change it")]
+    GivenByOther(UserName),
+    #[error("this is shared with all of group {0}, so one member cannot leave it; ask its owner")]
+    GivenToGroup(GroupName),
+    #[error("permission denied: what is shared with you in {bucket} does not allow this request")]
+    NotShared { bucket: BucketName },
+    #[error("too many {what} (the limit is {limit}); revoke some shares first")]
+    TooManyGrants { what: String, limit: u64 },
+    #[error("the owner of this share has reached their quota; ask them to make room")]
+    OwnerFull,
 }
 
 impl ShareRefusal {
@@ -226,6 +246,12 @@ impl ShareRefusal {
             Self::NeedsGrant(_) | Self::Blocked(_) => Kind::Denied,
             Self::TooManyOfUser | Self::TooManyInBucket | Self::Full => Kind::Full,
             Self::InvalidName => Kind::Invalid,
+            Self::NoGrant(_) => Kind::NotFound,
+            Self::CannotGive { .. } | Self::GivenToGroup(_) | Self::NotShared { .. } => {
+                Kind::Denied
+            }
+            Self::GivenByOther(_) => Kind::Conflict,
+            Self::TooManyGrants { .. } | Self::OwnerFull => Kind::Full,
         }
     }
 }

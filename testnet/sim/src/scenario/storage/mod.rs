@@ -96,7 +96,7 @@ pub struct Outcome {
 pub const fn violated_by(bug: Bug) -> Option<Property> {
     match bug {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
-        Bug::IgnoreDeny => Some(Property::Permitted),
+        Bug::IgnoreDeny | Bug::ShareOutlivesFile => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
         Bug::AckBeforeFragments => Some(Property::Synced),

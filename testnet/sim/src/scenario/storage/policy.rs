@@ -1,10 +1,12 @@
-//! A model of bucket policies for the oracle. It shares no code with the production check.
+//! A model of bucket policies and shares for the oracle. It shares no code with the production check.
 //!
 //! A policy is a few [`Rule`]s. Each statement carries its rule in its `Sid`, so the model is
 //! recovered from the stored document and never from the parsed policy.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
+use protocol_metadata::metadata::path_grant::{PathGrant, Recipient};
 use protocol_metadata::metadata::policy::{Acl, Ownership, RequestContext};
 use protocol_metadata::metadata::{Access, Actor, BucketName, ObjectName, UserName};
 use serde::{Deserialize, Serialize};
@@ -137,7 +139,44 @@ impl BucketView {
     }
 }
 
+/// Returns whether an object is the file of a path grant, or in its folder.
+pub(super) fn covers(grant: &PathGrant, name: &ObjectName) -> bool {
+    let is_below = grant.is_folder() && name.key.as_str().starts_with(grant.key.as_str());
+    name.bucket == grant.bucket && (is_below || name.key == grant.key)
+}
+
 impl View {
+    /// Returns whether a path grant gives access, and no rule denies it to the sender or the giver.
+    pub(super) fn is_shared(&self, sender: Sender<'_>, name: &ObjectName, needed: Access) -> bool {
+        let Some((user, bucket)) = sender.user.zip(self.buckets.get(&name.bucket)) else {
+            return false;
+        };
+        let grants = self.path_grants.values().filter(|grant| {
+            let is_recipient = match &grant.recipient {
+                Recipient::User(recipient) => recipient == user,
+                Recipient::Group(group) => {
+                    self.groups.get(group).is_some_and(|it| it.contains(user))
+                }
+            };
+            is_recipient
+                && covers(grant, name)
+                && grant.access >= needed
+                && !self.missing_grants.contains(&grant.id)
+                && self.granted(&grant.giver, &name.bucket) >= Some(needed)
+        });
+        let pairs: BTreeSet<_> = grants.map(|grant| (&grant.recipient, &grant.giver)).collect();
+        let verb = if needed == Access::Read { Verb::Read } else { Verb::Write };
+        let is_denied = |user: &UserName| {
+            bucket.denies(
+                Sender { user: Some(user), context: sender.context },
+                verb,
+                name.key.as_str(),
+            )
+        };
+        // Only the first two givers count if the policy denies both.
+        !is_denied(user) && pairs.into_iter().take(2).any(|(_, giver)| !is_denied(giver))
+    }
+
     fn may(
         &self,
         sender: Sender<'_>,
@@ -156,13 +195,27 @@ impl View {
     }
 
     pub(super) fn may_read(&self, sender: Sender<'_>, name: &ObjectName) -> bool {
+        self.may_read_unshared(sender, name) || self.is_shared(sender, name, Access::Read)
+    }
+
+    pub(super) fn may_read_unshared(&self, sender: Sender<'_>, name: &ObjectName) -> bool {
         let is_granted = self.has(sender, &name.bucket, Access::Read)
-            || sender.user.is_some_and(|user| self.is_unrestricted(user));
+            || (sender.user.is_some_and(|user| self.is_unrestricted(user))
+                && !self.private_buckets.contains(&name.bucket));
         self.may(sender, Verb::Read, (&name.bucket, name.key.as_str()), is_granted)
     }
 
     /// An ACL counts only if `is_s3`.
     pub(super) fn may_write(&self, sender: Sender<'_>, name: &ObjectName, is_s3: bool) -> bool {
+        self.may_write_unshared(sender, name, is_s3) || self.is_shared(sender, name, Access::Write)
+    }
+
+    pub(super) fn may_write_unshared(
+        &self,
+        sender: Sender<'_>,
+        name: &ObjectName,
+        is_s3: bool,
+    ) -> bool {
         let is_granted = self.has(sender, &name.bucket, Access::Write)
             || (is_s3
                 && self.buckets.get(&name.bucket).is_some_and(BucketView::is_writable_by_acl));
@@ -178,8 +231,9 @@ impl View {
     pub(super) fn may_read_any_cid(&self, sender: Sender<'_>) -> bool {
         let mut rules = self.buckets.values().flat_map(|bucket| &bucket.access.policy);
         let is_denied = rules.any(|rule| rule.is_deny && rule.applies(sender, Verb::Read));
-        sender
-            .user
-            .is_some_and(|user| self.is_admin(user) || (self.is_unrestricted(user) && !is_denied))
+        sender.user.is_some_and(|user| {
+            let sees_homes = self.private_buckets.iter().all(|it| self.homes.get(user) == Some(it));
+            self.is_admin(user) || (self.is_unrestricted(user) && sees_homes && !is_denied)
+        })
     }
 }

@@ -11,6 +11,7 @@ use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, OwnerId, WallTime};
 use protocol_metadata::metadata::accounts::{self, GroupName};
 use protocol_metadata::metadata::notification::{self, WebhookName};
+use protocol_metadata::metadata::path_grant::{self, GrantState, PathGrant};
 use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use protocol_metadata::metadata::s3::{
     self, BucketConfig, LifecycleRule, NewObject, PageQuery, Part, Version, Versioning, Website,
@@ -18,7 +19,7 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::{self, Share};
 use protocol_metadata::metadata::{
     Access, Bucket, BucketName, ObjectName, Pin, Principal, Role, Source, SourceError, UploadForm,
-    UserName, UserQuota, query, trash,
+    UserName, UserQuota, home, query, trash,
 };
 
 use super::policy::{Rule, rules_of};
@@ -85,6 +86,11 @@ pub(super) struct View {
     pub(super) shares: BTreeMap<u64, Share>,
     /// The ids of the links that have lost their file or folder.
     pub(super) ended_shares: BTreeSet<u64>,
+    pub(super) path_grants: BTreeMap<u64, PathGrant>,
+    /// The ids of the path grants whose file or folder is gone.
+    pub(super) missing_grants: BTreeSet<u64>,
+    pub(super) homes: BTreeMap<UserName, BucketName>,
+    pub(super) private_buckets: BTreeSet<BucketName>,
     /// The id of each webhook.
     pub(super) webhooks: BTreeMap<WebhookName, u64>,
     /// The notification rules of the buckets that have any.
@@ -133,6 +139,7 @@ impl View {
             view.groups.insert(group.name.clone(), accounts::query::members(state, &group.name)?);
         }
         for user in query::users(state, None, LIST_ROWS_MAX)? {
+            view.homes.extend(home::of(state, &user.name)?.map(|home| (user.name.clone(), home)));
             view.quotas.insert(user.name.clone(), query::user_quota(state, &user.name)?);
             view.users.insert(user.name.clone(), Principal::of(state, user)?);
         }
@@ -148,6 +155,12 @@ impl View {
                 let pending = MultipartView { name: name(key), object: upload.object, parts };
                 view.multiparts.insert(upload.id, pending);
             }
+            for grant in path_grant::query::below(state, &bucket, "")? {
+                let is_missing = grant.state(state)? == GrantState::Missing;
+                view.missing_grants.extend(is_missing.then_some(grant.id));
+                view.path_grants.insert(grant.id, grant);
+            }
+            view.private_buckets.extend(home::is_private(state, &bucket)?.then(|| bucket.clone()));
             let notifications = notification::query::rules(state, &bucket)?;
             if !notifications.is_empty() {
                 view.notifications.insert(bucket.clone(), notifications);

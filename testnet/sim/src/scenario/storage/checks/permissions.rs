@@ -31,9 +31,10 @@ pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
         before.requires_encryption == after.requires_encryption || is_admin,
         "the cluster".to_owned(),
     )?;
-    // An administrator who removes a group removes its grants, whatever a policy says.
-    let removes_group = after.groups.len() < before.groups.len();
-    for name in before.buckets.keys().chain(after.buckets.keys()).filter(|_| !removes_group) {
+    // An administrator who removes a group or user removes its grants, whatever a policy says.
+    let removes_grantee =
+        after.groups.len() < before.groups.len() || after.users.len() < before.users.len();
+    for name in before.buckets.keys().chain(after.buckets.keys()).filter(|_| !removes_grantee) {
         require(may_change_bucket(change, sender, name), format!("bucket {name}"))?;
     }
     for name in before.objects.keys().chain(after.objects.keys()) {
@@ -107,7 +108,10 @@ fn may_write(change: &Change<'_>, sender: Sender<'_>, name: &ObjectName) -> bool
     );
     let honours_acl = !erases
         && matches!(op, Op::S3(it) if !matches!(it, S3Op::SetVersion { .. } | S3Op::SetMetadata { .. }));
-    change.before.may_write(sender, name, honours_acl)
+    let is_public = |view: &View| view.versions(name).first().is_some_and(|it| it.object.public);
+    let publishes = is_public(change.after) && !is_public(change.before);
+    let is_shared = !erases && !publishes && change.before.is_shared(sender, name, Access::Write);
+    (is_shared || change.before.may_write_unshared(sender, name, honours_acl))
         && !(erases && bucket.denies(sender, Verb::Erase, name.key.as_str()))
 }
 

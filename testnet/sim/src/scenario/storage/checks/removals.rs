@@ -2,9 +2,10 @@
 
 use protocol_metadata::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
-use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Op};
+use protocol_metadata::metadata::{Access, BucketName, ObjectKey, ObjectName, Op};
 
 use super::{Change, files};
+use crate::scenario::storage::policy::{Sender, covers};
 use crate::scenario::storage::view::upload_of;
 
 /// Every removed version has a cause, and no other version changes its content.
@@ -91,16 +92,21 @@ fn fill_history<'a>(
 /// After a move, each version is under the new name or safe under the old one.
 fn moved_history(change: &Change<'_>) -> Result<(), String> {
     let Op::Move { from, to, .. } = &change.command.op else { return Ok(()) };
+    let sender = Sender::of(&change.command.actor, change.context);
+    let leaves_share = from.bucket != to.bucket
+        && !change.before.has(sender, &from.bucket, Access::Write)
+        && change.before.path_grants.values().any(|grant| covers(grant, from));
     for (rank, old) in change.before.versions(from).iter().enumerate() {
         let number = old.object.version;
         // A version that replaces a marker with its own number does not count as added.
         let mut candidates = change.added(to).chain(change.after.version(to, number));
         let has_moved = candidates.any(|new| upload_of(new) == upload_of(old));
         // A save leaves the document's history, or a temporary file's drafts, under a delete marker.
-        let is_save = change.context.is_from_drive();
+        // So does a recipient who moves a file to another bucket.
+        let may_stay = change.context.is_from_drive() || leaves_share;
         let stays = match change.after.version(from, number) {
-            Some(_) => is_save || !change.after.is_deleted(from),
-            None => is_save && is_displaced(change, from, old),
+            Some(_) => may_stay || !change.after.is_deleted(from),
+            None => may_stay && is_displaced(change, from, old),
         };
         let is_surplus = fill_history(change, to, change.after.versions(to).iter());
         let is_safe = has_moved || (rank > 0 && (stays || is_surplus));

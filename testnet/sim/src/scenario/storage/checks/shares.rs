@@ -40,7 +40,7 @@ fn may_begin(change: &Change<'_>, share: &Share) -> bool {
     let may_read = match &share.scope {
         Scope::File(key) => {
             let name = ObjectName { bucket: share.bucket.clone(), key: key.clone() };
-            change.before.may_read(sender, &name)
+            change.before.may_read_unshared(sender, &name)
         }
         // The policies of a run never allow listing.
         Scope::Folder(_) => change.before.granted(&share.creator, &share.bucket).is_some(),

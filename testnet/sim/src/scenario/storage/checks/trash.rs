@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use protocol_base::limits::HOME_TRASH_MS;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
 
@@ -36,6 +37,10 @@ pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
 pub(super) fn periods(change: &Change<'_>) -> Result<(), String> {
     for name in change.after.buckets.keys() {
         let mut expected = change.before.own_period(name);
+        if change.after.private_buckets.contains(name) && !change.before.buckets.contains_key(name)
+        {
+            expected = Some(Duration::from_millis(HOME_TRASH_MS));
+        }
         if let Op::Setting(SettingOp::Bucket { name: target, setting }) = &change.command.op
             && let BucketSetting::KeepDeleted(period) = setting
             && target == name

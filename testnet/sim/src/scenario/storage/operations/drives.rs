@@ -73,11 +73,11 @@ pub(super) async fn rename_shared(mut client: Client) -> Result<(), Fault> {
     Ok(())
 }
 
-fn with_key(name: &ObjectName, key: &str) -> ObjectName {
+pub(super) fn with_key(name: &ObjectName, key: &str) -> ObjectName {
     ObjectName { bucket: name.bucket.clone(), key: ObjectKey::new(key).expect("the key is valid") }
 }
 
-async fn write(
+pub(super) async fn write(
     client: &Client,
     actor: &Actor,
     name: &ObjectName,
@@ -101,7 +101,7 @@ async fn write(
     client.commit(actor.clone(), op, Some(staged)).await.map(drop)
 }
 
-async fn rename(
+pub(super) async fn rename(
     client: &Client,
     actor: &Actor,
     from: &ObjectName,
@@ -116,7 +116,7 @@ async fn rename(
     client.commit(actor.clone(), op, None).await.map(drop)
 }
 
-async fn delete(client: &Client, actor: &Actor, name: &ObjectName) -> Result<(), Fault> {
+pub(super) async fn delete(client: &Client, actor: &Actor, name: &ObjectName) -> Result<(), Fault> {
     let ObjectName { bucket, key } = name.clone();
     let op = Op::Delete { bucket, key, precondition: Precondition::default() };
     client.commit(actor.clone(), op, None).await.map(drop)

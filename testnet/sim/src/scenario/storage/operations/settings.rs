@@ -5,6 +5,7 @@ use node_runtime::env::Env as _;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use protocol_metadata::metadata::s3::{NewObject, Origin, S3Op, Website};
+use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{
     Access, Actor, BucketName, BucketSetting, ObjectName, Op, Refusal, SettingOp, SettingRefusal,
     UserName,
@@ -150,6 +151,7 @@ pub(super) async fn write_as_anyone(mut client: Client) -> Result<(), Fault> {
         Err(Refusal::Denied { .. }
             | Refusal::NoBucket { .. }
             | Refusal::Setting(_)
+            | Refusal::Share(ShareRefusal::NotShared { .. })
             | Refusal::TokenRevoked { .. })
     );
     client.expect(
@@ -160,7 +162,7 @@ pub(super) async fn write_as_anyone(mut client: Client) -> Result<(), Fault> {
     let is_granted = client.view.has(sender, &name.bucket, Access::Write);
     match &result {
         Ok(_) if actor.is_anonymous() => client.ledger.count(ANONYMOUS_WRITE),
-        Ok(_) if !is_granted && client.view.may_write(sender, &name, false) => {
+        Ok(_) if !is_granted && client.view.may_write_unshared(sender, &name, false) => {
             client.ledger.count(ALLOWED_BY_POLICY)
         }
         Err(Refusal::Setting(SettingRefusal::ByPolicy { is_denied: true, .. })) => {

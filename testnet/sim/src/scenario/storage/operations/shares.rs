@@ -90,7 +90,7 @@ pub(super) async fn open_share(mut client: Client) -> Result<(), Fault> {
             && !view.ended_shares.contains(&share.id)
             && share.expires.is_none_or(|expires| now < expires)
             && view.buckets[&name.bucket].access.block == PublicAccessBlock::default()
-            && view.may_read(client.sender(&creator), &name)
+            && view.may_read_unshared(client.sender(&creator), &name)
     };
     // Without a grant, it depends on whether a policy or only the user's role allows the read.
     client.expect(Property::Permitted, &format!("{share:?} is active: {is_active}"), |view| {

@@ -1,0 +1,197 @@
+//! Makes path grants follow their files and folders, by the rules for links in `apply/follow.rs`.
+//!
+//! Two rules differ. A folder that only loses its files stays shared, so that recipients can add
+//! more. A grant does not follow a file that replaces another, whose history it would reveal.
+
+use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::limits::PATH_RECIPIENTS_MAX;
+
+use super::scope_of;
+use crate::metadata::apply::follow::{counterpart, folders_of, has_objects, is_file};
+use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::keys;
+use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::outcome::Outcome;
+use crate::metadata::path_grant::rows::{self, Departure, MarkerRemoval, SharedPath};
+use crate::metadata::path_grant::{PathGrant, PathGrantOp, query};
+use crate::metadata::policy::{Action, Operation};
+
+impl Step<'_> {
+    /// Resumes or ends the grants on a name that exists again, and those on its folders.
+    pub(in crate::metadata::apply) fn settle_written_grants(
+        &mut self,
+        name: &ObjectName,
+        op: &Op,
+    ) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
+        if !self.draft_has(&rows::bucket_count(bucket))? || self.existed_before(name)? {
+            return Ok(());
+        }
+        let Some(new) = self.current(bucket, key)? else { return Ok(()) };
+        let mut resumed = Vec::new();
+        let mut ended = Vec::new();
+        for shared_key in folders_of(key).chain(is_file(key).then_some(key.as_str())) {
+            let row = rows::path(bucket, shared_key);
+            let Some(mut path) = self.get::<SharedPath>(&row)? else { continue };
+            if let Some(absence) = path.absence.take() {
+                let is_back = self.is_return(&absence, &new, op)
+                    || Bugs::injected().has(Bug::ShareOutlivesFile);
+                let list = if is_back { &mut resumed } else { &mut ended };
+                list.extend(query::load(&self.draft, &path.ids)?);
+                // The folder is no longer moving, but its marker may still be gone.
+                let marker = path.departure.marker.and(Some(MarkerRemoval::Deleted));
+                path.departure = Departure { marker, ..Departure::default() };
+            } else if shared_key != key.as_str() {
+                continue;
+            }
+            if shared_key == key.as_str() {
+                path.departure.marker = None;
+            }
+            self.set(row, &path)?;
+        }
+        self.enable_path_grants(&resumed)?;
+        self.remove_path_grants(&ended)
+    }
+
+    /// Moves or suspends the grants on a removed name, and on the folders that went with it.
+    pub(in crate::metadata::apply) fn settle_removed_grants(
+        &mut self,
+        name: &ObjectName,
+        new_name: Option<&ObjectName>,
+    ) -> Result<(), Stop> {
+        if !self.draft_has(&rows::bucket_count(&name.bucket))? || !self.existed_before(name)? {
+            return Ok(());
+        }
+        if is_file(&name.key) {
+            self.settle_shared_file(name, new_name)?;
+        }
+        self.settle_shared_folders(name, new_name)
+    }
+
+    fn existed_before(&self, ObjectName { bucket, key }: &ObjectName) -> Result<bool, Stop> {
+        Ok(self.draft.base().get(&keys::object(bucket, key))?.is_some())
+    }
+
+    fn settle_shared_file(
+        &mut self,
+        name: &ObjectName,
+        new_name: Option<&ObjectName>,
+    ) -> Result<(), Stop> {
+        let row = rows::path(&name.bucket, name.key.as_str());
+        let Some(mut path) = self.get::<SharedPath>(&row)? else { return Ok(()) };
+        let grants = query::load(&self.draft, &path.ids)?;
+        if let Some(to) = new_name.filter(|to| to.bucket == name.bucket && is_file(&to.key))
+            && !self.existed_before(to)?
+            && self.may_lead_to(&to.bucket, &scope_of(&to.key))?
+        {
+            return self.move_path_grants(grants, &to.bucket, &to.key);
+        }
+        path.absence = Some(self.file_absence(name, new_name)?.unwrap_or_default());
+        self.set(row, &path)?;
+        self.disable_path_grants(&grants)
+    }
+
+    fn settle_shared_folders(
+        &mut self,
+        name: &ObjectName,
+        new_name: Option<&ObjectName>,
+    ) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
+        let mut suspended = Vec::new();
+        for folder in folders_of(key) {
+            let row = rows::path(bucket, folder);
+            let Some(mut path) = self.get::<SharedPath>(&row)? else { continue };
+            let departure = &mut path.departure;
+            if folder == key.as_str() {
+                departure.marker = Some(match new_name {
+                    Some(_) => MarkerRemoval::Moved,
+                    None => MarkerRemoval::Deleted,
+                });
+            }
+            let mut is_leaving = departure.marker.is_some();
+            if let Some(to) = new_name.filter(|to| to.bucket == *bucket)
+                && let Some(other) = counterpart(folder, key, &to.key)
+                && !other.starts_with(folder)
+                && (departure.successor.as_deref() == Some(other)
+                    || !has_objects(self.draft.base(), bucket, other, other)?)
+            {
+                departure.successor = Some(other.to_owned());
+                departure.last_move = Some(self.at);
+                is_leaving = true;
+            }
+            if !is_leaving {
+                continue;
+            }
+            path.absence = self.folder_absence(folder, name)?;
+            if path.absence.is_some() {
+                suspended.extend(query::load(&self.draft, &path.ids)?);
+            }
+            self.set(row, &path)?;
+        }
+        self.disable_path_grants(&suspended)
+    }
+
+    /// Applies [`PathGrantOp::Follow`]. The grants stay with a folder that still has objects.
+    pub(super) fn follow_shared_folder(
+        &mut self,
+        bucket: &BucketName,
+        from: &ObjectKey,
+        to: Option<&str>,
+    ) -> Result<Outcome, Stop> {
+        if is_file(from) {
+            return Err(invalid("the name of a folder must end in a slash"));
+        }
+        let folder = from.as_str();
+        for action in [Action::DeleteObject, Action::GetObject] {
+            self.authorize(bucket, &Operation::on_object(action, folder))?;
+        }
+        let Some(path) = self.get::<SharedPath>(&rows::path(bucket, folder))? else {
+            return Ok(Outcome::Done);
+        };
+        if has_objects(&self.draft, bucket, folder, folder)? {
+            return Ok(Outcome::Done);
+        }
+        let grants = query::load(&self.draft, &path.ids)?;
+        // After a merge into an existing folder, the grants would reveal that folder's files.
+        let successor = to.filter(|_| path.departure.successor.as_deref() == to);
+        let to = if let Some(key) = successor.and_then(|text| ObjectKey::new(text).ok())
+            && has_objects(&self.draft, bucket, key.as_str(), key.as_str())?
+            && self.may_lead_to(bucket, &scope_of(&key))?
+        {
+            self.move_path_grants(grants, bucket, &key)?;
+            Some(String::from(key))
+        } else {
+            self.remove_path_grants(&grants)?;
+            None
+        };
+        self.audit(PathGrantOp::Follow { bucket: bucket.clone(), from: from.clone(), to }.into())?;
+        Ok(Outcome::Done)
+    }
+
+    /// Moves grants to a file or folder that exists. The grants that it already has take precedence.
+    fn move_path_grants(
+        &mut self,
+        grants: Vec<PathGrant>,
+        bucket: &BucketName,
+        key: &ObjectKey,
+    ) -> Result<(), Stop> {
+        self.remove_path_grants(&grants)?;
+        let row = rows::path(bucket, key.as_str());
+        let mut path = self.get::<SharedPath>(&row)?.unwrap_or_default();
+        let present = query::load(&self.draft, &path.ids)?;
+        let mut moved = Vec::new();
+        for grant in grants {
+            if path.ids.len() < PATH_RECIPIENTS_MAX
+                && present.iter().all(|other| other.recipient != grant.recipient)
+            {
+                let grant = self.with_free_name(PathGrant { key: key.clone(), ..grant })?;
+                path.ids.insert(grant.id);
+                self.insert_path_grant(&grant)?;
+                moved.push(grant);
+            }
+        }
+        self.set(row, &path)?;
+        self.enable_path_grants(&moved)
+    }
+}

@@ -1,0 +1,42 @@
+//! Homes: the bucket that holds a user's own files. They need feature level 4.
+//!
+//! A home is *private*: being unrestricted gives no access to it. If it gets another owner, it stays
+//! private but is nobody's home. Every query fails only if the state cannot be read.
+#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
+
+use super::keys::{self, Key};
+use super::name::{BucketName, UserName};
+use super::source::{Source, SourceError};
+use super::table;
+
+/// The key of the name of a user's home.
+pub(super) fn home_key(user: &UserName) -> Vec<u8> {
+    Key::of(keys::table::HOME).bytes(&[0]).text(user.as_str()).end()
+}
+
+/// The key of the flag that makes a bucket private.
+pub(super) fn private_key(bucket: &BucketName) -> Vec<u8> {
+    Key::of(keys::table::HOME).bytes(&[1]).text(bucket.as_str()).end()
+}
+
+/// The key of the number of private buckets. Absent if there are none.
+pub(super) const PRIVATE_COUNT_KEY: &[u8] = &[keys::table::HOME, 2];
+
+/// Returns a user's home. Cost: one read.
+pub fn of(source: &dyn Source, user: &UserName) -> Result<Option<BucketName>, SourceError> {
+    Ok(table::get(source, &home_key(user))?)
+}
+
+/// Returns whether a bucket was created as a home. Cost: one read.
+pub fn is_private(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
+    Ok(source.get(&private_key(bucket))?.is_some())
+}
+
+/// Returns whether any bucket but the user's own home is private. Cost: at most two reads.
+pub(super) fn has_others(source: &dyn Source, user: &UserName) -> Result<bool, SourceError> {
+    Ok(match table::get::<usize>(source, PRIVATE_COUNT_KEY)? {
+        None => false,
+        Some(1) => of(source, user)?.is_none(),
+        Some(_) => true,
+    })
+}

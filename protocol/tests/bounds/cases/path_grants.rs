@@ -1,0 +1,85 @@
+//! Commands on shares with users and groups, and the creation of a home.
+
+use protocol_base::limits::*;
+use protocol_metadata::metadata::accounts::{GroupName, GroupOp};
+use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
+use protocol_metadata::metadata::s3::Origin;
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{Access, AccessOp, Actor, Grant, ObjectName, Op, SettingOp};
+
+use super::inputs::*;
+use super::world::World;
+
+fn named(key: &str) -> ObjectName {
+    ObjectName { bucket: bucket(0), key: key.parse().expect("the key is valid") }
+}
+
+fn give(ObjectName { bucket, key }: ObjectName, recipient: Recipient) -> Op {
+    PathGrantOp::Set { bucket, key, recipient, access: Access::Write }.into()
+}
+
+fn create_users(world: &mut World, count: usize) {
+    for number in 1..=count {
+        world.run(Op::Access(AccessOp::CreateRestrictedUser { name: user(number) }));
+    }
+}
+
+/// One file keeps all the shared folders of a bucket in existence.
+pub(super) fn nested(world: &mut World) {
+    world.state = "most shares of nested folders";
+    create_users(world, PATH_RECIPIENTS_MAX);
+    let depth = KEY_BYTES_MAX / 2 - 1;
+    let folder = "0/".repeat(depth);
+    let file = named(&format!("{folder}f"));
+    world.write(&file, &small_object(), 1);
+    let nth = |number: usize| {
+        let level = depth - number / PATH_RECIPIENTS_MAX;
+        give(named(&"0/".repeat(level)), Recipient::User(user(1 + number % PATH_RECIPIENTS_MAX)))
+    };
+    for number in 1..BUCKET_PATH_GRANTS_MAX {
+        world.run_as(admin(), nth(number));
+    }
+    let id = world.measure_and_run(admin(), nth(0));
+    world.measure(owner(), [Op::from(PathGrantOp::Revoke { id })]);
+
+    let renamed = folder.replacen('0', "1", 1);
+    let moved = named(&format!("{renamed}f"));
+    world.measure_and_run(owner(), move_op(file.clone(), moved.clone()));
+    let follow =
+        PathGrantOp::Follow { bucket: bucket(0), from: named(&folder).key, to: Some(renamed) };
+    let take_name = world.put_op(file, small_object(), Origin::Body);
+    world.measure(owner(), [Op::from(follow), take_name]);
+
+    let marker = world.run(delete_op(moved.clone()));
+    world.run(Op::Trash(TrashOp::Discard { name: moved, marker }));
+    world.measure(
+        owner(),
+        [Op::RemoveBucket { name: bucket(0) }, Op::Setting(SettingOp::CreateHome)],
+    );
+}
+
+/// One user receives the most shares from the most givers, directly and through a group.
+pub(super) fn givers(world: &mut World) {
+    world.state = "most shares and givers";
+    create_users(world, GRANT_PAIRS_MAX + 1);
+    let name = user(GRANT_PAIRS_MAX + 1);
+    let group: GroupName = padded(0, USER_NAME_BYTES_MAX);
+    world.run(Op::Group(GroupOp::Create { group: group.clone() }));
+    world.run(Op::Group(GroupOp::AddMember { group: group.clone(), user: name.clone() }));
+    for number in 1..=GRANT_PAIRS_MAX {
+        let grant = Grant { bucket: bucket(0), user: user(number), access: Access::Write };
+        world.run(Op::Access(AccessOp::Grant(grant)));
+    }
+    let folder = |number: usize| padded::<String>(number, KEY_BYTES_MAX - 2) + "/";
+    for number in 0..RECEIVED_PATH_GRANTS_MAX {
+        world.write(&named(&(folder(number) + "f")), &small_object(), 1);
+        for recipient in [Recipient::User(name.clone()), Recipient::Group(group.clone())] {
+            let giver = Actor::User(user(1 + number % GRANT_PAIRS_MAX));
+            world.run_as(giver, give(named(&folder(number)), recipient));
+        }
+    }
+    world.run(slow_policy(Subject::Name));
+    let rename = move_op(named(&(folder(0) + "f")), named(&(folder(1) + "g")));
+    world.measure(Actor::User(name.clone()), [rename]);
+    world.measure(admin(), [Op::RemoveUser { name }, Op::Group(GroupOp::Remove { group })]);
+}

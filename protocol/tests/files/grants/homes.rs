@@ -1,0 +1,118 @@
+//! How homes are created and removed, and who can see them.
+
+use protocol_base::limits::HOME_TRASH_MS;
+use protocol_metadata::metadata::accounts::LoginOp;
+use protocol_metadata::metadata::s3::Versioning;
+use protocol_metadata::metadata::{
+    Actor, BucketName, Op, PasswordHash, QuotaOp, Refusal, SettingOp, home, query, trash,
+};
+
+use crate::cluster::{Applied, Cluster, create_restricted, name};
+use crate::files::Drive;
+
+fn cluster() -> Cluster {
+    Drive::new(Versioning::Native).cluster
+}
+
+fn create(cluster: &mut Cluster, user: &str) -> Applied {
+    cluster.run(user, Op::Setting(SettingOp::CreateHome))
+}
+
+fn home_of(cluster: &Cluster, user: &str) -> Option<BucketName> {
+    home::of(&cluster.state, &name(user)).unwrap()
+}
+
+/// Invites a user, accepts the invitation, and returns their home.
+fn welcome(cluster: &mut Cluster, user: &str) -> Option<BucketName> {
+    let secret_hash = [1; 32];
+    cluster.admin(Op::Login(LoginOp::Invite { user: name(user), secret_hash, ttl_ms: 1000 }));
+    let accept =
+        LoginOp::AcceptInvitation { user: name(user), secret_hash, hash: PasswordHash::default() };
+    cluster.apply(Actor::System, Op::Login(accept)).unwrap();
+    home_of(cluster, user)
+}
+
+#[test]
+fn an_invited_user_gets_one_home_under_a_free_name() {
+    let mut cluster = cluster();
+    cluster.admin(Op::CreateBucket { name: name("home-ann") });
+    let home = welcome(&mut cluster, "ann").unwrap();
+    assert_eq!(home.as_str(), "home-ann-2");
+    assert_eq!(trash::own_period(&cluster.state, &home), Ok(Some(HOME_TRASH_MS)));
+    assert!(query::indexes_contents(&cluster.state, &home).unwrap());
+    create(&mut cluster, "ann").unwrap();
+    assert_eq!(welcome(&mut cluster, "ann"), Some(home));
+    assert_eq!(cluster.principal("ann").user().buckets, 1);
+    for user in ["J..Doe_", "_", "x".repeat(64).as_str()] {
+        cluster.admin(create_restricted(user));
+        assert!(welcome(&mut cluster, user).is_some(), "{user}");
+    }
+    assert_eq!(welcome(&mut cluster, "admin"), None);
+}
+
+#[test]
+fn an_invitation_works_when_no_home_is_possible() {
+    let mut limited = cluster();
+    limited.admin(Op::Quota(QuotaOp::Set {
+        user: name("ann"),
+        bytes: None,
+        buckets: Some(Some(0)),
+    }));
+    for mut cluster in [limited, Drive::at_level_3(Versioning::Native).cluster] {
+        assert_eq!(welcome(&mut cluster, "ann"), None);
+        assert!(create(&mut cluster, "ann").is_err());
+    }
+}
+
+#[test]
+fn an_unrestricted_user_does_not_see_the_home_of_another() {
+    let mut cluster = cluster();
+    create(&mut cluster, "bob").unwrap();
+    assert!(cluster.principal("bob").may_find_all(&cluster.state).unwrap());
+    let home = welcome(&mut cluster, "ann").unwrap();
+    let lock = Op::LockAcquire { name: name("home-ann/a"), owner: name("me"), ttl_ms: 60_000 };
+    cluster.run("ann", lock).unwrap();
+    let state = &cluster.state;
+    for (user, sees) in [("bob", false), ("admin", true)] {
+        let user = cluster.principal(user);
+        let answers = [
+            user.visible(state, &home).unwrap().is_some(),
+            user.may_read(state, &home).unwrap(),
+            user.may_find_all(state).unwrap(),
+            user.may_read_any_cid(state).unwrap(),
+            user.bucket_filter(state).unwrap().is_none_or(|all| all.contains(&home)),
+            user.searchable_buckets(state).unwrap().iter().any(|it| it.bucket().name == home),
+            !user.locks(state, None, 10).unwrap().is_empty(),
+        ];
+        assert_eq!(answers, [sees; 7]);
+    }
+}
+
+#[test]
+fn removing_a_user_removes_only_an_empty_home() {
+    let mut cluster = cluster();
+    let remove = || Op::RemoveUser { name: name("ann") };
+    for removal in [Op::RemoveBucket { name: name("home-ann") }, remove()] {
+        create(&mut cluster, "ann").unwrap();
+        cluster.admin(removal);
+        assert!(cluster.state.keys().all(|key| key[0] != b'('));
+    }
+
+    cluster.admin(create_restricted("ann"));
+    let home = welcome(&mut cluster, "ann").unwrap();
+    cluster.put("ann", "home-ann/a").unwrap();
+    assert!(matches!(cluster.run("admin", remove()), Err(Refusal::UserOwnsBuckets { .. })));
+    cluster.admin(Op::SetBucket {
+        name: home.clone(),
+        owner: Some(name("admin")),
+        keep_versions: None,
+        quota_bytes: None,
+        quota_objects: None,
+    });
+    cluster.admin(remove());
+    cluster.admin(create_restricted("ann"));
+    assert_eq!(welcome(&mut cluster, "ann"), Some(name("home-ann-2")));
+    for user in ["ann", "bob"] {
+        assert!(!cluster.principal(user).may_read(&cluster.state, &home).unwrap());
+    }
+}

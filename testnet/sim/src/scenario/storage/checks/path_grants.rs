@@ -1,0 +1,161 @@
+//! A share with a user or group begins, moves, pauses and ends only for a cause. The rules compare
+//! the objects before and after a command, and use none of the rows that track them.
+
+use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
+use protocol_metadata::metadata::s3::S3Op;
+use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::{ObjectName, Op, UserName};
+
+use super::Change;
+use crate::scenario::storage::policy::covers;
+use crate::scenario::storage::view::View;
+
+pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, .. } = change;
+    for (id, old) in &before.path_grants {
+        if !after.path_grants.contains_key(id) && !may_end(change, old) {
+            return Err(format!("{old:?} disappeared"));
+        }
+    }
+    for new in after.path_grants.values() {
+        if let Some(defect) = defect_of(change, new) {
+            return Err(format!("{new:?} {defect}"));
+        }
+    }
+    Ok(())
+}
+
+/// A home belongs to its user, and stays private as long as it exists.
+pub(super) fn homes(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, .. } = change;
+    for (user, name) in &after.homes {
+        let is_owned = after.buckets.get(name).is_some_and(|it| it.record.owner == *user);
+        let is_adopted = before.homes.get(user) != Some(name) && before.buckets.contains_key(name);
+        if !is_owned || is_adopted || !after.private_buckets.contains(name) {
+            return Err(format!("bucket {name} cannot be the home of {user}"));
+        }
+    }
+    let mut opened = before.private_buckets.difference(&after.private_buckets);
+    match opened.find(|name| after.buckets.contains_key(*name)) {
+        Some(name) => Err(format!("bucket {name} is no longer private")),
+        None => Ok(()),
+    }
+}
+
+fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
+    let Change { before, after, command, .. } = change;
+    let is_missing = after.missing_grants.contains(&new.id);
+    let exists = has_files(after, new);
+    let mut defects = vec![
+        (!has_parties(after, new), "outlived its bucket, giver or recipient"),
+        (command.op == Op::from(PathGrantOp::Revoke { id: new.id }), "survived its revocation"),
+        (is_missing && exists, "is suspended although its files exist"),
+        (!is_missing && !exists && !new.is_folder(), "is active without its file"),
+    ];
+    match before.path_grants.get(&new.id) {
+        None => defects.push((!is_requested(change, new) || !exists, "is not permitted")),
+        Some(old) => {
+            let is_same = old.access == new.access && old.giver == new.giver;
+            let may_change = is_requested(change, new) && is_manager(change, old);
+            let is_resumed = before.missing_grants.contains(&old.id) && !is_missing;
+            let has_moved = old.key != new.key;
+            let is_led = destination(change, old) == Some(new.key.as_str());
+            defects.extend([
+                (old.recipient != new.recipient || old.bucket != new.bucket, "was redirected"),
+                (!is_same && !may_change, "changed without permission"),
+                (has_moved && !is_led, "moved without its files"),
+                (!has_moved && must_follow(change, old), "did not follow its file"),
+                (is_resumed && (!exists || is_taken_over(change, old)), "passed to another file"),
+            ]);
+        }
+    }
+    defects.into_iter().find_map(|(applies, defect)| applies.then_some(defect))
+}
+
+fn may_end(change: &Change<'_>, old: &PathGrant) -> bool {
+    let Change { before, after, command, .. } = change;
+    let is_recipient =
+        command.actor.user().cloned().map(Recipient::User).as_ref() == Some(&old.recipient);
+    let is_revoked = command.op == Op::from(PathGrantOp::Revoke { id: old.id })
+        && (is_recipient || is_manager(change, old));
+    let is_replaced = before.missing_grants.contains(&old.id)
+        && has_files(after, old)
+        && !matches!(command.op, Op::Restore { .. } | Op::Trash(_));
+    let is_merged = after.path_grants.values().any(|other| {
+        other.recipient == old.recipient && destination(change, old) == Some(other.key.as_str())
+    });
+    is_revoked
+        || is_replaced
+        || is_merged
+        || is_folder_moved(change, old)
+        || !has_parties(after, old)
+}
+
+fn has_parties(view: &View, grant: &PathGrant) -> bool {
+    let has_recipient = match &grant.recipient {
+        Recipient::User(user) => view.users.contains_key(user),
+        Recipient::Group(group) => view.groups.contains_key(group),
+    };
+    has_recipient
+        && view.users.contains_key(&grant.giver)
+        && view.buckets.contains_key(&grant.bucket)
+}
+
+fn has_files(view: &View, grant: &PathGrant) -> bool {
+    view.objects.keys().any(|name| covers(grant, name) && view.root(name).is_some())
+}
+
+fn is_manager(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let view = change.before;
+    let manages = |user: &UserName| {
+        *user == grant.giver
+            || view.is_admin(user)
+            || view.buckets[&grant.bucket].record.owner == *user
+    };
+    change.command.actor.user().is_none_or(manages)
+}
+
+/// Returns whether the command asks for exactly this grant, and its sender may give it.
+fn is_requested(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let PathGrant { bucket, key, recipient, access, giver, .. } = grant.clone();
+    change.command.actor.user() == Some(&giver)
+        && change.before.granted(&giver, &bucket) >= Some(access)
+        && change.command.op == Op::from(PathGrantOp::Set { bucket, key, recipient, access })
+}
+
+/// Returns whether the command reports the move of a grant's folder, which is indeed empty.
+fn is_folder_moved(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let Op::Share(ShareOp::Grant(PathGrantOp::Follow { bucket, from, .. })) = &change.command.op
+    else {
+        return false;
+    };
+    *bucket == grant.bucket && *from == grant.key && !has_files(change.before, grant)
+}
+
+/// Returns the key to which the command renames a grant's file or folder.
+fn destination<'a>(change: &Change<'a>, grant: &PathGrant) -> Option<&'a str> {
+    let command = change.command;
+    if let Op::Share(ShareOp::Grant(PathGrantOp::Follow { to, .. })) = &command.op {
+        return to.as_deref().filter(|_| is_folder_moved(change, grant));
+    }
+    let Op::Move { from, to, .. } = &command.op else { return None };
+    let is_rename = to.bucket == from.bucket && change.before.root(to).is_none();
+    (is_rename && !grant.is_folder() && covers(grant, from)).then_some(to.key.as_str())
+}
+
+fn must_follow(change: &Change<'_>, grant: &PathGrant) -> bool {
+    destination(change, grant).is_some()
+        && !change.context.is_from_drive()
+        && change.before.buckets[&grant.bucket].access.policy.is_empty()
+}
+
+/// Returns whether new content took the name of a missing file or folder, other than by a save.
+fn is_taken_over(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let Change { before, after, command, context, .. } = change;
+    let name = ObjectName { bucket: grant.bucket.clone(), key: grant.key.clone() };
+    let is_other_file = before.is_deleted(&name)
+        && after.root(&name).is_some_and(|new| before.uploads.values().all(|root| *root != new));
+    matches!(command.op, Op::Put { .. } | Op::S3(S3Op::Put(_) | S3Op::NativePut(_)))
+        && !context.is_from_drive()
+        && (grant.is_folder() || is_other_file)
+}

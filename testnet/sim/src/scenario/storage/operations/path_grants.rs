@@ -1,0 +1,157 @@
+//! Requests that share files and folders with users and groups, use them, and take them away.
+
+use std::sync::Arc;
+
+use node_services::meta::Freshness;
+use protocol_base::Fault;
+use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
+use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::{
+    Access, AccessOp, Actor, Grant, ObjectName, Op, Principal, SettingOp, Source, UserName,
+};
+
+use super::drives::{delete, rename, with_key, write};
+use crate::properties::Property;
+use crate::scenario::storage::client::Client;
+use crate::scenario::storage::policy::{Sender, covers};
+
+/// Draws an object that exists.
+fn pick_file(client: &mut Client) -> Result<ObjectName, Fault> {
+    let view = Arc::clone(&client.view);
+    client.pick(view.objects.keys().filter(|name| view.root(name).is_some())).cloned()
+}
+
+/// Draws a grant that has files, and returns it with them.
+fn pick_grant(client: &mut Client) -> Result<(PathGrant, Vec<ObjectName>), Fault> {
+    let view = Arc::clone(&client.view);
+    let with_files = view.path_grants.values().map(|grant| {
+        let files = view.objects.keys().filter(|it| covers(grant, it) && view.root(it).is_some());
+        (grant.clone(), files.cloned().collect::<Vec<_>>())
+    });
+    client.pick(with_files.filter(|(_, files)| !files.is_empty()))
+}
+
+/// Returns a command that shares a file or its folder.
+fn give(client: &mut Client, file: &ObjectName, recipient: Recipient) -> Result<Op, Fault> {
+    let ObjectName { bucket, key } = match file.key.as_str().rsplit_once('/') {
+        Some((folder, _)) if !client.one_in(4) => with_key(file, &format!("{folder}/")),
+        Some(_) | None => file.clone(),
+    };
+    let access = client.pick([Access::Read, Access::Write, Access::Write])?;
+    Ok(PathGrantOp::Set { bucket, key, recipient, access }.into())
+}
+
+pub(super) async fn set_path_grant(mut client: Client) -> Result<(), Fault> {
+    let file = pick_file(&mut client)?;
+    let view = Arc::clone(&client.view);
+    let users = view.users.keys().filter(|it| view.granted(it, &file.bucket) < Some(Access::Write));
+    let groups = view.groups.keys().cloned().map(Recipient::Group);
+    let recipient = client.pick(users.cloned().map(Recipient::User).chain(groups))?;
+    let op = give(&mut client, &file, recipient)?;
+    client.send(&file.bucket, Access::Write, op).await
+}
+
+pub(super) async fn revoke_path_grant(mut client: Client) -> Result<(), Fault> {
+    let (grant, _) = pick_grant(&mut client)?;
+    client.send(&grant.bucket, Access::Manage, PathGrantOp::Revoke { id: grant.id }.into()).await
+}
+
+/// Reads and changes a shared file as a recipient, who may not be allowed to.
+pub(super) async fn use_path_grant(mut client: Client) -> Result<(), Fault> {
+    let (grant, files) = pick_grant(&mut client)?;
+    let file = client.pick(files)?;
+    let user = match grant.recipient {
+        Recipient::User(user) => user,
+        Recipient::Group(_) => client.user()?,
+    };
+    let other = client.name()?;
+    let sibling = with_key(&file, &format!("{}2", file.key));
+    for name in [&file, &sibling] {
+        check_read(&client, &user, name).await?;
+    }
+    let actor = Actor::User(user);
+    let bytes = client.content();
+    match client.prng.below(5) {
+        0 => rename(&client, &actor, &file, &other).await,
+        1 => rename(&client, &actor, &file, &sibling).await,
+        2 => delete(&client, &actor, &file).await,
+        _ => write(&client, &actor, &file, bytes).await,
+    }
+}
+
+/// Renames a shared file or folder.
+pub(super) async fn move_granted(mut client: Client) -> Result<(), Fault> {
+    let (grant, files) = pick_grant(&mut client)?;
+    let actor = client.actor(&grant.bucket, Access::Write)?;
+    for file in &files {
+        rename(&client, &actor, file, &with_key(file, &renamed(file.key.as_str()))).await?;
+    }
+    if grant.is_folder() {
+        let to = Some(renamed(grant.key.as_str()));
+        let op = PathGrantOp::Follow { bucket: grant.bucket, from: grant.key, to };
+        client.commit(actor, op.into(), None).await?;
+    }
+    Ok(())
+}
+
+fn renamed(key: &str) -> String {
+    key.strip_prefix("moved-").map_or_else(|| format!("moved-{key}"), str::to_owned)
+}
+
+/// Deletes a shared file, and then restores it or gives its name to another.
+pub(super) async fn delete_granted(mut client: Client) -> Result<(), Fault> {
+    let (grant, files) = pick_grant(&mut client)?;
+    let name = client.pick(files)?;
+    let actor = client.actor(&grant.bucket, Access::Write)?;
+    delete(&client, &actor, &name).await?;
+    if client.one_in(2) {
+        let bytes = client.content();
+        return write(&client, &actor, &name, bytes).await;
+    }
+    let version = client.view.versions(&name)[0].object.version;
+    client.commit(actor, Op::Trash(TrashOp::Undelete { name, version }), None).await.map(drop)
+}
+
+/// Creates a user who receives a share, gives one and gets a home, and removes the user again.
+pub(super) async fn remove_sharing_user(mut client: Client) -> Result<(), Fault> {
+    let name = UserName::new("intern").expect("the name is valid");
+    let admin = Actor::User(UserName::admin());
+    let intern = Actor::User(name.clone());
+    let file = pick_file(&mut client)?;
+    if !client.view.users.contains_key(&name) {
+        let colleague = Recipient::User(client.user()?);
+        let grant =
+            Grant { bucket: file.bucket.clone(), user: name.clone(), access: Access::Write };
+        let steps = vec![
+            (admin.clone(), Op::Access(AccessOp::CreateRestrictedUser { name: name.clone() })),
+            (intern.clone(), Op::Setting(SettingOp::CreateHome)),
+            (admin.clone(), give(&mut client, &file, Recipient::User(name.clone()))?),
+            (admin.clone(), Op::Access(AccessOp::Grant(grant))),
+            (intern, give(&mut client, &file, colleague)?),
+        ];
+        for (actor, op) in steps {
+            client.commit(actor, op, None).await?;
+        }
+    }
+    client.commit(admin, Op::RemoveUser { name }, None).await.map(drop)
+}
+
+/// Compares the permission check of a peer with the model.
+async fn check_read(client: &Client, user: &UserName, name: &ObjectName) -> Result<(), Fault> {
+    let reader = user.clone();
+    let ObjectName { bucket, key } = name.clone();
+    let context = Arc::clone(&client.context);
+    let read = move |state: &dyn Source| {
+        let Some(principal) = Principal::named(state, &reader)? else { return Ok(None) };
+        let rights = principal.with_context(Arc::clone(&context)).rights(state, &bucket)?;
+        Ok(rights.map(|it| it.allows(&Operation::on_object(Action::GetObject, key.as_str()))))
+    };
+    if let Some(is_allowed) = client.node.meta().read(Freshness::Latest, read).await? {
+        let sender = Sender { user: Some(user), context: &client.context };
+        let claim = format!("the permission of {sender:?} to read {name:?} is {is_allowed}");
+        client
+            .expect(Property::Permitted, &claim, |view| view.may_read(sender, name) == is_allowed);
+    }
+    Ok(())
+}
