@@ -43,7 +43,7 @@ export function revokeShare(id) {
 }
 
 /**
- * Makes the links and drop boxes of a folder follow it, after all its files have been moved.
+ * Makes the shares, links and drop boxes of a folder follow it, after all its files have been moved.
  * @param {{ bucket: string, prefix: string }} from
  * @param {{ bucket: string, prefix: string }} to
  */

@@ -19,6 +19,7 @@ test("a file is shared, opened through another peer and revoked", async ({
   await expect(ui.region("Sharing")).toContainText("Private.");
   await ui.click("Share", ui.region("Sharing"));
   await ui.inspect("share-dialog");
+  await ui.click("Link options");
   await ui.submit("Create link", { Label: "For Kim" });
   const field = ui.dialog.getByRole("textbox", { name: "Link", exact: true });
   const url = cluster.nodes[1].http + new URL(await field.inputValue()).pathname;
@@ -111,13 +112,15 @@ test("a folder becomes a drop box", async ({ ui, cluster }) => {
   await share(cluster, { bucket: "homework", key: "week 1/", password: "for the class" });
   await ui.signIn("folder", { bucket: "homework" });
   await ui.act("Share", "week 1/");
+  await expect(ui.region("Links")).toContainText("and its password");
+  await ui.click("Link options");
   await ui.dialog.getByLabel("Visitors can").selectOption("upload");
   await expect(ui.dialog.getByLabel("File limit")).toBeVisible();
   await ui.inspect("share-drop-box");
   await ui.submit("Create link", { "Size limit in GiB": "0.5", Label: "Answers" });
   await expect(ui.dialog).toContainText("add up to 512 MiB");
   await ui.complete("Done");
-  await ui.open("links", { bucket: "homework" });
+  await ui.open("shared", { by: "me", bucket: "homework" });
   await expect(ui.row("Answers")).toContainText("0 files, 0 B of 512 MiB");
   await ui.inspect("links-folder");
 });

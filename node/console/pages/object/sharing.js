@@ -1,6 +1,8 @@
-// Who can read a file without signing in, and the controls that change it.
+// Who can read a file besides its owner, and the controls that change it.
 
 import { isTree, publicUrl, setObjectPublic } from "../../api/objects.js";
+import { listGiven } from "../../api/people.js";
+import { homeBucket } from "../../api/places.js";
 import { listShares } from "../../api/shares.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -9,41 +11,54 @@ import { bucketLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card } from "../../ui/elements.js";
 import { copyField } from "../../ui/forms.js";
-import { shareDialog } from "../links/dialog.js";
-import { linksLink } from "../links/page.js";
+import { givenLink } from "../shared/common.js";
+import { shareDialog } from "../shared/dialog.js";
+import { recipientName } from "../shared/people.js";
 
 /** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
 
-/** @typedef {Resource<Awaited<ReturnType<typeof listShares>>>} Links */
+/** @typedef {Resource<{ links: number, people: string[] }>} ActiveShares */
 
 /**
- * The share links of each loaded file. Reloading the file reloads them.
- * @type {WeakMap<StoredObject, Links>}
+ * The shares of each loaded file. Reloading the file reloads them.
+ * @type {WeakMap<StoredObject, ActiveShares>}
  */
-const linksByFile = new WeakMap();
+const sharesByFile = new WeakMap();
 
 /** @param {StoredObject} object */
-function linksOf(object) {
-  const { bucket, key } = object;
-  const links =
-    linksByFile.get(object) ??
-    new Resource(new AbortController().signal, (signal) => listShares({ bucket, key }, signal));
-  linksByFile.set(object, links);
-  return links;
+function sharesOf(object) {
+  const filter = { bucket: object.bucket, key: object.key };
+  /** @param {{ state: string }} share */
+  const isActive = ({ state }) => state === "active";
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    const [links, given] = await Promise.all([
+      listShares(filter, signal),
+      listGiven(filter, signal),
+    ]);
+    const people = new Set(given.filter(isActive).map(recipientName));
+    return { links: links.shares.filter(isActive).length, people: [...people] };
+  }
+  const shares = sharesByFile.get(object) ?? new Resource(new AbortController().signal, load);
+  sharesByFile.set(object, shares);
+  return shares;
 }
 
 /**
- * Returns a statement about a file's share links, unless it is known to have none.
- * @param {Links} links
+ * Returns statements about a file's shares, unless it is known to have none.
+ * @param {ActiveShares} shares
  * @param {ObjectName} name
  */
-function sharedAccess({ value, error }, { bucket, key }) {
-  if (error) return [note("Cannot load its share links.")];
+function sharedAccess({ value, error }, name) {
+  if (error) return [note("Cannot load who it is shared with.")];
   if (!value) return [note("Loading…")];
-  const active = value.shares.filter(({ state }) => state === "active").length;
-  if (!active) return [];
-  const links = html`<a href=${linksLink({ bucket, key })}>${count(active, "link")}</a>`;
-  return [note(html`Shared through ${links}.`)];
+  const statements = [];
+  if (value.people.length) statements.push(note(`Shared with ${value.people.join(", ")}.`));
+  if (value.links) {
+    const links = html`<a href=${givenLink(name)}>${count(value.links, "link")}</a>`;
+    statements.push(note(html`Shared through ${links}.`));
+  }
+  return statements;
 }
 
 /**
@@ -55,6 +70,7 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   if (!current && !hasPublicHistory) return nothing;
   const hasAcl = current?.public_read || hasPublicHistory;
   const isPublic = Boolean(current?.public || hasAcl);
+  const isInHome = bucket.name === homeBucket();
   const action = isPublic ? "Unpublish" : "Publish";
   const effects = isPublic
     ? [
@@ -79,10 +95,11 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   if (hasPublicHistory) {
     statements.push(note("Anyone can download the older versions that are marked Public (S3)."));
   }
-  if (current) statements.push(...sharedAccess(linksOf(current), name));
+  if (current) statements.push(...sharedAccess(sharesOf(current), name));
   if (!statements.length) {
     const exception = bucket.access === "manage" ? "" : ", unless another user has shared it";
-    statements.push(note(`Private. Only signed-in users can read it${exception}.`));
+    const readers = isInHome ? "you and administrators" : "signed-in users";
+    statements.push(note(`Private. Only ${readers} can read it${exception}.`));
   }
   if (bucket.public_read) {
     statements.push(
@@ -94,7 +111,7 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   }
   return card("Sharing", html`<div class="padded stack">${statements}</div>`, [
     current ? shareButton(current, "small") : nothing,
-    writable && !bucket.public && (isPublic || !current?.customer_key)
+    writable && !bucket.public && (isPublic || !(isInHome || current?.customer_key))
       ? button(action, toggle, { style: "small" })
       : nothing,
   ]);
@@ -106,8 +123,8 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
  */
 export function shareButton(object, style) {
   if (object.customer_key || isTree(object)) return nothing;
-  const share = () => shareDialog(object.bucket, object.key).then(() => linksOf(object).reload());
-  return button("Share", share, { style, icon: "link" });
+  const share = () => shareDialog(object.bucket, object.key).then(() => sharesOf(object).reload());
+  return button("Share", share, { style, icon: "share" });
 }
 
 /** @param {unknown} text */

@@ -1,0 +1,69 @@
+// Files and folders that are shared with users and groups.
+
+import { apiUrl, request } from "./client.js";
+
+/** @typedef {{ user: string | null, group: string | null }} Recipient */
+
+/**
+ * @typedef {object} SharedEntry
+ * @property {string} id
+ * @property {string} bucket
+ * @property {string} key A folder's key ends in a slash.
+ * @property {"file" | "folder"} kind
+ * @property {"read" | "write"} access
+ */
+
+/** @typedef {SharedEntry & { name: string, owner: string }} ReceivedShare */
+/** @typedef {SharedEntry & Recipient & { creator: string, state: string }} GivenShare */
+
+/**
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<ReceivedShare[]>}
+ */
+export async function listReceived(signal) {
+  /** @type {{ shared: ReceivedShare[] }} */
+  const { shared } = await request("GET", apiUrl(["shared"]), { signal });
+  // Copying throws if the document has no list.
+  return [...shared];
+}
+
+/**
+ * Lists the shares that the user gave or manages. `key` also matches those of the folders above it.
+ * @param {{ bucket?: string, key?: string }} filter
+ * @param {AbortSignal} signal
+ */
+export async function listGiven(filter, signal) {
+  /** @type {GivenShare[]} */
+  const shares = [];
+  /** @type {string | null} */
+  let after = null;
+  do {
+    /** @type {{ grants: GivenShare[], next: string | null }} */
+    const page = await request("GET", apiUrl(["file-grants"], { ...filter, after }), { signal });
+    shares.push(...page.grants);
+    after = page.next;
+  } while (after);
+  return shares;
+}
+
+/**
+ * Shares a file or folder, or changes the access of its recipient.
+ * @param {Recipient & { bucket: string, key: string, access: string }} share
+ */
+export function giveAccess({ bucket, key, user, group, access }) {
+  return request("POST", apiUrl(["file-grants"]), { body: { bucket, key, user, group, access } });
+}
+
+/** @param {string} id */
+export function revokeAccess(id) {
+  return request("DELETE", apiUrl(["file-grants", id]));
+}
+
+/**
+ * @param {string} prefix
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{ users: string[], groups: string[] }>}
+ */
+export function suggestPeople(prefix, signal) {
+  return request("GET", apiUrl(["people"], { prefix }), { signal });
+}

@@ -1,0 +1,209 @@
+// The section of the share dialog for links, and the dialogs that show and revoke one link.
+
+import { linkOrigin, refreshAddresses } from "../../api/addresses.js";
+import { createShare, listShares, revokeShare } from "../../api/shares.js";
+import { bytes, date } from "../../lib/format.js";
+import { html, nothing, repeat } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { redraw } from "../../lib/view.js";
+import { formDialog, infoDialog } from "../../ui/dialog.js";
+import { iconButton, loaded, loopbackNotice, userText } from "../../ui/elements.js";
+import { copyField, field, select, submitted } from "../../ui/forms.js";
+import { icon } from "../../ui/icons.js";
+import { ChangeQueue, isFolder, stateBadge, targetName } from "./common.js";
+
+/** @import { Share } from "../../api/shares.js" */
+/** @import { ShareTarget } from "./common.js" */
+
+const DAY_MS = 86_400_000;
+const DEFAULT_DAYS = 30;
+const GIB = 2 ** 30;
+
+/** @type {[days: number, label: string][]} */
+const LIFETIMES = [
+  [1, "In 1 day"],
+  [7, "In 7 days"],
+  [30, "In 30 days"],
+  [365, "In 1 year"],
+  [0, "Never"],
+];
+
+/** @type {[value: string, label: string][]} */
+const PURPOSES = [
+  ["download", "View and download its files"],
+  ["upload", "Add files, without seeing any"],
+];
+
+/**
+ * Lists the links that reach a file or folder, newest first.
+ * @param {ShareTarget} target
+ * @param {AbortSignal} signal
+ */
+async function linksTo(target, signal) {
+  /** @type {Share[]} */
+  const links = [];
+  /** @type {string | undefined} */
+  let after;
+  do {
+    const page = await listShares({ ...target, after }, signal);
+    // Without a key, the peer lists every link in the bucket.
+    links.push(...page.shares.filter(({ key }) => target.key.startsWith(key)));
+    after = page.next ?? undefined;
+  } while (after);
+  return links.reverse();
+}
+
+/**
+ * @param {ShareTarget} target
+ * @param {AbortSignal} signal
+ */
+export function linksSection(target, signal) {
+  const links = new Resource(signal, (signal) => linksTo(target, signal));
+  const changes = new ChangeQueue(links.reload);
+  let hasOptions = false;
+  let isDropBox = false;
+  /** The link whose address is shown. */
+  let shownId = "";
+
+  /** @param {boolean} isOpen */
+  function showOptions(isOpen) {
+    hasOptions = isOpen;
+    isDropBox = false;
+    redraw();
+  }
+
+  /** @param {Event} event */
+  function choosePurpose(event) {
+    isDropBox = /** @type {HTMLSelectElement} */ (event.target).value === "upload";
+    redraw();
+  }
+
+  /** @param {Event} event */
+  function create(event) {
+    const value = submitted(event);
+    if (changes.pending) return;
+    const max_bytes = Math.round(Number(value("gib")) * GIB);
+    changes.add(async () => {
+      const link = await createShare({
+        ...target,
+        label: value("label"),
+        expires_in_ms: Number(value("days") || DEFAULT_DAYS) * DAY_MS || undefined,
+        password: value("password") || undefined,
+        upload: isDropBox ? { max_bytes, max_files: Number(value("files")) } : undefined,
+      });
+      await refreshAddresses();
+      shownId = link.id;
+      showOptions(false);
+    });
+  }
+
+  /** @param {Share} link */
+  function row(link) {
+    const name = targetName(link);
+    const isShown = link.id === shownId;
+    const show = () => {
+      shownId = link.id;
+      redraw();
+    };
+    return html`<li>
+      <div class="entry">
+        ${icon(link.upload ? "upload" : "link")}
+        <div class="grow">
+          ${userText(link.label || (link.upload ? "Link to receive files" : "Link to view"))}
+          ${link.state === "active" ? nothing : stateBadge(link)}
+          <small>${link.path ? "" : `Created by ${link.creator}.`} ${describe(link)}</small>
+        </div>
+        ${link.path && !isShown ? iconButton("copy", `Show link to ${name}`, show) : nothing}
+        ${iconButton("close", `Revoke link to ${name}`, () => revokeDialog(link).then(links.reload))}
+      </div>
+      ${isShown ? address(link) : nothing}
+    </li>`;
+  }
+
+  /** @param {Share[]} all */
+  const list = (all) =>
+    all.length
+      ? html`<ul>
+          ${repeat(all, ({ id }) => id, row)}
+        </ul>`
+      : html`<p class="muted">Anyone who has a link can use it, without an account.</p>`;
+
+  const options = () => [
+    isFolder(target)
+      ? html`<div @change=${choosePurpose}>${select("Visitors can", "purpose", PURPOSES)}</div>`
+      : nothing,
+    isDropBox
+      ? html`<div class="field-row even">
+          ${field("Size limit in GiB", "gib", { type: "number", step: "any", value: 1 })}
+          ${field("File limit", "files", { type: "number", value: 1000 })}
+        </div>`
+      : nothing,
+    select("Expires", "days", LIFETIMES, DEFAULT_DAYS),
+    passwordField(),
+    field("Label", "label", { optional: true, hint: "Who it is for. Visitors do not see it." }),
+  ];
+
+  const view = () =>
+    html`<section class="share-section" aria-label="Links">
+      <h3>Links</h3>
+      ${loaded(links, "links", list)}
+      <form class="stack" @submit=${create}>
+        ${hasOptions ? options() : nothing} ${changes.view()}
+        <div class="actions">
+          <button aria-disabled=${changes.pending > 0}>${icon("link")}Create link</button>
+          <button type="button" class="share-options" @click=${() => showOptions(!hasOptions)}>
+            ${hasOptions ? "Discard options" : "Link options"}
+          </button>
+        </div>
+      </form>
+    </section>`;
+  return { view, changes };
+}
+
+function passwordField() {
+  return html`<div class="field">
+    <label for="field-password">Password</label>
+    <input
+      id="field-password"
+      name="password"
+      type="password"
+      autocomplete="new-password"
+      aria-describedby="field-password-hint"
+    />
+    <small id="field-password-hint">Optional. Send it separately from the link.</small>
+  </div>`;
+}
+
+/** @param {Share} link */
+function describe(link) {
+  const { password, expires, upload, state } = link;
+  if (expires && state === "expired") return `It expired on ${date(expires)}.`;
+  const effect = upload ? `add up to ${bytes(upload.max_bytes)} to` : "view";
+  return html`Anyone with this link ${password ? "and its password" : ""} can ${effect}
+    <b>${userText(targetName(link))}</b>${expires ? ` until ${date(expires)}` : ""}.`;
+}
+
+/** @param {Share} link One of the user's own links. */
+function address({ path }) {
+  return [copyField("Link", linkOrigin() + path), loopbackNotice()];
+}
+
+/** @param {Share} link One of the user's own links. */
+export function showLink(link) {
+  return infoDialog("Share link", [html`<p>${describe(link)}</p>`, address(link)]);
+}
+
+/** @param {Share} share */
+export function revokeDialog(share) {
+  return formDialog({
+    title: "Revoke link",
+    action: "Revoke",
+    danger: true,
+    body: () =>
+      html`<p>
+        Revoke this link to <b>${userText(targetName(share))}</b>? It stops working at once. No
+        files are deleted.
+      </p>`,
+    submit: () => revokeShare(share.id),
+  });
+}

@@ -1,0 +1,207 @@
+// What others have shared with the user, and what the user has shared with people and by link.
+// Administrators see all links. With a bucket in the address, its owner sees other users' shares too.
+
+import { listGiven, listReceived, revokeAccess } from "../../api/people.js";
+import { displayPath } from "../../api/places.js";
+import { currentSession } from "../../api/session.js";
+import { listShares } from "../../api/shares.js";
+import { bytes, count, date } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
+import { currentRoute, folderLink, objectLink } from "../../lib/routes.js";
+import { formDialog } from "../../ui/dialog.js";
+import { card, emptyState, iconButton, loaded, pageHeader, userText } from "../../ui/elements.js";
+import { icon } from "../../ui/icons.js";
+import { pager, table } from "../../ui/table.js";
+import { givenLink, isFolder, stateBadge, targetName } from "./common.js";
+import { shareDialog } from "./dialog.js";
+import { revokeDialog, showLink } from "./links.js";
+import { ACCESS_LABELS, recipientName } from "./people.js";
+
+/** @import { GivenShare, ReceivedShare } from "../../api/people.js" */
+/** @import { Share } from "../../api/shares.js" */
+/** @import { Column } from "../../ui/table.js" */
+/** @import { ShareTarget } from "./common.js" */
+
+/** @type {import("../../lib/routes.js").Page} */
+export function sharedPage(params, signal) {
+  const isByMe = params.get("by") === "me" || currentRoute().name === "links";
+  const filter = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
+  const content = isByMe ? givenView(filter, signal) : receivedView(signal);
+  return () => html`
+    ${pageHeader("Shared", "")}
+    <nav class="share-tabs" aria-label="Shares">
+      <a href="#/shared" aria-current=${isByMe ? nothing : "page"}>Shared with me</a>
+      <a href=${givenLink({})} aria-current=${isByMe ? "page" : nothing}>Shared by me</a>
+    </nav>
+    ${content()}
+  `;
+}
+
+/** @param {AbortSignal} signal */
+function receivedView(signal) {
+  const shares = new Resource(signal, listReceived);
+
+  /** @param {ReceivedShare} share */
+  const leave = ({ id, name, owner }) =>
+    formDialog({
+      title: "Leave share",
+      action: "Leave",
+      danger: true,
+      body: () =>
+        html`<p>
+          Give up your access to <b>${userText(name)}</b>? No files are deleted, and
+          ${userText(owner)} can share it with you again.
+        </p>`,
+      submit: () => revokeAccess(id),
+    }).then(shares.reload);
+
+  /** @type {Column<ReceivedShare>[]} */
+  const columns = [
+    { title: "Name", kind: "name", cell: (share) => entry(share, share.name) },
+    { title: "From", cell: ({ owner }) => userText(owner) },
+    { title: "Access", cell: ({ access }) => ACCESS_LABELS[access] },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: (share) => iconButton("close", `Leave ${share.name}`, () => leave(share)),
+    },
+  ];
+
+  /** @param {ReceivedShare[]} rows */
+  const content = (rows) =>
+    rows.length
+      ? table(rows, ({ id }) => id, columns)
+      : emptyState(
+          "group",
+          "Nothing is shared with you",
+          "Files and folders that others share with you appear here.",
+        );
+  return () => html`<div class="card">${loaded(shares, "shared files", content)}</div>`;
+}
+
+/**
+ * @param {ShareTarget} filter
+ * @param {AbortSignal} signal
+ */
+function givenView(filter, signal) {
+  const people = new Resource(signal, (signal) => listGiven(filter, signal));
+  const links = new PagedResource(signal, (after, signal) =>
+    listShares({ ...filter, after }, signal),
+  );
+  const reload = () => Promise.all([people.reload(), links.reload()]);
+
+  /** @param {GivenShare[]} rows */
+  const peopleTable = (rows) =>
+    rows.length
+      ? table(rows, ({ id }) => id, peopleColumns(reload))
+      : emptyState("group", "No people or groups", "Choose Share on a file or folder.");
+
+  /** @param {{ shares: Share[] }} page */
+  const linksTable = ({ shares }) =>
+    shares.length
+      ? table(shares, ({ id }) => id, linkColumns(reload))
+      : emptyState("link", "No links", "A link lets people without an account view or send files.");
+
+  return () => [
+    filter.bucket
+      ? html`<p class="muted">
+          Only the shares of <b>${userText(displayPath(filter.bucket, filter.key))}</b>.
+          <a href=${givenLink({})}>Show all</a>
+        </p>`
+      : nothing,
+    card("People", loaded(people, "shares", peopleTable)),
+    card("Links", [loaded(links, "links", linksTable), pager(links)]),
+  ];
+}
+
+/**
+ * @param {() => unknown} reload
+ * @returns {Column<GivenShare>[]}
+ */
+function peopleColumns(reload) {
+  /** @param {GivenShare} share */
+  function controls(share) {
+    const name = targetName(share);
+    const recipient = recipientName(share);
+    const edit = () => shareDialog(share.bucket, share.key).then(reload);
+    const stop = () =>
+      formDialog({
+        title: "Stop sharing",
+        action: "Stop sharing",
+        danger: true,
+        body: () =>
+          html`<p>
+            Stop sharing <b>${userText(name)}</b> with ${userText(recipient)}? They keep any copies
+            that they have made.
+          </p>`,
+        submit: () => revokeAccess(share.id),
+      }).then(reload);
+    return [
+      iconButton("edit", `Change who has access to ${name}`, edit),
+      iconButton("close", `Stop sharing ${name} with ${recipient}`, stop),
+    ];
+  }
+  return [
+    { title: "Name", kind: "name", cell: givenEntry },
+    { title: "With", cell: (share) => userText(recipientName(share)) },
+    { title: "Access", cell: ({ access }) => ACCESS_LABELS[access] },
+    { title: "State", cell: stateBadge },
+    { title: "Actions", kind: "controls", cell: controls },
+  ];
+}
+
+/**
+ * @param {() => unknown} reload
+ * @returns {Column<Share>[]}
+ */
+function linkColumns(reload) {
+  /** @param {Share} link */
+  const controls = (link) => [
+    link.path
+      ? iconButton("copy", `Show link to ${targetName(link)}`, () => showLink(link))
+      : nothing,
+    iconButton("close", `Revoke link to ${targetName(link)}`, () =>
+      revokeDialog(link).then(reload),
+    ),
+  ];
+  return [
+    { title: "Name", kind: "name", cell: givenEntry },
+    { title: "Expires", cell: ({ expires }) => (expires ? date(expires) : "Never") },
+    { title: "Access", cell: linkAccess },
+    { title: "State", cell: stateBadge },
+    { title: "Actions", kind: "controls", cell: controls },
+  ];
+}
+
+/**
+ * @param {ShareTarget} target
+ * @param {string} name
+ */
+function entry(target, name, note = "") {
+  const href = isFolder(target) ? folderLink(target.bucket, target.key) : objectLink(target);
+  return html`<div class="entry">
+    ${icon(isFolder(target) ? "folder" : "file")}
+    <div class="grow">
+      <a href=${href}>${userText(name)}</a>
+      ${note ? html`<small>${userText(note)}</small>` : nothing}
+    </div>
+  </div>`;
+}
+
+/** @param {ShareTarget & { creator: string, label?: string }} share */
+function givenEntry(share) {
+  const { bucket, key, label, creator } = share;
+  const parent = displayPath(bucket, key).split("/").filter(Boolean).slice(0, -1).join("/");
+  const isOwn = creator === currentSession()?.user.name;
+  const notes = [parent && `In ${parent}`, label, isOwn ? "" : `Created by ${creator}`];
+  return entry(share, targetName(share), notes.filter(Boolean).join(" · "));
+}
+
+/** @param {Share} link */
+function linkAccess({ upload, password }) {
+  const access = `${upload ? "Can send files" : "Can view"}${password ? ", with password" : ""}`;
+  if (!upload) return access;
+  const used = `${count(upload.files, "file")}, ${bytes(upload.bytes)} of ${bytes(upload.max_bytes)}`;
+  return html`${access}<small>${used}</small>`;
+}

@@ -1,0 +1,81 @@
+// Shares with users and groups: the dialog and the Shared page.
+
+import { expect, test } from "../support/fixtures.js";
+import { createLink, removePerson, revokeLink, shareWith } from "../support/sharing.js";
+
+/** Creates a restricted user and returns their token. */
+async function createUser(cluster, name) {
+  await cluster.api("POST", "users", { name, restricted: true });
+  return (await cluster.api("POST", "tokens", { user: name })).token;
+}
+
+test("a folder is shared with a user and a group, changed and revoked", async ({
+  ui,
+  page,
+  visitor,
+  cluster,
+  expectedErrors,
+}) => {
+  const folder = "<b>Soups & stews";
+  await cluster.put("cookbook", `${folder}/leek.txt`, "leek");
+  await cluster.put("cookbook", "diary.txt", "private");
+  const token = await createUser(cluster, "noor");
+  await cluster.api("POST", "groups", { name: "cooks" });
+  await ui.signIn("folder", { bucket: "cookbook" });
+  await ui.act("Share", `${folder}/`);
+
+  expectedErrors.push(/status of 404.*file-grants/);
+  await ui.submit("Share", { "Person or group": "nobody-here" });
+  await expect(ui.dialog.getByRole("alert")).toContainText("nobody-here");
+  await shareWith(page, "noor");
+  await shareWith(page, "cooks", "Can edit");
+  await ui.dialog.getByLabel("Access of noor").selectOption("write");
+  await expect
+    .poll(async () => (await cluster.api("GET", "file-grants?bucket=cookbook")).grants)
+    .toMatchObject([
+      { user: "noor", access: "write" },
+      { group: "cooks", access: "write" },
+    ]);
+  await createLink(page);
+  await ui.inspect("share-people");
+  await revokeLink(page);
+  await removePerson(page, "cooks (group)");
+  await ui.complete("Done");
+
+  await visitor.signIn("shared", {}, token);
+  await expect(visitor.row(folder)).toContainText("Can edit");
+  await expect(visitor.page.getByRole("main")).not.toContainText(/bucket|cookbook|diary/i);
+  await visitor.expectAccessible();
+  await visitor.link(folder).click();
+  await expect(visitor.link("leek.txt")).toBeVisible();
+  await visitor.open("shared");
+
+  await ui.open("object", { bucket: "cookbook", key: `${folder}/leek.txt` });
+  await expect(ui.region("Sharing")).toContainText("Shared with noor.");
+  await ui.click("Share", ui.region("Sharing"));
+  await expect(ui.region("People")).toContainText(`Can edit everything in ${folder}`);
+  await ui.open("shared", { by: "me", bucket: "cookbook" });
+  await expect(ui.row("noor")).toContainText("Active");
+  await ui.expectAccessible();
+  await ui.click(`Stop sharing ${folder} with noor`);
+  await ui.complete("Stop sharing");
+  await expect(page.getByText("No people or groups")).toBeVisible();
+  await visitor.page.reload();
+  await expect(visitor.page.getByText("Nothing is shared with you")).toBeVisible();
+});
+
+test("a recipient opens a shared file and leaves the share", async ({ ui, page, cluster }) => {
+  await cluster.put("minutes", "2024/may.txt", "The motion was carried.");
+  const token = await createUser(cluster, "piet");
+  const share = { bucket: "minutes", key: "2024/may.txt", user: "piet", access: "read" };
+  await cluster.api("POST", "file-grants", share);
+  await ui.signIn("shared", {}, token);
+  await ui.link("may.txt").click();
+  await expect(page.getByText("The motion was carried.")).toBeVisible();
+  await expect(ui.button("Share")).toBeHidden();
+  await ui.open("shared");
+  await ui.click("Leave may.txt");
+  await ui.complete("Leave");
+  await expect(page.getByText("Nothing is shared with you")).toBeVisible();
+  expect(await cluster.keys("minutes")).toEqual(["2024/may.txt"]);
+});
