@@ -30,7 +30,7 @@ const INTERRUPTED: u8 = 130;
 
 fn main() -> ExitCode {
     let argv: Vec<_> = std::env::args_os().collect();
-    let cli = match parse::parse(&argv) {
+    let mut cli = match parse::parse(&argv) {
         Ok(cli) => cli,
         // Help and version are printed as they are.
         Err(error) if error.exit_code() == 0 || error.kind() == SHOWS_HELP => error.exit(),
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
     let result = runtime.block_on(async {
         tokio::select! {
             biased; // a finished command beats a simultaneous Ctrl-C
-            result = commands::run(&cli) => Some(result),
+            result = commands::run(&mut cli) => Some(result),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
             // handles the signal itself and forwards it to its child.
             _ = tokio::signal::ctrl_c(), if !is_lock => None,

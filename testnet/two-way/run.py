@@ -20,7 +20,7 @@ from disks import enter_mount_namespace
 from fixture import Fixture
 from processes import isolate, print_logs
 
-GROUPS = ["changes", "conflicts", "selection", "safety", "traffic", "background", "editors", "disks"]
+GROUPS = ["changes", "conflicts", "selection", "safety", "shares", "traffic", "background", "editors", "disks"]
 # These need `--wine`, and run only when they are named.
 WINE_GROUPS = ["windows"]
 Test = Callable[[Fixture], None]

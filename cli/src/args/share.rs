@@ -2,29 +2,40 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
 use super::target::BucketPrefix;
 use super::value::{bytes, identifier};
 
+const LINK_OPTIONS: [&str; 6] = ["expires", "password", "upload", "max_size", "max_files", "label"];
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
-    /// Create a link to a file or folder, or a drop box, and print its URL
+    /// Share a file or folder with a user or a group, or create a link and print its URL
     #[command(after_help = "Examples:\n  shoal share create photos/oslo.jpg\n  \
+                      shoal share create photos/2024/ --user kim --write\n  \
                       shoal share create photos/2024/ --expires 7d --password\n  \
                       shoal share create inbox/wedding/ --upload --max-size 20GB\n\n\
+                      A user finds the share as Shared/NAME. Sharing it again changes their access.\n\n\
                       Anyone who has the URL can use the link, at the address of any peer. It serves the \
                       current content, and it stops working if you lose access.")]
     Create(NewShare),
-    /// List links, with the URLs of your own
-    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls photos/oslo.jpg\n\n\
+    /// List links, with the URLs of your own, or shares with people
+    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls photos/oslo.jpg\n  \
+                      shoal share ls --people\n  shoal share ls --received\n\n\
                       Administrators see all links. The owner of a bucket sees other users' links into it by naming it.")]
     Ls {
-        /// Only the links into this bucket, or those that reach this file or folder
+        /// Only the shares in this bucket, or those that reach this file or folder
         #[arg(value_name = "BUCKET[/KEY]")]
         target: Option<BucketPrefix>,
+        /// List what you have shared with users and groups, instead of links
+        #[arg(long)]
+        people: bool,
+        /// List what others have shared with you
+        #[arg(long, conflicts_with_all = ["people", "target"])]
+        received: bool,
     },
-    /// Revoke a link
+    /// Revoke a link or a share, or give up a share that you received
     #[command(after_help = "Example: shoal share rm 1042")]
     Rm {
         /// ID from `shoal share ls`
@@ -34,10 +45,20 @@ pub(crate) enum ShareCommand {
 }
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("recipient").args(["user", "group"]).conflicts_with_all(LINK_OPTIONS)))]
 pub(crate) struct NewShare {
     /// A file as BUCKET/KEY, or a folder as BUCKET/PREFIX/ or BUCKET/
     #[arg(value_name = "TARGET")]
     pub(crate) target: BucketPrefix,
+    /// Share with this user, instead of by link
+    #[arg(long, value_name = "NAME", value_parser = identifier)]
+    pub(crate) user: Option<String>,
+    /// Share with this group, instead of by link
+    #[arg(long, value_name = "NAME", value_parser = identifier)]
+    pub(crate) group: Option<String>,
+    /// Let the user or group also add, change and delete files
+    #[arg(long, requires = "recipient", conflicts_with_all = LINK_OPTIONS)]
+    pub(crate) write: bool,
     /// Lifetime, such as 12h or 7d [default: no expiry]
     #[arg(long, value_name = "DURATION", value_parser = lifetime)]
     pub(crate) expires: Option<Duration>,

@@ -203,6 +203,15 @@ impl FromStr for Destination {
     }
 }
 
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) => name.fmt(f),
+            Self::Prefix(location) => location.fmt(f),
+        }
+    }
+}
+
 /// Percent-encodes one path segment.
 pub(crate) fn segment(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()

@@ -11,6 +11,7 @@ pub(crate) mod origin;
 pub(crate) mod profile;
 pub(crate) mod request;
 pub(crate) mod response;
+pub(crate) mod shared;
 pub(crate) mod sides;
 pub(crate) mod status;
 mod tls;

@@ -3,14 +3,13 @@
 use futures::stream::{self, StreamExt};
 use protocol_api::{Object, ObjectOp};
 use protocol_base::{Fault, Kind};
-use reqwest::Method;
-use serde_json::json;
 
 use crate::args::target::{BucketPrefix, Destination, Name};
 use crate::args::{Copy, Move, Preconditions};
 use crate::client::endpoint::Endpoints;
 use crate::client::metadata::read_object;
 use crate::client::request::ApiRequest;
+use crate::client::shared::follow_folder;
 use crate::failure::Failure;
 use crate::output::{self, ObjectRow};
 use crate::transfer::filter::Filter;
@@ -55,43 +54,43 @@ impl Operation<'_> {
         }
         let (folder, plan) = &self.plan().await?;
         let (report, mut rows) = (&Report::new(true), Vec::new());
-        let pairs = stream::iter(plan.iter().take_while(|_| !report.is_stopped()));
-        let requests = pairs.map(|(from, to)| async move {
-            let request = self.request(from, to);
-            folder
-                .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
-                .await
-        });
-        let mut responses = requests.buffered(REQUESTS_IN_FLIGHT);
-        while let Some(response) = responses.next().await {
-            match response {
-                Ok(object) if json => rows.push(ObjectRow::of(object)),
-                Ok(object) => report.line(&output::object_line(&object)),
-                Err(fault) => report.fail(fault),
+        // A folder's marker moves before its files. That tells the recipients of a shared folder that
+        // the files are not being deleted.
+        for batch in
+            plan.split_inclusive(|(from, _)| self.verb == "move" && from.key.ends_with('/'))
+        {
+            let pairs = stream::iter(batch.iter().take_while(|_| !report.is_stopped()));
+            let requests = pairs.map(|(from, to)| async move {
+                let request = self.request(from, to);
+                folder
+                    .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
+                    .await
+            });
+            let mut responses = requests.buffered(REQUESTS_IN_FLIGHT);
+            while let Some(response) = responses.next().await {
+                match response {
+                    Ok(object) if json => rows.push(ObjectRow::of(object)),
+                    Ok(object) => report.line(&output::object_line(&object)),
+                    Err(fault) => report.fail(fault),
+                }
             }
         }
         let status = report.status();
         if status.is_ok() && self.verb == "move" {
-            self.move_links(folder.location()).await;
+            self.move_shares(folder.location()).await;
         }
         status.and(if json { output::json(&rows) } else { Ok(()) })
     }
 
-    /// Makes the share links of a moved folder follow it. Those of a whole bucket stay.
-    async fn move_links(&self, to: &BucketPrefix) {
+    /// Makes the shares and links of a moved folder follow it. Those of a whole bucket stay.
+    async fn move_shares(&self, to: &BucketPrefix) {
         let Ok(source) = self.from.parse().map(Folder::new) else { return };
         let from = source.location();
         if from.prefix.is_empty() {
             return;
         }
-        let prefix = (from.bucket == to.bucket).then_some(&to.prefix);
-        let body = json!({ "bucket": from.bucket, "from": from.prefix, "to": prefix });
-        let operation = format!("move the share links of {}", self.from);
-        let request = ApiRequest::write(Method::POST, "shares/follow", operation).json(&body);
-        // Earlier versions lack the route.
-        if let Err(fault) = request.execute(self.endpoints).await
-            && !matches!(fault.kind, Kind::Invalid | Kind::NotFound)
-        {
+        let prefix = (from.bucket == to.bucket).then_some(to.prefix.as_str());
+        if let Err(fault) = follow_folder(self.endpoints, from, prefix).await {
             output::warning(&fault.detail);
         }
     }

@@ -66,7 +66,7 @@ async fn list(
     output::table(["BUCKET", "USER", "ACCESS"], &rows)
 }
 
-const fn access_text(access: GrantAccess) -> &'static str {
+pub(super) const fn access_text(access: GrantAccess) -> &'static str {
     match access {
         GrantAccess::Read => "read",
         GrantAccess::Write => "write",

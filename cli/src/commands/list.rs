@@ -3,15 +3,18 @@
 //! Each page is printed before the next is requested, so a large bucket needs little memory.
 
 use protocol_api::{
-    Bucket, BucketInfo, BucketReport, BucketReportList, ObjectInfo, ObjectInfoList, VersionInfoList,
+    Bucket, BucketInfo, BucketReport, BucketReportList, ObjectInfo, ObjectInfoList, SharedItem,
+    VersionInfoList,
 };
 use protocol_base::{Fault, Kind};
 
+use crate::args::target::{BucketPrefix, Name};
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::{Pages, list_request, public_versions};
 use crate::client::request::ApiRequest;
-use crate::commands::trash;
+use crate::client::shared::{SharedPath, is_folder, received};
+use crate::commands::{home, share_people, trash};
 use crate::failure::Failure;
 use crate::output::{self, JsonRows, visibility};
 
@@ -20,10 +23,59 @@ use crate::output::{self, JsonRows, visibility};
 /// # Errors
 /// The most specific error from the endpoints. Earlier pages have already been printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
-    if let Some(location) = args.place.as_ref().filter(|_| args.deleted) {
+    let Some(path) = args.place.as_ref().and_then(SharedPath::of) else {
+        return list(endpoints, args, args.place.as_ref(), None, json).await;
+    };
+    let has_filter = args.deleted || args.public || args.owner.is_some() || args.after.is_some();
+    let needs_folder =
+        || Fault::new(Kind::Invalid, "these options need a shared folder, as in Shared/NAME/");
+    if path.name.is_empty() && path.relative.is_empty() {
+        if has_filter || args.recursive || args.limit.is_some() {
+            return Err(needs_folder().into());
+        }
+        return share_people::list_received(endpoints, json).await;
+    }
+    let shares = received(endpoints).await?;
+    let share = path.find(&shares)?;
+    if is_folder(share) {
+        return list(endpoints, args, Some(&path.within(share)), Some(share), json).await;
+    }
+    if has_filter {
+        return Err(needs_folder().into());
+    }
+    // A shared file allows no listing, which would also match longer names.
+    let name = Name { bucket: share.bucket.clone(), key: share.key.clone() };
+    let info: ObjectInfo = ApiRequest::object_metadata(&name, None).send(endpoints).await?;
+    let page = ObjectInfoList { objects: vec![info], prefixes: Vec::new(), next: None };
+    if json {
+        return output::json(&page);
+    }
+    output::text(&page_text(&as_shared(page, Some(share)), true, output::is_terminal()))
+}
+
+/// Replaces the keys of a page with their paths in `Shared`, if the page is from a share.
+fn as_shared(mut page: ObjectInfoList, share: Option<&SharedItem>) -> ObjectInfoList {
+    let Some(share) = share else { return page };
+    let root = share.key.strip_suffix('/').unwrap_or(&share.key);
+    let keys = page.objects.iter_mut().filter_map(|info| info.details.object.key.as_mut());
+    for key in keys.chain(&mut page.prefixes).filter(|key| key.starts_with(root)) {
+        key.replace_range(..root.len(), &share.name);
+    }
+    page
+}
+
+/// `place` is the real location of `args.place`, and `share` the share that it is in.
+async fn list(
+    endpoints: &Endpoints,
+    args: &List,
+    place: Option<&BucketPrefix>,
+    share: Option<&SharedItem>,
+    json: bool,
+) -> Result<(), Failure> {
+    if let Some(location) = place.filter(|_| args.deleted) {
         return trash::list(endpoints, location, args, json).await;
     }
-    let request = match (&args.place, &args.owner) {
+    let request = match (place, &args.owner) {
         (Some(location), owner) => list_request(location, !args.recursive && !args.public)
             .parameter_if("owner", owner.as_ref()),
         (None, Some(owner)) => ApiRequest::get("objects", format!("list the objects of {owner}"))
@@ -41,7 +93,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
         }
     };
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
-    let has_bucket = args.place.is_some();
+    let has_bucket = place.is_some();
     let mut prefixes = Vec::new();
     let mut rows = json.then(|| JsonRows::open("objects"));
     // Piped output ends each line with the name.
@@ -51,14 +103,14 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
             prefixes.extend(page.prefixes);
             rows.rows(&page.objects)
         }
-        None => output::text(&page_text(&page, has_bucket, with_labels)),
+        None => output::text(&page_text(&as_shared(page, share), has_bucket, with_labels)),
     };
     while let Some(mut page) = pages.next::<ObjectInfoList>().await? {
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
         print(page)?;
     }
     // Older versions follow the last page of current ones.
-    if let Some(location) = args.place.as_ref().filter(|_| args.public && pages.cursor().is_null())
+    if let Some(location) = place.filter(|_| args.public && pages.cursor().is_null())
         && let Some(mut older) = public_versions(endpoints, location).await?
     {
         while let Some(VersionInfoList { versions: mut objects, .. }) = older.next().await? {
@@ -94,6 +146,7 @@ pub(crate) async fn buckets(
         Some(rows) => rows.close(&[("next", pages.cursor())]),
         None => {
             bucket_table(&table)?;
+            home::print_hint(endpoints).await?;
             pages.print_cursor()
         }
     }

@@ -97,7 +97,7 @@ pub(crate) async fn login(
     if name != profile::DEFAULT {
         output::line("select it with --profile or SHOAL_PROFILE")?;
     }
-    Ok(())
+    super::home::print_hint(&endpoints).await
 }
 
 /// Adds the peers' endpoints and the cluster's root to a profile. A login succeeds without them.

@@ -1,11 +1,13 @@
-//! `shoal share`: creates, lists and revokes share links.
+//! `shoal share`: creates, lists and revokes links, and dispatches shares with people.
 
-use protocol_api::{CreateShare, DropLimits, ShareInfo, ShareList};
+use protocol_api::{CreateShare, DropLimits, SHARED_FOLDER, ShareInfo, ShareList};
+use protocol_base::{Fault, Kind};
 use reqwest::{Method, Url};
 use serde::Serialize;
 use serde_json::json;
 
 use super::secret::new_password;
+use super::share_people;
 use crate::args::share::{NewShare, ShareCommand};
 use crate::args::target::{BucketPrefix, segment};
 use crate::client::address::is_loopback;
@@ -48,18 +50,39 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     match subcommand {
+        ShareCommand::Create(args) if args.target.bucket == SHARED_FOLDER => {
+            let detail = format!("cannot share {}: only its owner can", args.target);
+            Err(Fault::new(Kind::Denied, detail).into())
+        }
+        ShareCommand::Create(args) if args.user.is_some() || args.group.is_some() => {
+            share_people::create(endpoints, args, json).await
+        }
         ShareCommand::Create(args) => create(endpoints, args, json).await,
-        ShareCommand::Ls { target } => list(endpoints, target.as_ref(), json).await,
-        ShareCommand::Rm { id } => {
-            let (path, operation) =
-                (format!("shares/{}", segment(id)), format!("revoke link {id}"));
-            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
-            if json {
-                return output::json(&json!({ "id": id }));
-            }
-            output::line(&output::plain(&format!("revoked link {id}")))
+        ShareCommand::Ls { received: true, .. } => {
+            share_people::list_received(endpoints, json).await
+        }
+        ShareCommand::Ls { target, people: true, .. } => {
+            share_people::list_given(endpoints, target.as_ref(), json).await
+        }
+        ShareCommand::Ls { target, .. } => list(endpoints, target.as_ref(), json).await,
+        ShareCommand::Rm { id } => revoke(endpoints, id, json).await,
+    }
+}
+
+/// Revokes a link or a share with a person. No id belongs to both.
+async fn revoke(endpoints: &Endpoints, id: &str, json: bool) -> Result<(), Failure> {
+    for (collection, noun) in [("shares", "link"), ("file-grants", "share")] {
+        let path = format!("{collection}/{}", segment(id));
+        let request = ApiRequest::write(Method::DELETE, path, format!("revoke {noun} {id}"));
+        match request.execute(endpoints).await {
+            Ok(()) if json => return output::json(&json!({ "id": id })),
+            Ok(()) => return output::line(&output::plain(&format!("revoked {noun} {id}"))),
+            Err(fault) if fault.kind == Kind::NotFound => {}
+            Err(fault) => return Err(fault.into()),
         }
     }
+    let detail = format!("cannot revoke {id}: no link or share has this ID; see `shoal share ls`");
+    Err(Fault::new(Kind::NotFound, detail).into())
 }
 
 async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<(), Failure> {
@@ -108,7 +131,11 @@ async fn list(
     let rows: Vec<_> = links.into_iter().map(row).collect();
     let headings =
         ["ID", "KIND", "STATE", "EXPIRES", "PASSWORD", "USED", "CREATOR", "URL", "TARGET", "LABEL"];
-    output::table(headings, &rows)
+    output::table(headings, &rows)?;
+    if output::is_terminal() {
+        output::line("--people lists shares with users and groups, and --received those with you")?;
+    }
+    Ok(())
 }
 
 fn row(Link { url, info }: Link) -> [String; 10] {

@@ -1,5 +1,6 @@
 //! `shoal sync`: makes a directory or remote folder match another, once or continuously.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use protocol_base::{Fault, Kind};
@@ -7,12 +8,13 @@ use protocol_base::{Fault, Kind};
 use crate::args::Common;
 use crate::args::sync::SyncArgs;
 use crate::client::endpoint::Endpoints;
-use crate::client::sides::Sides;
+use crate::client::sides::{Remote, Sides};
 use crate::failure::Failure;
 use crate::transfer::filter::Filter;
 use crate::transfer::preserve;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
+use crate::transfer::share_binding::{BindOptions, OnReplacement};
 use crate::transfer::sync::mirror::{Mirror, Side};
 use crate::transfer::sync::route::Route;
 use crate::transfer::sync::two_way::TwoWay;
@@ -42,20 +44,47 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
         dry_run: args.dry_run,
         pass: None,
     };
+    if args.follow_symlinks && !matches!(sides, Sides::Push { .. }) {
+        report.warn("--follow-symlinks applies only to uploads and is ignored");
+    }
+    let runs = async {
+        while Box::pin(one_way(&sides, args, shared, options.json)).await?.is_continue() {}
+        Ok::<(), Failure>(())
+    };
+    if !args.continuous.watch {
+        return runs.await;
+    }
+    let terminate = watch::termination()?;
+    tokio::select! {
+        biased; // dropping a pass cancels its transfers without committing them
+        () = terminate => Ok(()),
+        result = runs => result,
+    }
+}
+
+/// Returns `Continue` if a watch must start again, because a share has changed.
+async fn one_way(
+    sides: &Sides<'_>,
+    args: &SyncArgs,
+    shared: SyncOptions<'_>,
+    json: bool,
+) -> Result<ControlFlow<()>, Failure> {
+    let report = shared.report;
     let (source, destination);
-    let route = match &sides {
+    let route = match sides {
         Sides::Push { directory, to } => {
-            destination = Folder::new(to.location.clone());
+            destination = bind(to, directory, args).await?;
             let sync = context(args, &to.endpoints, directory, &destination, shared).await?;
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
         Sides::Pull { from, directory } => {
-            source = Folder::new(from.location.clone());
+            source = bind(from, directory, args).await?;
             Route::Pull(context(args, &from.endpoints, directory, &source, shared).await?)
         }
         Sides::Mirror { from, to } => {
-            source = Folder::new(from.location.clone());
-            destination = Folder::new(to.location.clone());
+            let as_path = |remote: &Remote| Path::new("/").join(remote.location.to_string());
+            source = bind(from, &as_path(to), args).await?;
+            destination = bind(to, &as_path(from), args).await?;
             let mirror = Mirror {
                 source: Side { endpoints: &from.endpoints, folder: &source },
                 destination: Side { endpoints: &to.endpoints, folder: &destination },
@@ -65,23 +94,33 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
             Route::Mirror { mirror, profiles: profiles.map(|name| name.as_deref().unwrap_or("")) }
         }
     };
-    if args.follow_symlinks && !matches!(route, Route::Push { .. }) {
-        report.warn("--follow-symlinks applies only to uploads and is ignored");
-    }
     if args.continuous.watch {
         let options = watch::Options {
             settle: args.continuous.settle,
             checksum: args.continuous.checksum,
             max_delete: args.max_delete,
-            json: options.json,
+            json,
         };
-        return Ok(Box::pin(watch::run(route, options)).await?);
+        return tokio::select! {
+            biased; // an error ends the command, even if a share has changed too
+            result = Box::pin(watch::run(route, options)) => {
+                result.map(ControlFlow::Break).map_err(Failure::from)
+            }
+            () = route.outdated() => Ok(ControlFlow::Continue(())),
+        };
     }
     route.run().await?;
     if args.trust_source && !args.dry_run {
         watch::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
     }
-    report.summarize(options.json)
+    report.summarize(json).map(ControlFlow::Break)
+}
+
+async fn bind(remote: &Remote, other_side: &Path, args: &SyncArgs) -> Result<Folder, Fault> {
+    let is_trusted = args.trust_source && !args.continuous.watch;
+    let on_replacement = if is_trusted { OnReplacement::Accept } else { OnReplacement::Refuse };
+    let options = BindOptions { other_side, on_replacement, dry_run: args.dry_run };
+    Folder::new(remote.location.clone()).bind(&remote.endpoints, options).await
 }
 
 async fn two_way(
@@ -114,6 +153,8 @@ async fn two_way(
             fault = Box::pin(sync.watch(args.continuous.settle, json)) => Err(fault.into()),
         };
     }
+    let folder = &sync.bind(args.dry_run).await?;
+    let sync = sync.with_folder(folder);
     let result = if args.dry_run {
         Box::pin(sync.preview(report)).await
     } else {

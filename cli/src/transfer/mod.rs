@@ -10,6 +10,7 @@ pub(crate) mod remote;
 mod renames;
 pub(crate) mod report;
 pub(crate) mod scan;
+pub(crate) mod share_binding;
 pub(crate) mod sync;
 pub(crate) mod trash;
 pub(crate) mod upload;

@@ -49,7 +49,19 @@ pub(crate) async fn of_object(
     name: &Name,
     version: Option<&str>,
 ) -> Result<FileAttributes, Fault> {
-    let details: ObjectDetails = ApiRequest::object_metadata(name, version).send(endpoints).await?;
+    let found = ApiRequest::object_metadata(name, version).send::<ObjectDetails>(endpoints).await;
+    let details = match found {
+        // A read-only share gives the current version, but none by its number.
+        Err(fault) if fault.kind == Kind::Denied => {
+            let current: ObjectDetails =
+                ApiRequest::object_metadata(name, None).send(endpoints).await?;
+            if current.object.version.as_deref() != version {
+                return Err(fault);
+            }
+            current
+        }
+        found => found?,
+    };
     FileAttributes::parse(&details.metadata).map_err(|error| invalid(name, &error))
 }
 

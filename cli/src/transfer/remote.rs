@@ -11,16 +11,22 @@ use protocol_metadata::metadata::DIRECTORY_TYPE;
 use super::filter::Filter;
 use super::report::Report;
 use super::scan::{LISTING_ENTRIES_MAX, too_large};
+use super::share_binding::{BindOptions, ShareBinding};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::target::{BucketPrefix, Name};
 use crate::client::endpoint::Endpoints;
 use crate::client::listing::{Pages, list_request};
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
+use crate::client::shared::SharedPath;
 
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
 #[derive(Clone, Debug)]
-pub(crate) struct Folder(BucketPrefix);
+pub(crate) struct Folder {
+    location: BucketPrefix,
+    /// The share through which a sync reaches the folder, if the user named it as `Shared/NAME`.
+    share: Option<Box<ShareBinding>>,
+}
 
 /// The part of an object's metadata that a sync holds in memory.
 #[derive(Clone, Debug)]
@@ -62,32 +68,67 @@ impl Folder {
         if !location.prefix.is_empty() && !location.prefix.ends_with('/') {
             location.prefix.push('/');
         }
-        Self(location)
+        Self { location, share: None }
+    }
+
+    /// Returns the real folder behind one in `Shared`, and any other folder as it is.
+    pub(crate) async fn bind(
+        &self,
+        endpoints: &Endpoints,
+        options: BindOptions<'_>,
+    ) -> Result<Self, Fault> {
+        let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
+        let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
+        Ok(Self { location: share.location(), share: Some(Box::new(share)) })
+    }
+
+    pub(super) fn share(&self) -> Option<&ShareBinding> {
+        self.share.as_deref()
+    }
+
+    /// Fails if the folder is in a share that was revoked or moved.
+    pub(super) async fn check_share(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+        match &self.share {
+            Some(share) => share.check(endpoints).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns when a watch must call [`Self::bind`] again, which only a share can require.
+    pub(super) async fn outdated(&self, endpoints: &Endpoints) {
+        match &self.share {
+            Some(share) => Box::pin(share.outdated(endpoints)).await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Returns the bucket and the prefix, which is empty or ends in a slash.
     pub(crate) const fn location(&self) -> &BucketPrefix {
-        &self.0
+        &self.location
     }
 
     pub(super) fn is_bucket(&self) -> bool {
-        self.0.prefix.is_empty()
+        self.location.prefix.is_empty()
     }
 
     /// Whether `other` is this folder or lies inside it.
     pub(crate) fn contains(&self, other: &Self) -> bool {
-        self.0.bucket == other.0.bucket && other.0.prefix.starts_with(&self.0.prefix)
+        self.location.bucket == other.location.bucket
+            && other.location.prefix.starts_with(&self.location.prefix)
     }
 
     /// Returns the full name of the object with this relative key.
     pub(crate) fn name(&self, relative: &str) -> Result<Name, Fault> {
-        self.0.join(relative).map_err(|reason| Fault::new(Kind::Invalid, reason))
+        self.location.join(relative).map_err(|reason| Fault::new(Kind::Invalid, reason))
     }
 
     /// Returns the full name of a listed object. Unlike [`Self::name`], this accepts a key that
     /// cannot be represented in a URL.
     pub(super) fn listed_name(&self, relative: &str) -> Name {
-        Name { bucket: self.0.bucket.clone(), key: format!("{}{relative}", self.0.prefix) }
+        Name {
+            bucket: self.location.bucket.clone(),
+            key: format!("{}{relative}", self.location.prefix),
+        }
     }
 
     /// Lists every object that `filter` does not exclude. Returns `None` if the folder is empty.
@@ -114,14 +155,15 @@ impl Folder {
         convert: impl Fn(Name, ObjectInfo) -> Result<T, Fault>,
     ) -> Result<Option<BTreeMap<String, T>>, Fault> {
         let mut files: Option<BTreeMap<String, T>> = None;
-        let request =
-            list_request(&self.0, false).parameter_if("metadata", with_metadata.then_some(true));
+        let request = list_request(&self.location, false)
+            .parameter_if("metadata", with_metadata.then_some(true));
         let mut pages = Pages::new(endpoints, request, None, None);
         while let Some(page) = pages.next::<ObjectInfoList>().await? {
             for mut info in page.objects {
                 let key = info.details.object.key.take().unwrap_or_default();
-                let name = Name { bucket: self.0.bucket.clone(), key };
-                let Some(relative) = name.key.strip_prefix(&self.0.prefix).map(str::to_owned)
+                let name = Name { bucket: self.location.bucket.clone(), key };
+                let Some(relative) =
+                    name.key.strip_prefix(&self.location.prefix).map(str::to_owned)
                 else {
                     let detail = format!("cannot list {self}: the response includes {name}");
                     return Err(Fault::new(Kind::Internal, detail));
@@ -140,12 +182,15 @@ impl Folder {
 
     /// Returns when the bucket was created, if that can be read.
     pub(super) async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
-        read_bucket(endpoints, &self.0.bucket).await.ok().map(|info| info.details.bucket.created)
+        read_bucket(endpoints, &self.location.bucket)
+            .await
+            .ok()
+            .map(|info| info.details.bucket.created)
     }
 
     /// Fails unless the bucket can be listed.
     pub(crate) async fn probe(&self, endpoints: &Endpoints) -> Result<(), Fault> {
-        list_request(&self.0, false).parameter("limit", 1).execute(endpoints).await
+        list_request(&self.location, false).parameter("limit", 1).execute(endpoints).await
     }
 
     /// Runs `work` and retries it after a transient failure. The argument of `work` is true on a
@@ -172,9 +217,13 @@ impl Folder {
     }
 }
 
+/// Shows the name that the user gave, so that the records of a sync outlast the move of a share.
 impl fmt::Display for Folder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        match &self.share {
+            Some(share) => write!(f, "{share}"),
+            None => self.location.fmt(f),
+        }
     }
 }
 

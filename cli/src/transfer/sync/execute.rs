@@ -54,6 +54,10 @@ impl<D: Direction> Execution<'_, D> {
     /// Fails only if a side cannot be examined. The failures of single files go to the report.
     pub(super) async fn run(&self, state: &mut SyncState<'_>) -> Result<(), Fault> {
         let SyncOptions { report, delete, trust_source, .. } = self.options;
+        // If a shared folder began to move during the listing, its files look deleted.
+        if let Some(source) = self.lineage.remote_source() {
+            source.folder.check_share(source.endpoints).await?;
+        }
         state.delete = delete;
         state.trust_source = trust_source;
         if self.options.scope().is_none() {

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use futures::future::select_all;
 use protocol_base::Fault;
 
 use super::identity::Locations;
-use super::mirror::Mirror;
+use super::mirror::{Mirror, Side};
 use super::{Pass, SyncContext, pull, push};
 use crate::transfer::report::Report;
 
@@ -26,12 +27,28 @@ pub(crate) enum Route<'a> {
 impl<'a> Route<'a> {
     /// Runs one pass. Fails only if a side cannot be listed. Other failures go to the report.
     pub(crate) async fn run(self) -> Result<(), Fault> {
+        for side in self.remote_sides() {
+            side.folder.check_share(side.endpoints).await?;
+        }
         match self {
             Self::Push { sync, follow_symlinks } => {
                 Box::pin(push::run(sync, follow_symlinks)).await
             }
             Self::Pull(sync) => Box::pin(pull::run(sync)).await,
             Self::Mirror { mirror, .. } => Box::pin(mirror.run()).await,
+        }
+    }
+
+    /// Returns when a watch needs a new route, because a share has changed.
+    pub(crate) async fn outdated(self) {
+        let sides = self.remote_sides().into_iter();
+        select_all(sides.map(|side| Box::pin(side.folder.outdated(side.endpoints)))).await;
+    }
+
+    fn remote_sides(self) -> Vec<Side<'a>> {
+        match self {
+            Self::Push { sync, .. } | Self::Pull(sync) => vec![sync.side()],
+            Self::Mirror { mirror, .. } => vec![mirror.source, mirror.destination],
         }
     }
 

@@ -1,6 +1,7 @@
 //! The remote side of a two-way sync, through the HTTP API.
 
-use std::cell::Ref;
+use std::cell::{Ref, RefCell};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -18,14 +19,17 @@ use super::listing::LiveListing;
 use super::scan::{NANOS_PER_SECOND, local_file};
 use super::sides::{Download, Refreshed, RemoteListing, RemoteSide, Upload, changed};
 use crate::args::Labels;
+use crate::args::target::BucketPrefix;
 use crate::client::metadata::read_object;
 use crate::client::origin::Origin;
 use crate::client::request::ApiRequest;
+use crate::client::shared::follow_folder;
 use crate::failure::io_fault;
-use crate::output::Progress;
+use crate::output::{self, Progress};
 use crate::platform::{self, FileFacts};
 use crate::transfer::download::fetch::{Fetch, FetchError};
 use crate::transfer::remote::RemoteFile;
+use crate::transfer::share_binding::ShareBinding;
 use crate::transfer::sync::compare;
 use crate::transfer::sync::destination::{deletion, replacing};
 use crate::transfer::sync::mirror::Side;
@@ -42,6 +46,8 @@ pub(super) struct Bucket<'a> {
     pub(super) side: Side<'a>,
     pub(super) root: PathBuf,
     pub(super) listing: LiveListing<'a>,
+    /// The old and new prefix of each renamed folder whose shares have not followed it yet.
+    pub(super) folder_moves: RefCell<BTreeMap<String, String>>,
     pub(super) progress: Progress,
 }
 
@@ -71,6 +77,29 @@ fn read_block(path: &Path, object: RemoteObject) -> Option<Bytes> {
 }
 
 impl Bucket<'_> {
+    fn has_objects(&self, prefix: &str) -> bool {
+        let objects = self.listing.objects();
+        objects.range(prefix.to_owned()..).next().is_some_and(|(key, _)| key.starts_with(prefix))
+    }
+
+    /// Moves the shares of the renamed folders whose files have all been moved.
+    async fn finish_folder_moves(&self) {
+        let Side { endpoints, folder } = self.side;
+        let moves = self.folder_moves.borrow().clone();
+        for (from, to) in moves.iter().filter(|(from, _)| !self.has_objects(from)) {
+            let old = folder.listed_name(from);
+            let old = BucketPrefix { bucket: old.bucket, prefix: old.key };
+            let new = folder.listed_name(to).key;
+            if let Err(fault) = follow_folder(endpoints, &old, Some(new.as_str())).await {
+                output::warning(&fault.detail);
+                if is_transient(&fault) {
+                    return;
+                }
+            }
+            self.folder_moves.borrow_mut().remove(from);
+        }
+    }
+
     async fn fetch(&self, download: &Download<'_>, mut file: File) -> Result<(), FetchError> {
         let Side { endpoints, folder } = self.side;
         let object = download.object;
@@ -113,11 +142,22 @@ impl Bucket<'_> {
 
 impl RemoteSide for Bucket<'_> {
     fn location(&self) -> String {
-        self.side.folder.to_string()
+        let folder = self.side.folder;
+        folder.share().map_or_else(|| folder.to_string(), ShareBinding::identity)
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.side.folder.share().is_some_and(ShareBinding::is_read_only)
+    }
+
+    async fn check_share(&self) -> Result<(), Fault> {
+        self.side.folder.check_share(self.side.endpoints).await
     }
 
     async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault> {
-        self.listing.refresh(cursor).await
+        let refreshed = self.listing.refresh(cursor).await?;
+        self.finish_folder_moves().await;
+        Ok(refreshed)
     }
 
     fn listing(&self) -> Ref<'_, RemoteListing> {
@@ -239,6 +279,20 @@ impl RemoteSide for Bucket<'_> {
             format!("move {from} to {to}"),
         );
         request.conditions(&replacing(None)).execute(self.side.endpoints).await
+    }
+
+    async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
+        let from = format!("{from}/");
+        let to = format!("{to}/");
+        if self.has_objects(&to) {
+            return Ok(());
+        }
+        self.folder_moves.borrow_mut().insert(from.clone(), to.clone());
+        // Moving the marker pauses the recipients' syncs. If that is refused, the round deletes it.
+        match self.rename(&from, &to).await {
+            Err(fault) if is_transient(&fault) => Err(fault),
+            Ok(()) | Err(_) => Ok(()),
+        }
     }
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault> {

@@ -41,6 +41,22 @@ const OPEN_SETTLE_TIMES: u32 = 20;
 impl TwoWay<'_> {
     /// Syncs until it is dropped. Returns only if the start shows that the command is wrong.
     pub(crate) async fn watch(self, settle: Duration, json: bool) -> Fault {
+        loop {
+            let folder = match self.bind(false).await {
+                Ok(folder) => folder,
+                Err(fault) => return fault,
+            };
+            tokio::select! {
+                biased; // the next session completes whatever this interrupts
+                fault = Box::pin(self.with_folder(&folder).watch_bound(settle, json)) => return fault,
+                () = folder.outdated(self.endpoints) => {}
+            }
+            // The file I/O of the dropped session gets time to finish.
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    async fn watch_bound(self, settle: Duration, json: bool) -> Fault {
         if let Err(fault) = self.check_first_use().await
             && matches!(fault.kind, Kind::Invalid | Kind::Denied)
         {

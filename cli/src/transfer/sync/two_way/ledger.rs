@@ -100,7 +100,7 @@ pub(super) enum Record {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Ledger {
     pub(super) revision: Revision,
-    /// `BUCKET/PREFIX`, or empty before the first sync.
+    /// `BUCKET/PREFIX` or `Shared/#ID/PREFIX`, or empty before the first sync.
     pub(super) location: String,
     /// A change feed cursor. It binds the base to the cluster, the bucket and their history.
     pub(super) cursor: String,

@@ -112,7 +112,7 @@ impl<'a> LiveListing<'a> {
     /// Lists the folder. Returns false if the bucket is missing or is not that of the `saved` cursor.
     async fn list(&self, saved: &str) -> Result<bool, Fault> {
         let Side { endpoints, folder } = self.side;
-        if saved.is_empty() && !self.prepare_bucket().await? {
+        if saved.is_empty() && folder.share().is_none() && !self.prepare_bucket().await? {
             return Ok(false);
         }
         let feed = match Feed::start(endpoints, folder.location()).await {

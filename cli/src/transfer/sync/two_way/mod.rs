@@ -38,6 +38,7 @@ use crate::client::endpoint::Endpoints;
 use crate::transfer::filter::Filter;
 use crate::transfer::remote::Folder;
 use crate::transfer::report::Report;
+use crate::transfer::share_binding::{BindOptions, OnReplacement};
 
 /// The most rounds of a sync without `--watch`. Only a folder that keeps changing needs as many.
 const ROUNDS_MAX: usize = 12;
@@ -53,11 +54,25 @@ pub(crate) struct TwoWay<'a> {
     pub(crate) checksum: bool,
 }
 
-impl TwoWay<'_> {
+impl<'a> TwoWay<'a> {
+    /// Returns the real folder behind one in `Shared`. [`Self::run`] and [`Self::preview`] need that.
+    pub(crate) async fn bind(self, dry_run: bool) -> Result<Folder, Fault> {
+        // The engine asks the user before it merges with another share.
+        let on_replacement = OnReplacement::Propose;
+        let options = BindOptions { other_side: self.directory, on_replacement, dry_run };
+        self.folder.bind(self.endpoints, options).await
+    }
+
+    pub(crate) const fn with_folder(self, folder: &'a Folder) -> Self {
+        Self { folder, ..self }
+    }
+
     /// Checks both sides and creates what is missing, but syncs nothing.
     pub(crate) async fn prepare(self) -> Result<(), Fault> {
-        self.check_first_use().await?;
-        let session = Session::open(self, None).await?;
+        let folder = self.bind(false).await?;
+        let sync = self.with_folder(&folder);
+        sync.check_first_use().await?;
+        let session = Session::open(sync, None).await?;
         if !Box::pin(session.engine.refresh()).await? {
             session.round(&|_| false).await?;
         }
@@ -125,6 +140,7 @@ impl TwoWay<'_> {
         if journal::exists(self.directory) {
             return Ok(());
         }
+        self.folder.check_share(self.endpoints).await?;
         match Box::pin(self.folder.probe(self.endpoints)).await {
             Err(fault) if fault.kind == Kind::NotFound => Ok(()),
             probed => probed,

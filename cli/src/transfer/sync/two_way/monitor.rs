@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use chrono::{SecondsFormat, Utc};
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
 
 use super::engine::{Agenda, Event, Omission, Round};
 use super::session::Session;
@@ -126,6 +126,9 @@ fn describe(path: &str, why: &Omission) -> String {
         Omission::Skipped(reason) => format!("{path}: {reason}"),
         Omission::Unwritable(reason) => format!("{path}: {reason}"),
         Omission::Unreadable(fault) => fault.detail.clone(),
+        Omission::ReadOnly => {
+            format!("{path}: the share is read-only, so this change stays on this computer")
+        }
     }
 }
 
@@ -180,6 +183,7 @@ pub(super) fn report_problems(
             Omission::Unwritable(reason) => report
                 .omit(path.clone(), &format!("{reason}; rename it with `shoal mv`, or ignore it")),
             Omission::Unreadable(fault) => report.fail(fault.clone()),
+            Omission::ReadOnly => report.fail(Fault::new(Kind::Denied, describe(path, why))),
         }
     }
     agenda.failures.keys().chain(agenda.omissions.keys()).cloned().collect()

@@ -4,6 +4,7 @@
     reason = "the client is not simulated: it waits in real time"
 )]
 
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -78,6 +79,7 @@ impl<'a> TwoWay<'a> {
             side,
             root: local.root.clone(),
             listing,
+            folder_moves: RefCell::default(),
             progress: progress.unwrap_or_else(Progress::hidden),
         };
         Engine::new(local, remote, ledger, settings)
@@ -133,6 +135,12 @@ impl<'a> Session<'a> {
                 drop(Answer::take(self.sync.directory))
             }
             _ => {}
+        }
+        if let Some(share) = self.sync.folder.share()
+            && self.engine.ledger.borrow().location == share.identity()
+        {
+            // The user may have accepted another share. Without the record, only renames are missed.
+            drop(share.save());
         }
         self.monitor.end_round(self, &result);
         match result? {

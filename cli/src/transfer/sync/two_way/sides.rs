@@ -131,8 +131,14 @@ pub(super) type RemoteListing = BTreeMap<String, Box<RemoteObject>>;
 
 /// The remote folder, and the transfers between it and the directory.
 pub(super) trait RemoteSide {
-    /// Returns `BUCKET/PREFIX`.
+    /// Returns `BUCKET/PREFIX`, or for a share a name that does not change when it moves.
     fn location(&self) -> String;
+
+    /// Returns whether the folder is in a share that allows no changes.
+    fn is_read_only(&self) -> bool;
+
+    /// Fails if the folder is in a share that was revoked or has begun to move.
+    async fn check_share(&self) -> Result<(), Fault>;
 
     /// Updates the listing to include every acknowledged write. `cursor` is empty at the first sync.
     async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault>;
@@ -158,6 +164,9 @@ pub(super) trait RemoteSide {
 
     /// Moves the current version of `from` with its history, unless `to` exists.
     async fn rename(&self, from: &str, to: &str) -> Result<(), Fault>;
+
+    /// Announces that the files of a folder will be moved, so that its shares follow them.
+    async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault>;
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault>;
 

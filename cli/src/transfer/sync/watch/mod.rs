@@ -57,9 +57,8 @@ pub(crate) struct Options {
     pub(crate) json: bool,
 }
 
-/// Syncs until SIGTERM. Fails only if the first pass shows that the command is wrong.
+/// Syncs until it is dropped. Fails only if the first pass shows that the command is wrong.
 pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault> {
-    let terminate = termination()?;
     let is_push = matches!(route, Route::Push { .. });
     let has_index = route.locations().directory.is_some() && !options.checksum;
     // The watches ignore the cache directory only if it exists. A failure shows when it is written.
@@ -81,8 +80,7 @@ pub(crate) async fn run(route: Route<'_>, options: Options) -> Result<(), Fault>
         watch.queue.rescan();
     }
     tokio::select! {
-        biased; // dropping a pass cancels its transfers without committing them
-        () = terminate => Ok(()),
+        biased; // only the passes end
         () = Box::pin(watch.observe()) => Ok(()),
         fault = Box::pin(watch.run_passes()) => Err(fault),
     }

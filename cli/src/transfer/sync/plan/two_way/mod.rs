@@ -6,6 +6,7 @@
 
 pub(crate) mod base;
 mod path;
+mod read_only;
 mod renames;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -59,6 +59,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         plan: RoundPlan,
         bytes_max: Option<u64>,
     ) -> Result<Round, Fault> {
+        for (from, to) in plan.renamed_folders() {
+            Box::pin(self.remote.begin_folder_move(from, to)).await?;
+        }
         let RoundPlan { mut files, folders, .. } = plan;
         let mut has_acted = files.iter().any(|task| task.action != FileAction::Record);
         self.find_similar(&mut files);

@@ -34,6 +34,8 @@ pub(crate) enum Omission {
     /// An object that cannot become a file here.
     Unwritable(String),
     Unreadable(Fault),
+    /// A local change in a share that the user may only read.
+    ReadOnly,
 }
 
 #[derive(Debug, Default)]

@@ -7,6 +7,7 @@
 //! - The base changes only after both sides are durable.
 //! - Without a base, both sides are merged and nothing is deleted.
 //! - An ignored, skipped or unreadable path is never a deletion.
+//! - The listing of a shared folder counts only if the share is still in place after it.
 
 mod act;
 mod agenda;
@@ -27,9 +28,9 @@ use super::base::{DeletionCount, LocalFile};
 use super::ignore::{IGNORE_FILE, IgnoreRules};
 use super::ledger::{Ledger, Record, Revision};
 use super::sides::{Continuity, LocalSide, RemoteSide};
-use crate::transfer::parents;
 use crate::transfer::sync::plan::two_way::{FileAction, RoundPlan, Target};
 use crate::transfer::sync::scope::Scope;
+use crate::transfer::{is_transient, parents};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EngineSettings {
@@ -153,7 +154,17 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if !cursor.is_empty() && self.ledger.borrow().location != location {
             return Ok(false);
         }
-        let refreshed = self.remote.refresh(&cursor).await?;
+        let refreshed = self.remote.refresh(&cursor).await;
+        if !refreshed.as_ref().is_err_and(is_transient)
+            && let Err(fault) = self.remote.check_share().await
+        {
+            let mut agenda = self.agenda.borrow_mut();
+            agenda.drop_backlog();
+            // The next refresh does not report these changes again.
+            agenda.scope = None;
+            return Err(fault);
+        }
+        let refreshed = refreshed?;
         let has_changes = refreshed.changed.as_ref().is_none_or(|keys| !keys.is_empty());
         match &refreshed.changed {
             Some(keys) => keys.iter().for_each(|key| self.agenda.borrow_mut().change(key)),

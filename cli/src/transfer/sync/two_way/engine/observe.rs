@@ -36,6 +36,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let (mut view, ignored) = self.view(scope.as_ref(), local);
         self.commit(ignored)?;
         self.pause(&mut view, is_unsettled);
+        let is_read_only = self.remote.is_read_only();
+        if is_read_only {
+            view.forget_local_deletions();
+        }
         loop {
             match plan(&view) {
                 TwoWayStep::Hash(paths) => {
@@ -44,8 +48,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     }
                 }
                 TwoWayStep::Compare(paths) => self.compare(&mut view, paths).await?,
-                TwoWayStep::Act(plan) => {
+                TwoWayStep::Act(mut plan) => {
                     let mut agenda = self.agenda.borrow_mut();
+                    if is_read_only {
+                        let withheld = plan.withhold_remote_changes().into_iter();
+                        agenda.omissions.extend(withheld.map(|path| (path, Omission::ReadOnly)));
+                    }
                     let is_equal = |file: &&FileState| {
                         file.local.is_some()
                             && matches!(file.wanted(self.bugs), None | Some(FileAction::Record))

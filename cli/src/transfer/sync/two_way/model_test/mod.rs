@@ -2,6 +2,7 @@
 //! histories.
 
 mod run;
+mod shares;
 mod sides;
 mod world;
 

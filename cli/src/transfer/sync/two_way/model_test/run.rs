@@ -106,7 +106,7 @@ impl Run {
         Some(has_acted)
     }
 
-    fn kill(&mut self, index: usize) {
+    pub(super) fn kill(&mut self, index: usize) {
         self.processes[index] = None;
         let world = &mut *self.world.borrow_mut();
         let is_power_cut = (!world.has_one_writer || index > 0) && world.random.chance(1, 3);

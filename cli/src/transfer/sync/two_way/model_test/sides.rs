@@ -57,6 +57,7 @@ impl ModelSide {
     }
 
     async fn send(&self, request: Request) -> Result<(), Fault> {
+        assert!(!self.is_read_only(), "a read-only computer sent {request:?}");
         self.connect().await?;
         if self.world.borrow_mut().misfortune(30) {
             self.world.borrow_mut().delayed.push(request);
@@ -182,13 +183,26 @@ impl RemoteSide for ModelSide {
         "bucket/".to_owned()
     }
 
+    fn is_read_only(&self) -> bool {
+        self.world.borrow().computers[self.index].is_read_only
+    }
+
+    async fn check_share(&self) -> Result<(), Fault> {
+        let world = self.world.borrow();
+        if world.hidden_objects.is_some() && world.reports_unusable_share {
+            return Err(Fault::new(Kind::Conflict, "the share is unusable"));
+        }
+        Ok(())
+    }
+
     async fn refresh(&self, saved: &str) -> Result<Refreshed, Fault> {
         self.connect().await?;
         let world = self.world.borrow();
-        let old = self.listing.replace(world.objects.clone());
-        let keys = old.keys().chain(world.objects.keys());
-        let changed =
-            keys.filter(|key| old.get(*key) != world.objects.get(*key)).cloned().collect();
+        let visible = world.objects.clone().into_iter().skip(world.hidden_objects.unwrap_or(0));
+        let old = self.listing.replace(visible.collect());
+        let new = self.listing.borrow();
+        let keys = old.keys().chain(new.keys());
+        let changed = keys.filter(|key| old.get(*key) != new.get(*key)).cloned().collect();
         let cursor = world.recoveries.to_string();
         let continuity = if saved.is_empty() || saved == cursor {
             Continuity::Intact
@@ -242,6 +256,10 @@ impl RemoteSide for ModelSide {
 
     async fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
         self.send(Request::Move { from: from.to_owned(), to: to.to_owned() }).await
+    }
+
+    async fn begin_folder_move(&self, _: &str, _: &str) -> Result<(), Fault> {
+        Ok(())
     }
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault> {

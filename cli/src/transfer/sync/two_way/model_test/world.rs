@@ -43,6 +43,7 @@ pub(super) struct Computer {
     pub(super) was_changed: bool,
     pub(super) is_killed: bool,
     pub(super) is_offline: bool,
+    pub(super) is_read_only: bool,
 }
 
 pub(super) struct World {
@@ -51,6 +52,10 @@ pub(super) struct World {
     pub(super) objects: RemoteListing,
     pub(super) backup: RemoteListing,
     pub(super) recoveries: u64,
+    /// While the folder is a share that is moving or revoked, how many objects its listings lack.
+    pub(super) hidden_objects: Option<usize>,
+    /// Whether the cluster tells the clients that such a share is unusable.
+    pub(super) reports_unusable_share: bool,
     /// Requests that timed out and may still take effect.
     pub(super) delayed: Vec<Request>,
     /// The saved content that nobody has deliberately overwritten or deleted.
@@ -137,6 +142,8 @@ impl World {
             objects: RemoteListing::new(),
             backup: RemoteListing::new(),
             recoveries: 0,
+            hidden_objects: None,
+            reports_unusable_share: true,
             delayed: Vec::new(),
             wanted: BTreeSet::new(),
             uploaded: BTreeSet::new(),

@@ -1,0 +1,97 @@
+//! The parts of `shoal share` that concern users and groups.
+
+use protocol_api::{
+    CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SharedItem,
+    SharedList,
+};
+use reqwest::Method;
+use serde_json::json;
+
+use super::grant::access_text;
+use crate::args::share::NewShare;
+use crate::args::target::BucketPrefix;
+use crate::client::endpoint::Endpoints;
+use crate::client::listing::{Page, Pages};
+use crate::client::request::ApiRequest;
+use crate::client::shared::{is_folder, received};
+use crate::failure::Failure;
+use crate::output;
+
+impl Page for FileGrantList {
+    fn row_count(&self) -> usize {
+        self.grants.len()
+    }
+
+    fn next(&self) -> Option<&String> {
+        self.next.as_ref()
+    }
+}
+
+pub(super) async fn create(
+    endpoints: &Endpoints,
+    args: &NewShare,
+    json: bool,
+) -> Result<(), Failure> {
+    let body = CreateFileGrant {
+        bucket: args.target.bucket.clone(),
+        key: args.target.prefix.clone(),
+        user: args.user.clone(),
+        group: args.group.clone(),
+        access: if args.write { GrantAccess::Write } else { GrantAccess::Read },
+    };
+    let request = ApiRequest::write(Method::POST, "file-grants", format!("share {}", args.target));
+    let grant: FileGrantInfo = request.json(&body).send(endpoints).await?;
+    if json {
+        return output::json(&grant);
+    }
+    let FileGrantInfo { id, bucket, key, .. } = &grant;
+    let access = access_text(grant.access);
+    let line = format!("gave {} {access} access to {bucket}/{key} (share {id})", recipient(&grant));
+    output::line(&output::plain(&line))
+}
+
+/// Lists the shares that the user gave or manages.
+pub(super) async fn list_given(
+    endpoints: &Endpoints,
+    target: Option<&BucketPrefix>,
+    json: bool,
+) -> Result<(), Failure> {
+    let request = ApiRequest::get("file-grants", "list shares")
+        .parameter_if("bucket", target.map(|it| &it.bucket))
+        .parameter_if("key", target.map(|it| &it.prefix).filter(|key| !key.is_empty()));
+    let mut pages = Pages::new(endpoints, request, None, None);
+    let mut grants = Vec::new();
+    while let Some(page) = pages.next::<FileGrantList>().await? {
+        grants.extend(page.grants);
+    }
+    if json {
+        return output::json(&json!({ "grants": grants }));
+    }
+    let row = |grant: FileGrantInfo| {
+        let with = recipient(&grant);
+        let target = format!("{}/{}", grant.bucket, grant.key);
+        [grant.id, with, access_text(grant.access).to_owned(), grant.state, grant.creator, target]
+    };
+    let rows: Vec<_> = grants.into_iter().map(row).collect();
+    output::table(["ID", "WITH", "ACCESS", "STATE", "CREATOR", "TARGET"], &rows)
+}
+
+pub(super) async fn list_received(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
+    let shared = received(endpoints).await?;
+    if json {
+        return output::json(&SharedList { shared });
+    }
+    let row = |share: SharedItem| {
+        let name = format!("{}{}", share.name, if is_folder(&share) { "/" } else { "" });
+        [share.id, share.owner, access_text(share.access).to_owned(), name]
+    };
+    let rows: Vec<_> = shared.into_iter().map(row).collect();
+    output::table(["ID", "OWNER", "ACCESS", "NAME"], &rows)
+}
+
+fn recipient(grant: &FileGrantInfo) -> String {
+    match &grant.group {
+        Some(group) => format!("{GROUP_PREFIX}{group}"),
+        None => grant.user.clone().unwrap_or_default(),
+    }
+}

@@ -1,0 +1,131 @@
+//! Tests shares with people, paths in `Shared`, and `shoal home`.
+
+use serde_json::{Value, json};
+
+use crate::folders::Fixture;
+use crate::{assert_exit, json as json_of, text};
+
+const PULL: &str = "sync --delete shoal://Shared/Trip in";
+
+fn share(id: &str, name: &str, key: &str) -> Value {
+    json!({
+        "id": id, "name": name, "bucket": "b", "key": key, "access": "write", "owner": "ann",
+        "kind": if key.ends_with('/') { "folder" } else { "file" }, "moving": false,
+    })
+}
+
+fn receive(f: &Fixture, shares: &[Value]) {
+    f.peer.script("GET /api/v1/shared", &[(200, &json!({ "shared": shares }).to_string())]);
+}
+
+/// Returns a peer that shares `b/p/` as `Trip`.
+fn trip() -> Fixture {
+    let f = Fixture::new();
+    f.remote(&["one", "two"]);
+    receive(&f, &[share("7", "Trip", "p/"), share("8", "memo", "p/one")]);
+    f
+}
+
+#[test]
+fn a_share_is_given_listed_and_revoked() {
+    let f = Fixture::new();
+    let grant = json!({
+        "id": "7", "bucket": "b", "key": "p/", "kind": "folder", "user": null, "group": "crew",
+        "access": "write", "creator": "ann", "created": "2026", "state": "active",
+    });
+    f.peer.script("POST /api/v1/file-grants", &[(200, &grant.to_string())]);
+    let output = f.run("share create b/p/ --group crew --write");
+    assert_eq!(text(&output), "gave @crew write access to b/p/ (share 7)\n");
+    let sent: Value = serde_json::from_str(&f.peer.recorded("POST")[0].body).unwrap();
+    assert_eq!(sent, json!({ "bucket": "b", "key": "p/", "group": "crew", "access": "write" }));
+
+    let page = json!({ "grants": [grant], "next": null });
+    f.peer.script("GET /api/v1/file-grants", &[(200, &page.to_string())]);
+    assert_eq!(json_of(&f.run("share ls --people --json"))["grants"], page["grants"]);
+    f.peer.script("DELETE /api/v1/file-grants/7", &[(200, "")]);
+    assert_eq!(text(&f.run("share rm 7")), "revoked share 7\n");
+    assert_exit(&f.run("share rm 9"), 3, "no link or share");
+}
+
+#[test]
+fn the_options_of_links_and_of_people_exclude_each_other() {
+    let f = Fixture::new();
+    for options in [
+        "--write",
+        "--write --upload",
+        "--user a --group b",
+        "--user a --expires 1d",
+        "--group b --max-files 1",
+    ] {
+        let output = f.run(&format!("share create b/p/ {options}"));
+        assert_eq!(output.status.code(), Some(2), "{options}");
+    }
+    assert_eq!(f.peer.requests_with("/api/"), 0);
+}
+
+#[test]
+fn commands_accept_paths_in_shared() {
+    let f = trip();
+    assert!(text(&f.run("ls Shared")).contains("Trip/"));
+    assert!(text(&f.run("ls Shared/Trip")).ends_with("  Trip/two\n"));
+    assert!(text(&f.run("ls Shared/memo")).ends_with("  memo\n"));
+    assert_eq!(json_of(&f.run("ls Shared/Trip --json"))["objects"][0]["key"], "p/one");
+    assert_eq!(text(&f.run("cat shoal://Shared/Trip/two")), "two");
+    assert_exit(&f.run("download Shared/memo -o saved"), 0, "");
+    assert_eq!(f.read("saved"), "one");
+    assert_exit(&f.run("upload saved --to Shared/Trip"), 0, "");
+    assert_eq!(f.peer.requests_with("PUT /api/v1/objects/b/p/saved"), 1);
+}
+
+#[test]
+fn wrong_paths_in_shared_change_nothing() {
+    let f = trip();
+    assert_exit(&f.run("ls Shared/trip"), 3, "shoal ls Shared");
+    assert_exit(&f.run("cat Shared/memo/x"), 2, "not a folder");
+    assert_exit(&f.run("sync shoal://Shared in"), 2, "expected Shared/NAME");
+    assert_exit(&f.run("sync --two-way shoal://Shared/memo in"), 2, "is a file");
+    assert_exit(&f.run("rm -r Shared/Trip"), 5, "shoal share rm 7");
+    assert_exit(&f.run("mv -r Shared/Trip mine/"), 5, "belongs to ann");
+    assert_eq!(f.peer.requests_with("/objects/"), 0);
+    assert!(!f.path("in").exists());
+}
+
+#[test]
+fn a_sync_stays_with_its_share_when_the_name_passes_to_another() {
+    let f = trip();
+    assert_eq!(f.counts(PULL, 0), [2, 0, 0, 0, 0]);
+    receive(&f, &[share("7", "Oslo", "p/"), share("9", "Trip", "other/")]);
+    assert_eq!(f.counts(PULL, 0), [0, 2, 0, 0, 0]);
+
+    f.remote(&["three"]);
+    receive(&f, &[]);
+    assert_exit(&f.run(PULL), 4, "your files are kept");
+    receive(&f, &[share("9", "Trip", "p/")]);
+    assert_exit(&f.run(PULL), 4, "another share");
+    assert_exit(&f.run("sync in shoal://Shared/Trip"), 4, "another share");
+    assert_eq!(f.read("in/one"), "one");
+    assert!(f.keys("PUT").is_empty());
+    assert_eq!(f.counts(&format!("{PULL} --trust-source"), 0), [1, 0, 0, 0, 2]);
+}
+
+#[test]
+fn a_move_that_begins_during_the_listing_deletes_nothing() {
+    let f = trip();
+    f.local(&["one", "two", "moved"]);
+    let mut list = json!({ "shared": [share("7", "Trip", "p/")] });
+    let before = list.to_string();
+    list["shared"][0]["moving"] = true.into();
+    let after = list.to_string();
+    f.peer.script("GET /api/v1/shared", &[(200, &before), (200, &before), (200, &after)]);
+    assert_exit(&f.run(PULL), 4, "being moved");
+    assert!(f.peer.requests_with("objects/b?prefix=p%2F") > 0);
+    assert_eq!(f.read("in/moved"), "moved");
+}
+
+#[test]
+fn home_prints_only_the_name() {
+    let f = Fixture::new();
+    assert_exit(&f.run("home"), 3, "--create");
+    f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":"home-ann"}"#)]);
+    assert_eq!(text(&f.run("home --create")), "home-ann\n");
+}
