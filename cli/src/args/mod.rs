@@ -8,6 +8,7 @@ pub(crate) mod changes;
 pub(crate) mod folder;
 pub(crate) mod moment;
 mod object;
+pub(crate) mod oidc;
 pub(crate) mod parse;
 mod pattern;
 #[cfg(test)]
@@ -202,6 +203,13 @@ pub(crate) enum Command {
                       `customer-key` marks an object that only an S3 client with its key can read."
     )]
     Ls(List),
+    /// Print the name of your home, the private bucket that the console calls "My files"
+    #[command(after_help = "Example: shoal upload notes.txt --to \"$(shoal home)/\"")]
+    Home {
+        /// Create the home if you have none
+        #[arg(long)]
+        create: bool,
+    },
     /// Print the keys that change in a bucket
     #[command(
         after_help = "Examples:\n  shoal watch photos/2024/\n  shoal watch photos --json\n\n\
@@ -277,7 +285,7 @@ pub(crate) enum Command {
                       shoal tag photos/oslo.jpg --remove year\n\n\
                       Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
     Tag(Tags),
-    /// Manage secret links for people who have no account
+    /// Share files and folders with users, with groups or by link
     #[command(subcommand, after_help = "Example: shoal share create photos/2024/ --expires 7d")]
     Share(share::ShareCommand),
     /// Make objects searchable and readable by anyone who can reach a peer, and print their links
@@ -327,6 +335,9 @@ pub(crate) enum Command {
     /// List and revoke browser sessions
     #[command(subcommand, after_help = "Example: shoal session ls")]
     Session(SessionCommand),
+    /// Manage single sign-on through an OpenID Connect provider
+    #[command(subcommand, after_help = "Example: shoal oidc show")]
+    Oidc(oidc::OidcCommand),
     /// Manage API tokens and S3 keys
     #[command(subcommand, after_help = "Example: shoal key create --user ann --label laptop")]
     Key(KeyCommand),

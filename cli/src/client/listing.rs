@@ -1,8 +1,9 @@
 //! Fetches paginated listings, one page at a time.
 
+use protocol_api::oidc::SignedInBrowsers;
 use protocol_api::{
-    AccountList, AuditLog, BrowserSessions, BucketReportList, Listing, ObjectInfoList, TokenList,
-    VersionInfoList, Versions as VersionsPage,
+    AccountList, AuditLog, BucketReportList, Listing, ObjectInfoList, TokenList, VersionInfoList,
+    Versions as VersionsPage,
 };
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -68,10 +69,10 @@ macro_rules! impl_page {
 impl_page! {
     AccountList => users;
     AuditLog => entries;
-    BrowserSessions => sessions;
     BucketReportList => buckets;
     Listing => objects, prefixes;
     ObjectInfoList => objects, prefixes;
+    SignedInBrowsers => sessions;
     TokenList => tokens;
     VersionInfoList => versions;
     VersionsPage => versions;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use protocol_api::oidc::{SignedInBrowser, SignedInBrowsers};
 use protocol_api::{
-    Account, BrowserSession, BrowserSessions, InvitationLink, NewInvitation, SecretText,
-    SetPassword, User,
+    Account, BrowserSession, InvitationLink, NewInvitation, SecretText, SetPassword, User,
 };
 use protocol_base::Fault;
 use reqwest::Method;
@@ -171,16 +171,17 @@ async fn list_sessions(
 ) -> Result<(), Failure> {
     let request = ApiRequest::get("sessions", "list sessions").parameter_if("user", user);
     let mut pages = Pages::new(endpoints, request, None, None);
-    let mut all = BrowserSessions { sessions: Vec::new(), next: None };
-    while let Some(page) = pages.next::<BrowserSessions>().await? {
+    let mut all = SignedInBrowsers { sessions: Vec::new(), next: None };
+    while let Some(page) = pages.next::<SignedInBrowsers>().await? {
         all.sessions.extend(page.sessions);
     }
     if json {
         return output::json(&all);
     }
-    let row = |session: BrowserSession| {
+    let row = |SignedInBrowser { session, oidc }: SignedInBrowser| {
         let BrowserSession { id, user, token, created, expires, address, client, .. } = session;
-        let method = token.map_or("password".to_owned(), |id| format!("token:{id}"));
+        let without_token = if oidc { "oidc" } else { "password" };
+        let method = token.map_or(without_token.to_owned(), |id| format!("token:{id}"));
         [id, user, method, created, expires, address.unwrap_or_else(|| "-".to_owned()), client]
     };
     let rows: Vec<_> = all.sessions.into_iter().map(row).collect();

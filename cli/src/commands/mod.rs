@@ -21,12 +21,14 @@ mod folder;
 pub(crate) mod fsck;
 pub(crate) mod grant;
 mod group;
+mod home;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod lock;
 pub(crate) mod login;
 mod lost;
 pub(crate) mod object;
+mod oidc;
 pub(crate) mod patch;
 pub(crate) mod publish;
 pub(crate) mod queue;
@@ -41,6 +43,8 @@ pub(crate) mod secret;
 pub(crate) mod settings;
 mod setup_line;
 mod share;
+mod share_people;
+mod shared_paths;
 pub(crate) mod stat;
 pub(crate) mod sync;
 pub(crate) mod top;
@@ -56,20 +60,22 @@ use crate::client::profile;
 use crate::failure::{Failure, io_fault};
 use crate::output;
 
-pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
+pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
     let options = &cli.common;
-    match &cli.action {
+    match &mut cli.action {
         Action::Remote(command) => {
             if let Command::Sync(args) = &**command {
                 return Box::pin(sync::run(options, args)).await;
             }
-            remote(&profile::endpoints(options)?, command, options.json).await
+            let endpoints = &profile::endpoints(options)?;
+            shared_paths::resolve(endpoints, command).await?;
+            remote(endpoints, command, options.json).await
         }
         Action::Local(LocalCommand::Folder(command)) => {
             Box::pin(folder::run(options, command)).await
         }
         Action::Local(LocalCommand::Login { user, no_discover, .. }) => {
-            Box::pin(login::login(options, user.as_deref(), !no_discover)).await
+            Box::pin(login::login(options, user.as_deref(), !*no_discover)).await
         }
         Action::Local(LocalCommand::Logout) => login::logout(options),
         Action::Local(LocalCommand::Profiles) => login::list(options),
@@ -80,7 +86,7 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
             output::text(&String::from_utf8_lossy(&script))
         }
         Action::Local(LocalCommand::Man { directory }) => {
-            let written = clap_mangen::generate_to(Cli::command(), directory);
+            let written = clap_mangen::generate_to(Cli::command(), directory.as_path());
             written.map_err(|error| io_fault("cannot write to", directory, &error).into())
         }
     }
@@ -95,6 +101,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,
+        Command::Home { create } => home::run(endpoints, *create, json).await,
         Command::Watch(args) => changes::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
         Command::Rm(args) => remove::run(endpoints, args, json).await,
@@ -117,6 +124,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Group(subcommand) => group::run(endpoints, subcommand, json).await,
         Command::Webhook(subcommand) => webhook::run(endpoints, subcommand, json).await,
         Command::Session(subcommand) => account::sessions(endpoints, subcommand, json).await,
+        Command::Oidc(subcommand) => oidc::run(endpoints, subcommand, json).await,
         Command::Key(subcommand) => access::keys(endpoints, subcommand, json).await,
         Command::Grant(args) => grant::run(endpoints, args, json).await,
         Command::Audit(args) => audit::run(endpoints, args, json).await,

@@ -111,7 +111,7 @@ fn path(name: &str) -> String {
     format!("webhooks/{}", segment(name))
 }
 
-fn read_text(file: &Path) -> Result<String, Fault> {
+pub(super) fn read_text(file: &Path) -> Result<String, Fault> {
     let mut text = String::new();
     std::fs::File::open(file)
         .and_then(|opened| opened.take(FILE_BYTES_MAX).read_to_string(&mut text))
@@ -129,7 +129,7 @@ fn read_authorization(file: &Path) -> Result<String, Fault> {
     Ok(value.to_owned())
 }
 
-fn read_ca(file: &Path) -> Result<String, Fault> {
+pub(super) fn read_ca(file: &Path) -> Result<String, Fault> {
     let pem = read_text(file)?;
     // A key must not leave this machine, and an empty text would remove the certificate.
     if pem.contains("PRIVATE KEY") || !pem.contains("BEGIN CERTIFICATE") {

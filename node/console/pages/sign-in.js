@@ -1,15 +1,21 @@
 // Exchanges a password or a token for a session cookie. The console stores neither.
 
 import { ApiError } from "../api/client.js";
+import { getOffer, signInWithProvider } from "../api/oidc.js";
 import { hasExpired, signIn } from "../api/session.js";
-import { errorText } from "../lib/format.js";
+import { asSentence, errorText } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
+import { Resource } from "../lib/resource.js";
 import { redraw, redrawNow } from "../lib/view.js";
 import { button, notice } from "../ui/elements.js";
 import { submitted } from "../ui/forms.js";
 import { passwordField } from "../ui/passwords.js";
 
-export function signInPage() {
+/** @type {import("../lib/routes.js").Page} */
+export function signInPage(_params, signal) {
+  // Passwords and tokens never wait for this request or for the provider.
+  const offer = new Resource(signal, getOffer);
+  let isRedirecting = false;
   let busy = false;
   let usesToken = false;
   let failure = hasExpired() ? "Your session has ended. Sign in again to continue." : "";
@@ -44,6 +50,32 @@ export function signInPage() {
     redraw();
   }
 
+  async function useProvider() {
+    if (isRedirecting || !offer.value) return;
+    isRedirecting = true;
+    failure = "";
+    redraw();
+    try {
+      await signInWithProvider(offer.value);
+    } catch (error) {
+      failure = asSentence(errorText(error));
+    }
+    isRedirecting = false;
+    redraw();
+  }
+
+  /** @param {string} label */
+  const providerButton = (label) =>
+    html`<button
+        type="button"
+        class="primary oidc-button"
+        aria-disabled=${isRedirecting}
+        @click=${useProvider}
+      >
+        ${isRedirecting ? html`<span class="spinner"></span>` : nothing}Sign in with ${label}
+      </button>
+      <small class="oidc-divider">or</small>`;
+
   const passwordFields = () =>
     html`<div class="field">
         <label for="user">User name</label>
@@ -70,9 +102,10 @@ export function signInPage() {
       <form class="card stack" @submit=${onSubmit}>
         <img src="/console/logo.svg" alt="" width="48" height="48" />
         <h1>Sign in to Shoal</h1>
+        ${offer.value?.label ? providerButton(offer.value.label) : nothing}
         ${usesToken ? passwordField("API token", "token") : passwordFields()}
         ${failure && notice("bad", failure)}
-        <button class="primary" aria-disabled=${busy}>
+        <button class=${offer.value?.label ? nothing : "primary"} aria-disabled=${busy}>
           ${busy ? html`<span class="spinner"></span>` : nothing}Sign in
         </button>
         ${button(usesToken ? "Use a password" : "Use an API token", switchMethod)}

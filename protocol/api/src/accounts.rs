@@ -144,7 +144,7 @@ pub struct BrowserSession {
     pub id: String,
     /// The signed-in user.
     pub user: String,
-    /// Id of the token that opened it; null if a password did.
+    /// Id of the token that opened it; null if a password or single sign-on did.
     pub token: Option<String>,
     /// Time of the sign-in (RFC 3339).
     pub created: String,

@@ -3,6 +3,7 @@
 mod golden;
 mod groups;
 mod logins;
+mod oidc;
 
 use protocol_metadata::metadata::accounts::{GroupGrant, GroupOp, LoginOp, PasswordHash};
 use protocol_metadata::metadata::{Access, Actor, Label, Op};

@@ -6,7 +6,9 @@ mod steps;
 use std::collections::BTreeSet;
 
 use cases::world::{Work, World};
+use protocol_metadata::metadata::accounts::oidc::OidcOp;
 use protocol_metadata::metadata::https::HttpsOp;
+use protocol_metadata::metadata::path_grant::PathGrantOp;
 use protocol_metadata::metadata::s3::{BucketChange, VersionChange};
 use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op};
 use serde::de::DeserializeOwned;
@@ -32,7 +34,9 @@ fn all_commands() -> BTreeSet<String> {
     }
     add("S3.ConfigureBucket", variants::<BucketChange>(json!("?")));
     add("S3.SetVersion", variants::<VersionChange>(json!("?")));
+    add("Login.Oidc", variants::<OidcOp>(json!("?")));
     add("Setting.Bucket", variants::<BucketSetting>(json!("?")));
+    add("Share.Grant", variants::<PathGrantOp>(json!("?")));
     add("Setting.Https", variants::<HttpsOp>(json!("?")));
     commands
 }

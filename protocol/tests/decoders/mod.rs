@@ -9,6 +9,7 @@ mod cost;
 mod dav;
 mod erasure;
 mod feed;
+mod oidc;
 mod policy;
 pub(crate) mod s3_request;
 mod samples;
@@ -159,6 +160,7 @@ const DECODERS: &[Decoder] = &[
         valid: content_search::responses,
         check: content_search::check_response,
     },
+    Decoder { name: "oidc", valid: oidc::discovery_documents, check: oidc::check_discovery },
 ];
 
 fn check_summary(input: &[u8]) -> bool {

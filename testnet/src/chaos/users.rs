@@ -31,8 +31,11 @@ use crate::harness::UpOptions;
 const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
 /// Sign-in, public links and the gateway, which need no bearer token. The daemon's `api` tests cover them.
-const ANONYMOUS: [&str; 7] = [
+const ANONYMOUS: [&str; 10] = [
     "/api/v1/login",
+    "/api/v1/oidc",
+    "/api/v1/oidc/start",
+    "/api/v1/oidc/finish",
     "/api/v1/invitation/check",
     "/api/v1/invitation/accept",
     "/api/v1/session",

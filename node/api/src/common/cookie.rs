@@ -28,11 +28,16 @@ impl CookieNames {
 
 /// Returns the hash of the secret in a request's cookie.
 pub(crate) fn secret_in(headers: &HeaderMap, wanted: &str) -> Option<SecretHash> {
+    value_in(headers, wanted).map(|secret| token::hash_of(&secret))
+}
+
+/// Returns the value of a request's cookie.
+pub(crate) fn value_in(headers: &HeaderMap, wanted: &str) -> Option<String> {
     headers.get_all(header::COOKIE).iter().find_map(|line| {
         // Cookies of other applications on this host need not be ASCII.
         let line = String::from_utf8_lossy(line.as_bytes());
         let mut cookies = line.split(';').filter_map(|cookie| cookie.trim().split_once('='));
-        cookies.find(|(name, _)| *name == wanted).map(|(_, secret)| token::hash_of(secret))
+        cookies.find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
     })
 }
 

@@ -7,6 +7,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use protocol_api as api;
+use protocol_api::oidc::{SignedInBrowser, SignedInBrowsers};
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{self, LoginOp, LoginSession};
 use protocol_metadata::metadata::{Label, Op, Refusal, Source, UserName, query};
@@ -49,12 +50,12 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 /// Only an administrator can name another `user`. Sessions that only one peer knows are not listed.
 #[utoipa::path(get, path = "/api/v1/sessions",
     params(("user" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::BrowserSessions)))]
+    responses((status = 200, body = SignedInBrowsers)))]
 async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::BrowserSessions>, Failure> {
+) -> Result<Json<SignedInBrowsers>, Failure> {
     let mut params = Params::new(query);
     let own = (!caller.is_admin()).then(|| caller.user().name.clone());
     let of = named_user(&caller, &mut params)?.or(own);
@@ -66,14 +67,26 @@ async fn list(
         {
             return Ok(Err(Refusal::NoUser { user: user.clone() }));
         }
-        Ok(Ok(accounts::query::sessions(state, of.as_ref(), after, limit)?))
+        let mut found = Vec::new();
+        for session in accounts::query::sessions(state, of.as_ref(), after, limit)? {
+            // A password's sessions end with it, so any other session without a token is the provider's.
+            let is_oidc = session.token.is_none()
+                && accounts::query::password(state, &session.user)?.is_none();
+            found.push((session, is_oidc));
+        }
+        Ok(Ok(found))
     };
     let found = api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.id.to_string());
+    let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last.id.to_string());
     let now = api.node.env().wall();
-    let open = found.iter().filter(|session| now < session.expires);
-    let sessions = open.map(|session| document(session, &caller)).collect();
-    Ok(Json(api::BrowserSessions { sessions, next }))
+    let open = found.iter().filter(|(session, _)| now < session.expires);
+    let sessions = open
+        .map(|(session, is_oidc)| SignedInBrowser {
+            session: document(session, &caller),
+            oidc: *is_oidc,
+        })
+        .collect();
+    Ok(Json(SignedInBrowsers { sessions, next }))
 }
 
 /// Ends all sessions of the caller, or of another `user` for an administrator.

@@ -15,7 +15,7 @@ use protocol_api::{self as api, SecretText};
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::{self, LoginOp};
-use protocol_metadata::metadata::{FeatureLevel, Op, Outcome, Source, query};
+use protocol_metadata::metadata::{FeatureLevel, Label, Op, Outcome, Source, query};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -219,8 +219,7 @@ async fn replicate(
 ) -> Result<String, Fault> {
     let meta = caller.meta(api);
     let secret = new_secret(api);
-    let user_agent = headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok());
-    let client = browser_sessions::describe_client(user_agent.unwrap_or_default());
+    let client = client_of(headers);
     let op = LoginOp::OpenSession { secret_hash: token::hash_of(&secret), ttl_ms, client };
     let outcome = meta.propose(Op::Login(op), caller.actor(), SIGN_IN_TIMEOUT).await?;
     let Outcome::TokenCreated { id } = outcome else { return Err(documents::unexpected_outcome()) };
@@ -229,8 +228,18 @@ async fn replicate(
     Ok(secret)
 }
 
+/// Describes the browser that sent a request.
+pub(super) fn client_of(headers: &HeaderMap) -> Label {
+    let user_agent = headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok());
+    browser_sessions::describe_client(user_agent.unwrap_or_default())
+}
+
 /// Ends the sessions in a request's cookies.
-async fn close(api: &Arc<Api>, services: &Services, headers: &HeaderMap) -> Result<(), Fault> {
+pub(super) async fn close(
+    api: &Arc<Api>,
+    services: &Services,
+    headers: &HeaderMap,
+) -> Result<(), Fault> {
     if let Some(secret) = cookie::secret_in(headers, &services.cookie_names.peer) {
         services.sessions().remove(&secret);
     }

@@ -180,7 +180,8 @@ pub(super) async fn tokens(
 
 /// Creates a token. The secret appears only in this response.
 ///
-/// A token that expires can create only tokens that expire no later.
+/// A token that expires can create only tokens that expire no later. The tokens of a single sign-on
+/// user also expire unless that user keeps signing in.
 #[utoipa::path(post, path = "/api/v1/tokens", request_body = api::NewToken,
     responses((status = 201, body = api::SecretDetails)))]
 pub(super) async fn create_token(
@@ -217,11 +218,8 @@ pub(super) async fn issue_token(
     let Outcome::TokenCreated { id } = outcome else {
         return Err(documents::unexpected_outcome().into());
     };
-    let mut expires = None;
-    if expires_in_ms.is_some() {
-        let read = move |state: &dyn Source| query::token_expiry(state, id);
-        expires = api.node.meta().read(Freshness::Since(id), read).await?.map(documents::time_text);
-    }
+    let read = move |state: &dyn Source| query::token_expiry(state, id);
+    let expires = api.node.meta().read(Freshness::Since(id), read).await?.map(documents::time_text);
     let secret = api::Secret { id: id.to_string(), user: owner, token };
     Ok(api::SecretDetails { secret, expires })
 }

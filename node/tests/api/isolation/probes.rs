@@ -16,7 +16,7 @@ pub(super) struct Probe {
 
 fn values(route: &str, name: &str) -> Vec<&'static str> {
     match name {
-        "bucket" => vec!["$bucket"],
+        "bucket" | "X-Shoal-Bucket" => vec!["$bucket"],
         "key" | "prefix" => vec!["$key"],
         "cid" => vec!["$root", "$leaf", "$pin"],
         "below" => vec!["$root", "$own_root", "$own_root,$root"],
@@ -44,6 +44,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "format" => vec!["raw", "car"],
         "delimiter" => vec!["/"],
         "at" => vec!["2025-01-01T00:00:00Z"],
+        "month" => vec!["2024-07"],
         "large" | "contents" => vec!["true"],
         "download" => vec![""],
         // These cannot select another user's data.
@@ -117,6 +118,8 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST users/{name}/invitation" => vec![json!({})],
         "POST invitation/check" => vec![json!({ "secret": "none" })],
         "POST invitation/accept" => vec![json!({ "secret": "none", "password": "long enough" })],
+        "POST oidc/start" | "PATCH oidc/provider" => vec![json!({})],
+        "POST oidc/finish" => vec![json!({ "code": "none", "state": "none" })],
         "POST login" => vec![json!({ "user": "$user", "password": "none" })],
         "POST webhooks" => vec![json!({ "name": "$user", "url": "https://receiver.invalid" })],
         "PATCH webhooks/{name}" => vec![json!({ "rotate_secret": true })],
@@ -126,6 +129,11 @@ fn bodies(route: &str) -> Vec<Value> {
             json!({ "bucket": "$bucket", "key": "$key/" }),
             json!({ "bucket": "$bucket", "key": "$key/", "upload": {} }),
         ],
+        "POST file-grants" => ["$key", "$key/"]
+            .map(
+                |key| json!({ "bucket": "$bucket", "key": key, "user": "admin", "access": "read" }),
+            )
+            .into(),
         "POST users" => vec![json!({ "name": "$user" })],
         "PATCH users/{name}" => vec![json!({ "restricted": false })],
         "PATCH users/{name}/quota" => vec![json!({ "quota_bytes": null })],

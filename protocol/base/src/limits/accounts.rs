@@ -29,3 +29,21 @@ pub const USER_GROUPS_MAX: usize = 64;
 
 /// Group grants per bucket. They share one row, which a permission check reads.
 pub const BUCKET_GROUPS_MAX: usize = 64;
+
+/// Longest subject or text setting of an OpenID Connect provider. A subject has at most 255 bytes.
+pub const OIDC_TEXT_BYTES_MAX: usize = 256;
+
+/// Longest PEM text with the provider's CA certificates.
+pub const OIDC_CA_BYTES_MAX: usize = 16 << 10;
+
+/// Mappings of the provider's groups. One user can be a member of all the mapped groups.
+pub const OIDC_MAPPINGS_MAX: usize = USER_GROUPS_MAX;
+
+/// Default time for which credentials work after a sign-in through the provider: 30 days.
+pub const OIDC_LIFETIME_MS: u64 = 30 * 86_400_000;
+
+/// Lowest setting for [`OIDC_LIFETIME_MS`]: one minute.
+pub const OIDC_LIFETIME_MS_MIN: u64 = 60_000;
+
+/// Highest setting for [`OIDC_LIFETIME_MS`]: one year.
+pub const OIDC_LIFETIME_MS_MAX: u64 = 365 * 86_400_000;

@@ -1,6 +1,7 @@
 //! Commands on users, tokens, sessions, groups, grants, pins and quotas.
 
 use protocol_base::limits::*;
+use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider, OidcSignIn};
 use protocol_metadata::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp};
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
@@ -86,6 +87,39 @@ pub(super) fn users(world: &mut World) {
             Op::Login(LoginOp::CloseSession { id }),
             Op::Login(LoginOp::CloseSessions { user: name() }),
         ],
+    );
+    single_sign_on(world, id);
+}
+
+/// Links the user with the most tokens, sessions and groups, to whom `session` belongs.
+fn single_sign_on(world: &mut World, session: u64) {
+    let oidc = |op| Op::Login(LoginOp::Oidc(op));
+    let text = |number: usize| padded::<String>(number, OIDC_TEXT_BYTES_MAX);
+    let mut provider = OidcProvider::new("https://id.example", &text(0));
+    provider.ca_cert = Some("0".repeat(OIDC_CA_BYTES_MAX));
+    provider.mappings = (0..OIDC_MAPPINGS_MAX)
+        .map(|number| GroupMapping { provider_group: text(number), group: group(number) })
+        .collect();
+    let revision = world.measure_and_run(admin(), oidc(OidcOp::Configure(Box::new(provider))));
+    let sign_in = |world: &World, subject: usize, linking_session: Option<u64>| {
+        oidc(OidcOp::SignIn(Box::new(OidcSignIn {
+            revision,
+            subject: text(subject),
+            name: user(1),
+            groups: (0..OIDC_MAPPINGS_MAX).map(text).collect(),
+            linking_session,
+            secret_hash: hash(world.index),
+            client: label(),
+        })))
+    };
+    world.measure_and_run(Actor::System, sign_in(world, 0, Some(session)));
+    // The new subjects prefer one name, so the last of them finds all its numbered forms taken.
+    for subject in 0..10 {
+        world.measure_and_run(Actor::System, sign_in(world, subject, None));
+    }
+    world.measure(
+        admin(),
+        [world.token_op(user(1)), oidc(OidcOp::Unlink { user: user(1) }), oidc(OidcOp::Remove)],
     );
 }
 

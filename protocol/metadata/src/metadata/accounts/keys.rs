@@ -1,4 +1,4 @@
-//! Keys of the side table for passwords, invitations, sessions and groups.
+//! Keys of the side table for passwords, invitations, sessions, groups and single sign-on.
 //!
 //! A key is the table's byte, a section byte, and the parts that `Section` lists for that section.
 
@@ -36,6 +36,12 @@ pub(in crate::metadata) enum Section {
     BucketGroups = 11,
     /// Group and bucket: `GroupGrant`.
     GroupGrant = 12,
+    /// Nothing: `OidcProvider`.
+    OidcProvider = 13,
+    /// User: `OidcAccount`.
+    OidcAccount = 14,
+    /// Issuer and subject: the user.
+    OidcSubject = 15,
 }
 
 impl Section {
@@ -83,4 +89,12 @@ pub(in crate::metadata) fn grants_of(group: &GroupName) -> Key {
 
 pub(in crate::metadata) fn grant(group: &GroupName, bucket: &BucketName) -> Vec<u8> {
     grants_of(group).text(bucket.as_str()).end()
+}
+
+pub(in crate::metadata) fn oidc_provider() -> Vec<u8> {
+    Section::OidcProvider.prefix().end()
+}
+
+pub(in crate::metadata) fn oidc_subject(issuer: &str, subject: &str) -> Vec<u8> {
+    Section::OidcSubject.prefix().terminated(issuer).text(subject).end()
 }

@@ -7,6 +7,7 @@ use core::time::Duration;
 use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
+use super::oidc::OidcOp;
 use crate::metadata::name::{Label, UserName};
 
 /// An Argon2id hash (version 1.3, one lane) of a password in Unicode NFKC. `Debug` hides it.
@@ -54,7 +55,7 @@ pub struct LoginSession {
     pub user: UserName,
     /// SHA-256 of the secret in the cookie.
     pub secret_hash: [u8; 32],
-    /// The token that opened it, or `None` for a password.
+    /// The token that opened it, or `None` for a password or single sign-on. A user never has both.
     pub token: Option<u64>,
     pub created: WallTime,
     pub expires: WallTime,
@@ -85,7 +86,8 @@ pub enum LoginOp {
     Invite { user: UserName, secret_hash: [u8; 32], ttl_ms: u64 },
     /// Removes a user's invitation. For administrators.
     RevokeInvitation { user: UserName },
-    /// Like `SetPassword`, with an invitation as the authority. For peers.
+    /// Like `SetPassword`, with an invitation as the authority. From feature level 4, it also
+    /// creates the user's home. For peers.
     AcceptInvitation { user: UserName, secret_hash: [u8; 32], hash: PasswordHash },
     /// Opens a session for the actor, who must have presented a token or a password.
     OpenSession { secret_hash: [u8; 32], ttl_ms: u64, client: Label },
@@ -93,6 +95,9 @@ pub enum LoginOp {
     CloseSession { id: u64 },
     /// Ends all sessions of a user, including peer-local ones. For the user and administrators.
     CloseSessions { user: UserName },
+    /// Single sign-on, from feature level 4.
+    #[doc(hidden)]
+    Oidc(OidcOp),
 }
 
 impl LoginOp {
@@ -107,6 +112,7 @@ impl LoginOp {
             Self::Invite { secret_hash, .. } | Self::OpenSession { secret_hash, .. } => {
                 *secret_hash = [0; 32];
             }
+            Self::Oidc(op) => op.redact(),
             Self::RemovePassword { .. }
             | Self::RevokeInvitation { .. }
             | Self::CloseSession { .. }
@@ -139,6 +145,7 @@ impl LoginOp {
             Self::CloseSessions { user } => {
                 ("session.revoke", format!("revoke all sessions of {user}"))
             }
+            Self::Oidc(op) => op.describe(),
         }
     }
 }

@@ -7,6 +7,7 @@
 mod group;
 pub(super) mod keys;
 mod login;
+pub mod oidc;
 pub mod query;
 mod refusal;
 

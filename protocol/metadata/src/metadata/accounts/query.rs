@@ -9,6 +9,7 @@ use protocol_base::limits::{GRANTS_MAX, GROUP_MEMBERS_MAX, GROUPS_MAX, LIST_ROWS
 use super::group::{Group, GroupGrant, GroupName};
 use super::keys::{self, Section};
 use super::login::{Invitation, LoginSession, Password};
+use super::oidc::{OidcAccount, OidcProvider};
 use crate::metadata::access::Access;
 use crate::metadata::keys::next;
 use crate::metadata::name::{BucketName, UserName};
@@ -80,6 +81,28 @@ pub(in crate::metadata) fn is_login_of(
 ) -> Result<bool, SourceError> {
     Ok(session(source, id)?.is_some_and(|session| session.user == *user)
         || password(source, user)?.is_some_and(|password| password.id == id))
+}
+
+/// Returns the settings of the OpenID Connect provider, with their secrets.
+pub fn oidc_provider(source: &dyn Source) -> Result<Option<OidcProvider>, SourceError> {
+    Ok(table::get(source, &keys::oidc_provider())?)
+}
+
+/// Returns a user's link to a provider, or `None` for a local user.
+pub fn oidc_account(
+    source: &dyn Source,
+    user: &UserName,
+) -> Result<Option<OidcAccount>, SourceError> {
+    Ok(table::get(source, &Section::OidcAccount.of(user.as_str()))?)
+}
+
+/// Returns the user who is linked to an identity.
+pub fn oidc_user(
+    source: &dyn Source,
+    issuer: &str,
+    subject: &str,
+) -> Result<Option<UserName>, SourceError> {
+    Ok(table::get(source, &keys::oidc_subject(issuer, subject))?)
 }
 
 /// Returns a group.

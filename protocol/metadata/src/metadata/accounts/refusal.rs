@@ -41,6 +41,30 @@ pub enum AccountRefusal {
     NoGrant { bucket: BucketName, group: GroupName },
     #[error("too many {what}; remove some first (the limit is {limit})")]
     TooMany { what: String, limit: u64 },
+    #[error("single sign-on is not set up; an administrator can run `shoal oidc configure`")]
+    NoProvider,
+    #[error("the single sign-on settings changed during the request; try again")]
+    ProviderChanged,
+    #[error("your account is not in the group that may sign in here; ask an administrator")]
+    NotAdmitted,
+    #[error(
+        "that account at the provider is already linked to a user; an administrator can unlink it"
+    )]
+    IdentityTaken,
+    #[error(
+        "user {0} signs in only through single sign-on; an administrator can change that with `shoal oidc unlink {0}`"
+    )]
+    Linked(UserName),
+    #[error("user {0} does not use single sign-on")]
+    NotLinked(UserName),
+    #[error(
+        "an administrator cannot use single sign-on, because they must be able to sign in while the provider is down"
+    )]
+    AdminStaysLocal,
+    #[error(
+        "the token in use expires, and single sign-on would outlive it; sign in with a password first"
+    )]
+    LinkOutlivesToken,
 }
 
 impl AccountRefusal {
@@ -49,14 +73,22 @@ impl AccountRefusal {
             Self::SessionEnded
             | Self::WrongPassword
             | Self::PasswordOutlivesToken
+            | Self::NotAdmitted
+            | Self::AdminStaysLocal
+            | Self::LinkOutlivesToken
             | Self::InvalidInvitation => Kind::Denied,
             Self::NoSession(_)
             | Self::NoInvitation(_)
+            | Self::NoProvider
+            | Self::NotLinked(_)
             | Self::NoGroup(_)
             | Self::NotMember { .. }
             | Self::NoGrant { .. } => Kind::NotFound,
             Self::InvalidGroupName(_) => Kind::Invalid,
-            Self::GroupExists(_) => Kind::Conflict,
+            Self::GroupExists(_)
+            | Self::ProviderChanged
+            | Self::IdentityTaken
+            | Self::Linked(_) => Kind::Conflict,
             Self::TooMany { .. } => Kind::Full,
         }
     }

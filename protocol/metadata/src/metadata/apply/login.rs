@@ -64,6 +64,7 @@ impl Step<'_> {
                 self.existing_user(user)?;
                 self.sign_out_everywhere(user)?;
             }
+            LoginOp::Oidc(op) => return self.change_oidc(op),
         }
         self.audit(Op::Login(op.redacted()))?;
         Ok(outcome)
@@ -84,7 +85,7 @@ impl Step<'_> {
     ) -> Result<Outcome, Stop> {
         self.require_self(user)?;
         self.require_lasting_credential()?;
-        self.existing_user(user)?;
+        self.require_local_user(user)?;
         let current = query::password(&self.draft, user)?.map(|password| password.id);
         let needs_proof = matches!(self.privilege, Privilege::User(_)) || verified.is_some();
         if needs_proof && verified != current {
@@ -108,7 +109,7 @@ impl Step<'_> {
         Ok(Outcome::TokenCreated { id: password.id })
     }
 
-    fn delete_password(&mut self, user: &UserName) -> Result<(), Stop> {
+    pub(super) fn delete_password(&mut self, user: &UserName) -> Result<(), Stop> {
         self.delete(Section::Password.of(user.as_str()));
         self.delete_invitation(user)?;
         self.sign_out_everywhere(user)
@@ -130,7 +131,7 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         self.require_admin()?;
         self.require_lasting_credential()?;
-        self.existing_user(user)?;
+        self.require_local_user(user)?;
         let expires = self.login_expiry(ttl_ms)?;
         if query::invitation(&self.draft, secret_hash)?.is_some() {
             return Err(invalid("an invitation with this secret already exists"));
@@ -151,6 +152,7 @@ impl Step<'_> {
         query::invitation(&self.draft, secret_hash)?
             .filter(|invitation| invitation.user == *user && self.at < invitation.expires)
             .ok_or(AccountRefusal::InvalidInvitation)?;
+        self.offer_home(user)?;
         // The audit log names the invited user, not the peer.
         (self.actor, self.privilege) = (Actor::User(user.clone()), Privilege::User(user.clone()));
         self.store_password(user, hash)
@@ -176,6 +178,18 @@ impl Step<'_> {
         };
         let expires = self.login_expiry(ttl_ms)?;
         let expires = self.token_expiry()?.map_or(expires, |limit| limit.min(expires));
+        let token = self.draft.get(&token_id(token))?.map(|_| token);
+        self.add_login_session(user, token, secret_hash, expires, client)
+    }
+
+    pub(super) fn add_login_session(
+        &mut self,
+        user: UserName,
+        token: Option<u64>,
+        secret_hash: &[u8; 32],
+        expires: WallTime,
+        client: &Label,
+    ) -> Result<Outcome, Stop> {
         if query::session_with_secret(&self.draft, secret_hash)?.is_some() {
             return Err(invalid("a session with this secret already exists"));
         }
@@ -190,7 +204,7 @@ impl Step<'_> {
             id: self.index,
             user,
             secret_hash: *secret_hash,
-            token: self.draft.get(&token_id(token))?.map(|_| token),
+            token,
             created: self.at,
             expires,
             address: self.client.source,
@@ -223,18 +237,18 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn login_sessions_of(&self, user: &UserName) -> Result<Vec<LoginSession>, Stop> {
+    pub(super) fn login_sessions_of(&self, user: &UserName) -> Result<Vec<LoginSession>, Stop> {
         Ok(query::sessions(&self.draft, Some(user), None, USER_SESSIONS_MAX)?)
     }
 
-    fn delete_login_session(&mut self, session: &LoginSession) {
+    pub(super) fn delete_login_session(&mut self, session: &LoginSession) {
         self.delete(keys::session(session.id));
         self.delete(Section::SessionSecret.of_secret(&session.secret_hash));
         self.delete(keys::sessions_of(&session.user).number(session.id).end());
         self.delete(keys::session_expiry(session));
     }
 
-    fn sign_out_everywhere(&mut self, user: &UserName) -> Result<(), Stop> {
+    pub(super) fn sign_out_everywhere(&mut self, user: &UserName) -> Result<(), Stop> {
         for session in self.login_sessions_of(user)? {
             self.delete_login_session(&session);
         }
@@ -256,9 +270,10 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Removes the password, invitation and sessions of a user who is being removed.
+    /// Removes the password, invitation, sessions and provider link of a user who is being removed.
     pub(super) fn delete_logins(&mut self, user: &UserName) -> Result<(), Stop> {
         self.delete_password(user)?;
+        self.delete_oidc_account(user)?;
         self.delete(Section::SignedOut.of(user.as_str()));
         Ok(())
     }

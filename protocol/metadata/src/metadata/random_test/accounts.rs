@@ -39,7 +39,7 @@ impl Generator {
         let hash = PasswordHash::default();
         let ttl_ms = self.below(20_000);
         let secret_hash = [self.pick(&[1, 2, 3, 4, 5, 6]); 32];
-        match self.below(14) {
+        match self.below(15) {
             0 | 1 => {
                 let current = accounts::query::password(&world.map, &user).unwrap();
                 let verified = current.map(|password| password.id).filter(|_| self.one_in(2));
@@ -58,6 +58,7 @@ impl Generator {
                 let mut all = accounts::query::sessions(&world.map, None, None, 10).unwrap();
                 LoginOp::CloseSession { id: all.pop().map_or(1, |session| session.id) }
             }
+            13 => LoginOp::Oidc(self.provider_op(world)),
             _ => LoginOp::CloseSessions { user },
         }
     }

@@ -4,6 +4,8 @@ mod access_ops;
 mod accounts;
 mod native_ops;
 mod notifications;
+mod oidc;
+mod path_grants;
 mod protection;
 mod replication;
 mod s3_ops;
@@ -26,7 +28,7 @@ pub(super) struct Generator {
     pub(super) prng: Prng,
     /// Recently opened session IDs, and some invalid ones.
     pub(super) sessions: Vec<u64>,
-    /// Whether policies and ACLs may allow more than roles and grants do.
+    /// Whether policies, ACLs and shares may allow more than roles and grants do.
     opens_buckets: bool,
 }
 
@@ -88,6 +90,7 @@ impl Generator {
                 0..=4 => return Op::S3(self.s3_op(world)),
                 5 => return self.access_op(world),
                 8 if self.one_in(2) => return self.share_op(world),
+                8 if self.opens_buckets && self.one_in(2) => return self.path_grant_op(world),
                 7 if self.one_in(3) => return self.notification_op(world),
                 9 => return self.account_op(world),
                 6 if self.one_in(2) => return Op::Setting(self.setting_op()),

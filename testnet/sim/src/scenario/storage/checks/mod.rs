@@ -6,7 +6,9 @@ pub(super) mod feed;
 mod files;
 mod locks;
 pub(super) mod notifications;
+mod oidc;
 pub(super) mod options;
+mod path_grants;
 mod permissions;
 mod quotas;
 mod removals;
@@ -46,6 +48,8 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, shares::links),
     (Property::Permitted, shares::drop_boxes),
     (Property::Permitted, files::links),
+    (Property::Permitted, path_grants::check),
+    (Property::Permitted, path_grants::homes),
     (Property::Quota, quotas::buckets),
     (Property::Quota, quotas::users),
 ];

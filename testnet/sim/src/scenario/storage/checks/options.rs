@@ -6,6 +6,8 @@ use protocol_base::PeerId;
 use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
 use protocol_metadata::metadata::{Command, Op, SettingOp, Source, SourceError, UserName, query};
 
+use super::oidc::{self, OidcView};
+
 /// The cluster's options after one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::scenario::storage) struct OptionsView {
@@ -13,6 +15,7 @@ pub(in crate::scenario::storage) struct OptionsView {
     degraded_writes: bool,
     authority: Authority,
     acme: BTreeMap<String, AcmeRecord>,
+    oidc: OidcView,
     pub(in crate::scenario::storage) sole_holders: BTreeSet<PeerId>,
 }
 
@@ -24,6 +27,7 @@ impl OptionsView {
             degraded_writes: query::allows_degraded_writes(state)?,
             authority: https::authority(state)?.unwrap_or_default(),
             acme: records.map(|record| (record.domain.clone(), record)).collect(),
+            oidc: OidcView::read(state)?,
             sole_holders: query::single_copies(state)?.into_keys().collect(),
         })
     }
@@ -38,8 +42,13 @@ pub(in crate::scenario::storage) fn check(
 ) -> Result<(), String> {
     let is_peer = command.actor.user().is_none();
     let is_admin = is_peer || command.actor.user() == Some(&UserName::admin());
+    oidc::check(command, is_accepted, &before.oidc, &after.oidc)?;
     // `witness::check_copies` compares the marks with the disks.
-    let mut expected = OptionsView { sole_holders: after.sole_holders.clone(), ..before.clone() };
+    let mut expected = OptionsView {
+        sole_holders: after.sole_holders.clone(),
+        oidc: after.oidc.clone(),
+        ..before.clone()
+    };
     if is_accepted && let Op::Setting(op) = &command.op {
         let is_permitted = match op {
             SettingOp::ClusterUrl(url) => {

@@ -9,12 +9,12 @@ use protocol_metadata::metadata::{Access, Actor, Label, Op, Outcome, UserName};
 use crate::properties::Property;
 use crate::scenario::storage::client::Client;
 
-fn team() -> GroupName {
+pub(super) fn team() -> GroupName {
     "team".parse().expect("the name is valid")
 }
 
 /// Creates the group if it is missing, so that the request is likely to have an effect.
-async fn ensure_group(client: &Client) -> Result<(), Fault> {
+pub(super) async fn ensure_group(client: &Client) -> Result<(), Fault> {
     if !client.view.groups.contains_key(&team()) {
         let op = Op::Group(GroupOp::Create { group: team() });
         client.commit(Actor::User(UserName::admin()), op, None).await?;
@@ -81,6 +81,6 @@ pub(super) async fn end_session(mut client: Client) -> Result<(), Fault> {
 }
 
 /// Returns the id of a new password or session, or else one that nothing has.
-fn created(outcome: Outcome) -> u64 {
+pub(super) fn created(outcome: Outcome) -> u64 {
     if let Outcome::TokenCreated { id } = outcome { id } else { 0 }
 }

@@ -6,7 +6,9 @@ mod classes;
 mod drives;
 mod multipart;
 mod notifications;
+mod oidc;
 mod options;
+mod path_grants;
 pub(super) mod reads;
 pub(super) mod settings;
 mod shares;
@@ -77,6 +79,8 @@ operations! {
     2 accounts::change_group,
     2 accounts::set_group_grant,
     1 accounts::end_session,
+    1 oidc::change_provider,
+    2 oidc::sign_in,
     5 settings::set_policy,
     2 settings::set_public_access,
     1 settings::set_website,
@@ -92,6 +96,12 @@ operations! {
     2 shares::open_share,
     3 drives::save,
     2 drives::rename_shared,
+    4 path_grants::set_path_grant,
+    1 path_grants::revoke_path_grant,
+    3 path_grants::use_path_grant,
+    2 path_grants::move_granted,
+    2 path_grants::delete_granted,
+    1 path_grants::remove_sharing_user,
     1 notifications::change_webhook,
     2 notifications::set_notifications,
     8 reads::read_object,

@@ -1,0 +1,95 @@
+//! Arguments of `shoal oidc`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use protocol_api::oidc::OidcGroupMapping;
+
+use super::value::{duration, identifier};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OidcCommand {
+    /// Set up the provider, or change some of its settings
+    #[command(
+        after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt\n\n\
+        First register the redirect URI that `shoal oidc show` prints at the provider. Changes apply to each user at their next sign-in."
+    )]
+    Configure(Box<OidcChanges>),
+    /// Show the provider and the redirect URI, or a user's account at the provider
+    #[command(after_help = "Example: shoal oidc show")]
+    Show {
+        /// User name
+        #[arg(value_parser = identifier)]
+        user: Option<String>,
+    },
+    /// Turn single sign-on off; its users keep their files, and their credentials until those expire
+    #[command(after_help = "Example: shoal oidc remove")]
+    Remove,
+    /// Make a user local and end their sessions; they then need an invitation
+    #[command(after_help = "Example: shoal oidc unlink ann")]
+    Unlink {
+        /// User name
+        #[arg(value_parser = identifier)]
+        user: String,
+    },
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub(crate) struct OidcChanges {
+    /// The provider's issuer URL, exactly as the provider states it
+    #[arg(long, value_name = "URL")]
+    pub(crate) issuer: Option<String>,
+    /// The cluster's client ID at the provider
+    #[arg(long, value_name = "ID")]
+    pub(crate) client_id: Option<String>,
+    /// File with the client secret
+    #[arg(long, value_name = "FILE")]
+    pub(crate) client_secret_file: Option<PathBuf>,
+    /// Use no client secret
+    #[arg(long, conflicts_with = "client_secret_file")]
+    pub(crate) public_client: bool,
+    /// The provider's name on the sign-in button
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) label: Option<String>,
+    /// Scopes to request, separated by spaces [default for a new provider: openid profile email]
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) scopes: Option<String>,
+    /// Claim that names a new user [default for a new provider: preferred_username]
+    #[arg(long, value_name = "CLAIM")]
+    pub(crate) name_claim: Option<String>,
+    /// Claim that lists a person's groups; dots select a nested one [default for a new provider: groups]
+    #[arg(long, value_name = "CLAIM")]
+    pub(crate) groups_claim: Option<String>,
+    /// Map a group at the provider to one in the cluster; can be repeated, and replaces all mappings
+    #[arg(long, value_name = "THEIRS=OURS", value_parser = mapping)]
+    pub(crate) map_group: Vec<OidcGroupMapping>,
+    /// Remove all group mappings
+    #[arg(long, conflicts_with = "map_group")]
+    pub(crate) no_mappings: bool,
+    /// Admit only the members of this group at the provider
+    #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) required_group: Option<String>,
+    /// Admit everyone whom the provider signs in
+    #[arg(long, conflicts_with = "required_group")]
+    pub(crate) no_required_group: bool,
+    /// How long a user's tokens and sessions work after their last sign-in, up to 365d [default for a new provider: 30d]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) lifetime: Option<Duration>,
+    /// PEM file with the CA certificate to trust for the provider, instead of the system's roots
+    #[arg(long, value_name = "FILE")]
+    pub(crate) provider_ca: Option<PathBuf>,
+    /// Trust the system's roots again
+    #[arg(long, conflicts_with = "provider_ca")]
+    pub(crate) no_provider_ca: bool,
+}
+
+/// Splits at the last `=`, because an LDAP group's name contains others.
+fn mapping(text: &str) -> Result<OidcGroupMapping, String> {
+    let (provider_group, group) = text
+        .rsplit_once('=')
+        .ok_or("expected the provider's group and the cluster's, such as Staff=staff")?;
+    Ok(OidcGroupMapping { provider_group: provider_group.to_owned(), group: group.to_owned() })
+}

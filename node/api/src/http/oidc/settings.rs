@@ -1,0 +1,191 @@
+//! Shows and changes the provider's settings and the links of users.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_api::oidc::{
+    OidcGroupMapping, OidcIdentity, OidcLink, OidcProviderInfo, OidcSettings, SetOidcProvider,
+    redirect_uri,
+};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider};
+use protocol_metadata::metadata::accounts::{self, GroupName, LoginOp};
+use protocol_metadata::metadata::{FeatureLevel, Op, Refusal, Source, UserName, query};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::client::ProviderClient;
+use super::{NO_CLUSTER_URL, StoredSettings};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::problem::Failure;
+use crate::http::{documents, named, proposed};
+
+pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {
+    OpenApiRouter::new().routes(routes!(show, configure, remove)).routes(routes!(show_link, unlink))
+}
+
+/// Returns the single sign-on settings, without the client secret.
+///
+/// Requires an administrator.
+#[utoipa::path(get, path = "/api/v1/oidc/provider", responses((status = 200, body = OidcSettings)))]
+async fn show(State(api): State<Arc<Api>>, caller: Caller) -> Result<Json<OidcSettings>, Failure> {
+    caller.must_be_admin()?;
+    Ok(Json(document(api.node.meta().read(GUARDED, StoredSettings::read).await?)))
+}
+
+/// Sets up or changes the OpenID Connect provider.
+///
+/// The peer first checks that it can reach a new issuer. Changes apply to each user at their next
+/// sign-in. Requires an administrator, and the cluster's URL.
+#[utoipa::path(patch, path = "/api/v1/oidc/provider", request_body = SetOidcProvider,
+    responses((status = 200, body = OidcSettings)))]
+async fn configure(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Json(set): Json<SetOidcProvider>,
+) -> Result<Json<OidcSettings>, Failure> {
+    caller.must_be_admin()?;
+    api.node.meta().require_level(FeatureLevel::FILES).await?;
+    let StoredSettings { provider: old, cluster_url } =
+        api.node.meta().read(Freshness::Latest, StoredSettings::read).await?;
+    let mut provider = changed(old.clone().unwrap_or_else(|| OidcProvider::new("", "")), set)?;
+    if cluster_url.is_none() {
+        return Err(Fault::new(Kind::Conflict, NO_CLUSTER_URL).into());
+    }
+    if old.is_none_or(|old| old.issuer != provider.issuer || old.ca_cert != provider.ca_cert) {
+        // The settings are at fault, so a client must not retry on another peer.
+        let invalid = |fault: Fault| Failure::invalid(fault.detail);
+        let client = ProviderClient::new(&api, &provider).await.map_err(invalid)?;
+        client.discover(&provider.issuer).await.map_err(invalid)?;
+    }
+    // A new key ends the sign-ins in progress, whose codes must not go to another provider.
+    api.node.env().fill_secret(&mut provider.secrets.flow_key);
+    let op = LoginOp::Oidc(OidcOp::Configure(Box::new(provider.clone())));
+    // A client's idempotency key is not used: each attempt has another flow key.
+    proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
+    Ok(Json(document(StoredSettings { provider: Some(provider), cluster_url })))
+}
+
+/// Turns single sign-on off.
+///
+/// Its users keep their files, and their credentials until those expire. Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/oidc/provider", responses((status = 204)))]
+async fn remove(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    proposed(&api, &caller, &headers, Op::Login(LoginOp::Oidc(OidcOp::Remove))).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns the provider's account to which a user is linked.
+///
+/// Requires that user or an administrator.
+#[utoipa::path(get, path = "/api/v1/users/{name}/oidc", responses((status = 200, body = OidcLink)))]
+async fn show_link(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+) -> Result<Json<OidcLink>, Failure> {
+    let user = named(UserName::new(&name))?;
+    caller.must_be(&user)?;
+    let missing = Fault::from(Refusal::NoUser { user: user.clone() });
+    let read = move |state: &dyn Source| {
+        let provider = accounts::query::oidc_provider(state)?;
+        let identity = accounts::query::oidc_account(state, &user)?.map(|account| OidcIdentity {
+            current: provider.is_some_and(|provider| provider.issuer == account.issuer),
+            issuer: account.issuer,
+            subject: account.subject,
+            expires: documents::time_text(account.expires),
+        });
+        Ok(query::user(state, &user)?.map(|_| OidcLink { identity }))
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?.ok_or(missing)?))
+}
+
+/// Makes a user local and ends their sessions. They then need an invitation or a password.
+///
+/// Their tokens keep their current expiry. Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/users/{name}/oidc", responses((status = 204)))]
+async fn unlink(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = OidcOp::Unlink { user: named(UserName::new(&name))? };
+    proposed(&api, &caller, &headers, Op::Login(LoginOp::Oidc(op))).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Applies a request to the settings, and validates the result.
+fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvider, Failure> {
+    if provider.revision == 0 && (set.issuer.is_none() || set.client_id.is_none()) {
+        return Err(Failure::invalid("a new provider needs an issuer and a client ID"));
+    }
+    // Keeping the stored secret would disclose it to the new issuer.
+    if set.issuer.as_ref().is_some_and(|new| *new != provider.issuer) && set.client_secret.is_none()
+    {
+        return Err(Failure::invalid(
+            "a new issuer needs its client secret, unless you declare the client public",
+        ));
+    }
+    for (setting, new) in [
+        (&mut provider.issuer, set.issuer),
+        (&mut provider.client_id, set.client_id),
+        (&mut provider.label, set.label),
+        (&mut provider.scopes, set.scopes),
+        (&mut provider.name_claim, set.name_claim),
+        (&mut provider.groups_claim, set.groups_claim),
+    ] {
+        if let Some(new) = new {
+            *setting = new;
+        }
+    }
+    for (setting, new) in [
+        (&mut provider.secrets.client_secret, set.client_secret.map(|secret| secret.0)),
+        (&mut provider.required_group, set.required_group),
+        (&mut provider.ca_cert, set.ca_cert),
+    ] {
+        if let Some(new) = new {
+            *setting = (!new.is_empty()).then_some(new);
+        }
+    }
+    provider.lifetime_ms = set.lifetime_ms.unwrap_or(provider.lifetime_ms);
+    if let Some(mappings) = set.mappings {
+        provider.mappings.clear();
+        for OidcGroupMapping { provider_group, group } in mappings {
+            let group = named(group.parse::<GroupName>())?;
+            provider.mappings.insert(GroupMapping { provider_group, group });
+        }
+    }
+    named(provider.validate())?;
+    Ok(provider)
+}
+
+fn document(stored: StoredSettings) -> OidcSettings {
+    let mapping = |mapping: GroupMapping| OidcGroupMapping {
+        provider_group: mapping.provider_group,
+        group: mapping.group.to_string(),
+    };
+    let provider = stored.provider.map(|provider| OidcProviderInfo {
+        issuer: provider.issuer,
+        client_id: provider.client_id,
+        has_client_secret: provider.secrets.client_secret.is_some(),
+        label: provider.label,
+        scopes: provider.scopes,
+        name_claim: provider.name_claim,
+        groups_claim: provider.groups_claim,
+        mappings: provider.mappings.into_iter().map(mapping).collect(),
+        required_group: provider.required_group,
+        lifetime_ms: provider.lifetime_ms,
+        ca_cert: provider.ca_cert,
+    });
+    OidcSettings { provider, redirect_uri: stored.cluster_url.as_deref().map(redirect_uri) }
+}

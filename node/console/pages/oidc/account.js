@@ -1,0 +1,106 @@
+// The card on the account page that links a user to the provider, or shows their link.
+
+import { getLink, getOffer, returnsElsewhere, startSignIn, unlinkUser } from "../../api/oidc.js";
+import { currentSession, isAdmin } from "../../api/session.js";
+import { date } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { formDialog } from "../../ui/dialog.js";
+import { button, card, facts, loaded, userText } from "../../ui/elements.js";
+
+/** @import { OidcIdentity, OidcOffer } from "../../api/oidc-types.js" */
+
+const TITLE = "Single sign-on";
+
+/**
+ * @param {string} name The user whose account is shown.
+ * @param {AbortSignal} signal
+ * @param {() => unknown} onChange
+ */
+export function singleSignOn(name, signal, onChange) {
+  const state = new Resource(signal, async (signal) => {
+    const [offer, { identity }] = await Promise.all([getOffer(signal), getLink(name, signal)]);
+    return { offer, identity };
+  });
+
+  async function unlink() {
+    if (await unlinkDialog(name)) await Promise.all([state.reload(), onChange()]);
+  }
+
+  /** @param {import("../../api/accounts.js").Account | undefined} account */
+  function view(account) {
+    if (!account) return nothing;
+    if (state.error) {
+      return card(
+        TITLE,
+        loaded(state, "single sign-on", () => nothing),
+      );
+    }
+    if (!state.value) return nothing;
+    const { offer, identity } = state.value;
+    const isOwn = name === currentSession()?.user.name;
+    const canLink = isOwn && offer.label && account.role !== "admin" && !identity?.current;
+    if (!identity && !canLink) return nothing;
+    return card(
+      TITLE,
+      [identity ? identityView(identity) : nothing, canLink ? linkView(offer) : nothing],
+      identity && isAdmin() ? button("Unlink", unlink, { style: "small" }) : nothing,
+    );
+  }
+
+  return { card: view, isLinked: () => Boolean(state.value?.identity) };
+}
+
+/** @param {OidcIdentity} identity */
+function identityView({ issuer, subject, current, expires }) {
+  return facts({
+    Provider: userText(current ? issuer : `${issuer} (no longer in use)`),
+    ...(isAdmin() && { Subject: userText(subject) }),
+    "Devices work until": `${date(expires)}${current ? ". Each sign-in extends this." : ""}`,
+  });
+}
+
+/** @param {OidcOffer} offer */
+function linkView(offer) {
+  const action = returnsElsewhere(offer)
+    ? html`<a href="${offer.url}/#/account">Continue at ${offer.url}</a>`
+    : button("Link account", linkDialog, { style: "small" });
+  return html`<div class="padded stack">
+    <p class="muted">
+      Keep this account and its files, and sign in with ${userText(offer.label ?? "")}.
+    </p>
+    <div class="actions">${action}</div>
+  </div>`;
+}
+
+function linkDialog() {
+  return formDialog({
+    title: "Link account",
+    action: "Continue",
+    body: () =>
+      html`<p>
+          You sign in at the provider next. From then on, that replaces your password here, and only
+          an administrator can undo it.
+        </p>
+        <p>
+          A network drive that uses your password must be connected again. Other devices keep
+          working as long as you sign in here from time to time.
+        </p>`,
+    submit: async () => location.assign(await startSignIn("#/account", { link: true })),
+  });
+}
+
+/** @param {string} name */
+function unlinkDialog(name) {
+  return formDialog({
+    title: "Unlink account",
+    action: "Unlink",
+    danger: true,
+    body: () =>
+      html`<p>
+        <b>${name}</b> is signed out and keeps their files, but needs an invitation to reach them.
+        Signing in through the provider again gives them a new, empty account.
+      </p>`,
+    submit: () => unlinkUser(name),
+  });
+}

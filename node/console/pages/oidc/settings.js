@@ -1,0 +1,277 @@
+// The administrator's page for the OpenID Connect provider and its group mappings.
+
+import { listGroups } from "../../api/access.js";
+import { getOidcSettings, removeProvider, setProvider } from "../../api/oidc.js";
+import { count, duration } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { formDialog } from "../../ui/dialog.js";
+import {
+  button,
+  card,
+  emptyState,
+  facts,
+  loaded,
+  notice,
+  pageHeader,
+  userText,
+} from "../../ui/elements.js";
+import { checkbox, copyField, field, select } from "../../ui/forms.js";
+import { table } from "../../ui/table.js";
+
+/** @import { Group } from "../../api/accounts.js" */
+/** @import { GroupMapping, OidcProvider, OidcSettings } from "../../api/oidc-types.js" */
+
+const DAY_MS = 86_400_000;
+
+/** @type {import("../../lib/routes.js").Page} */
+export function oidcPage(_params, signal) {
+  const settings = new Resource(signal, async (signal) => {
+    const [stored, { groups }] = await Promise.all([getOidcSettings(signal), listGroups(signal)]);
+    return { ...stored, groups };
+  });
+
+  /** @type {(label: string, dialog: () => Promise<unknown>, style?: "primary" | "small") => unknown} */
+  const action = (label, dialog, style = "small") =>
+    button(label, () => dialog().then(settings.reload), { style });
+
+  /**
+   * @param {OidcProvider} provider
+   * @param {Group[]} groups
+   */
+  function mappingsCard({ mappings }, groups) {
+    /** @type {import("../../ui/table.js").Column<GroupMapping>[]} */
+    const columns = [
+      { title: "Group at the provider", kind: "name", cell: (it) => userText(it.provider_group) },
+      { title: "Group in Shoal", cell: ({ group }) => group },
+      {
+        title: "Actions",
+        kind: "controls",
+        cell: (mapping) => action("Remove", () => unmapDialog(mapping)),
+      },
+    ];
+    const hint = groups.length
+      ? "People join and leave a mapped group each time they sign in."
+      : html`First <a href="#/groups">create a group</a>.`;
+    return card(
+      "Group mapping",
+      mappings.length
+        ? table(mappings, mappingKey, columns)
+        : emptyState("user", "No mapped groups", hint),
+      groups.length ? action("Map a group", () => mapDialog(groups)) : nothing,
+    );
+  }
+
+  /** @param {OidcSettings & { groups: Group[] }} settings */
+  function view({ provider, redirect_uri, groups }) {
+    const edit = () => providerDialog(provider);
+    if (!provider) {
+      const setUp = redirect_uri ? action("Set up", edit, "primary") : nothing;
+      const hint = "Register Shoal at an OpenID Connect provider, then enter its details here.";
+      return [
+        redirectCard(redirect_uri),
+        card("Provider", emptyState("user", "No provider", hint, setUp)),
+      ];
+    }
+    return [
+      card("Provider", providerFacts(provider), [
+        action("Edit", edit),
+        action("Turn off", removeDialog),
+      ]),
+      mappingsCard(provider, groups),
+      redirectCard(redirect_uri),
+    ];
+  }
+
+  return () => html`
+    ${pageHeader("Single sign-on", "People sign in with the accounts that they already have. Administrators keep their passwords and tokens.")}
+    ${loaded(settings, "the settings", (value) => html`<div class="stack">${view(value)}</div>`)}
+  `;
+}
+
+/** @param {string | null} uri */
+function redirectCard(uri) {
+  if (!uri) {
+    return notice(
+      "warn",
+      html`Single sign-on needs the cluster's URL. Set it on the
+        <a href="#/cluster">Cluster</a> page.`,
+    );
+  }
+  return card(
+    "Registration",
+    html`<div class="padded stack oidc-registration">
+      <p class="muted">At the provider, Shoal is a web application with this redirect URI.</p>
+      ${copyField("Redirect URI", uri)}
+    </div>`,
+  );
+}
+
+/** @param {OidcProvider} provider */
+function providerFacts({
+  label,
+  issuer,
+  client_id,
+  has_client_secret,
+  required_group,
+  lifetime_ms,
+}) {
+  const lifetime =
+    lifetime_ms % DAY_MS ? duration(lifetime_ms) : count(lifetime_ms / DAY_MS, "day");
+  return facts({
+    Name: userText(label),
+    Issuer: userText(issuer),
+    "Client ID": userText(client_id),
+    "Client secret": has_client_secret ? "Set" : "None",
+    "Who may sign in": required_group
+      ? html`Members of ${userText(required_group)}`
+      : "Everyone with an account at the provider",
+    "Access lasts": `${lifetime} after the last sign-in`,
+  });
+}
+
+/** @param {OidcProvider | null} old */
+function advancedFields(old) {
+  return html`<details class="oidc-advanced">
+    <summary>Advanced</summary>
+    <div class="stack">
+      ${field("Days of access after a sign-in", "days", {
+        type: "number",
+        step: "any",
+        value: old ? old.lifetime_ms / DAY_MS : 30,
+        hint: "Someone whom the provider removes keeps access for up to this long.",
+      })}
+      ${field("Scopes", "scopes", { value: old?.scopes ?? "openid profile email", hint: "Some providers send groups only if you add the scope groups." })}
+      ${field("User name claim", "name_claim", { value: old?.name_claim ?? "preferred_username" })}
+      ${field("Groups claim", "groups_claim", { value: old?.groups_claim ?? "groups" })}
+      <div class="field">
+        <label for="field-ca">CA certificate</label>
+        <textarea
+          id="field-ca"
+          name="ca"
+          rows="3"
+          spellcheck="false"
+          aria-describedby="field-ca-hint"
+          .defaultValue=${old?.ca_cert ?? ""}
+        ></textarea>
+        <small id="field-ca-hint">PEM. Leave it empty to trust the system's roots.</small>
+      </div>
+      ${checkbox("Public client, without a secret", "public", old?.has_client_secret === false)}
+    </div>
+  </details>`;
+}
+
+/** @param {OidcProvider | null} old */
+function providerDialog(old) {
+  return formDialog({
+    title: old ? "Edit provider" : "Set up single sign-on",
+    action: "Save",
+    body: () => [
+      field("Name", "label", { value: old?.label, hint: "It appears on the sign-in button." }),
+      field("Issuer URL", "issuer", { value: old?.issuer, placeholder: "https://id.example.net" }),
+      field("Client ID", "client_id", { value: old?.client_id }),
+      html`<div class="field">
+        <label for="field-secret">Client secret</label>
+        <input
+          id="field-secret"
+          name="secret"
+          type="password"
+          autocomplete="new-password"
+          placeholder=${old?.has_client_secret ? "Unchanged" : nothing}
+        />
+      </div>`,
+      field("Required group", "required_group", {
+        value: old?.required_group,
+        optional: true,
+        hint: "A group at the provider. Without one, everyone with an account there may sign in.",
+      }),
+      advancedFields(old),
+    ],
+    submit(value) {
+      const text = (/** @type {string} */ name) => value(name).trim();
+      if (text("secret") && value("public")) {
+        throw new Error(
+          "A public client has no secret. Remove it, or clear that option under Advanced.",
+        );
+      }
+      return setProvider({
+        label: text("label"),
+        issuer: text("issuer"),
+        client_id: text("client_id"),
+        client_secret: value("public") ? "" : text("secret") || undefined,
+        required_group: text("required_group"),
+        lifetime_ms: Math.round(Number(value("days")) * DAY_MS),
+        scopes: text("scopes"),
+        name_claim: text("name_claim"),
+        groups_claim: text("groups_claim"),
+        ca_cert: text("ca"),
+      });
+    },
+  });
+}
+
+function removeDialog() {
+  return formDialog({
+    title: "Turn off single sign-on",
+    action: "Turn off",
+    danger: true,
+    body: () =>
+      html`<p>
+        Nobody can sign in through the provider any more. Its users keep their files, and their
+        sessions and tokens until those expire. To give one a password, unlink and invite them.
+      </p>`,
+    submit: removeProvider,
+  });
+}
+
+/** @param {GroupMapping} mapping */
+function mappingKey({ provider_group, group }) {
+  return `${provider_group}=${group}`;
+}
+
+/**
+ * Reads the mappings again, so that a page that was open for long undoes no other change.
+ * @param {AbortSignal} signal
+ * @param {(mappings: GroupMapping[]) => GroupMapping[]} change
+ */
+async function changeMappings(signal, change) {
+  const { provider } = await getOidcSettings(signal);
+  await setProvider({ mappings: change(provider?.mappings ?? []) });
+}
+
+/** @param {Group[]} groups */
+function mapDialog(groups) {
+  return formDialog({
+    title: "Map a group",
+    action: "Save",
+    body: () => [
+      field("Group at the provider", "theirs", { hint: "Exactly as the groups claim lists it." }),
+      select(
+        "Group in Shoal",
+        "ours",
+        groups.map(({ name }) => [name, name]),
+      ),
+    ],
+    submit: (value, signal) =>
+      changeMappings(signal, (all) => [
+        ...all,
+        { provider_group: value("theirs").trim(), group: value("ours") },
+      ]),
+  });
+}
+
+/** @param {GroupMapping} mapping */
+function unmapDialog(mapping) {
+  return formDialog({
+    title: "Remove mapping",
+    action: "Remove",
+    danger: true,
+    body: () =>
+      html`<p>
+        Members of <b>${userText(mapping.provider_group)}</b> leave <b>${mapping.group}</b> the next
+        time they sign in.
+      </p>`,
+    submit: (_value, signal) =>
+      changeMappings(signal, (all) => all.filter((it) => mappingKey(it) !== mappingKey(mapping))),
+  });
+}

@@ -1,0 +1,156 @@
+//! HTTP API types for single sign-on.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{BrowserSession, SecretText};
+
+/// What the sign-in page offers. Response to `GET oidc`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcOffer {
+    /// The provider's name; null without a provider.
+    pub label: Option<String>,
+    /// The cluster's URL, on whose host a sign-in must start; null without a provider.
+    pub url: Option<String>,
+}
+
+/// Body of `POST oidc/start`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StartOidc {
+    /// Whether to link the user of this browser's session to their account at the provider.
+    #[serde(default)]
+    pub link: bool,
+}
+
+/// Response to `POST oidc/start`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcRedirect {
+    /// The provider's page, which the browser opens next.
+    pub url: String,
+}
+
+/// Body of `POST oidc/finish`: the parameters with which the provider sent the browser back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FinishOidc {
+    /// The authorization code.
+    pub code: SecretText,
+    /// The value that ties the code to this browser.
+    pub state: String,
+}
+
+/// Makes the members of a group at the provider members of a group in the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OidcGroupMapping {
+    /// A value of the groups claim.
+    pub provider_group: String,
+    /// An existing group in the cluster.
+    pub group: String,
+}
+
+/// Body of `PATCH oidc/provider`. An omitted field keeps its value or its default.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetOidcProvider {
+    /// The issuer's URL. A new provider needs it.
+    pub issuer: Option<String>,
+    /// The cluster's client ID at the provider. A new provider needs it.
+    pub client_id: Option<String>,
+    /// The client secret, or an empty text for a public client. A new issuer needs it.
+    pub client_secret: Option<SecretText>,
+    /// The provider's name on the sign-in button.
+    pub label: Option<String>,
+    /// The scopes to request, separated by spaces. The default is `openid profile email`.
+    pub scopes: Option<String>,
+    /// The claim that names a new user. The default is `preferred_username`.
+    pub name_claim: Option<String>,
+    /// The claim that lists a person's groups; dots select a nested one. The default is `groups`.
+    pub groups_claim: Option<String>,
+    /// All group mappings.
+    pub mappings: Option<Vec<OidcGroupMapping>>,
+    /// The provider's group whose members may sign in, or an empty text to admit everyone.
+    pub required_group: Option<String>,
+    /// How long credentials work after a sign-in, in milliseconds. The default is 30 days.
+    pub lifetime_ms: Option<u64>,
+    /// The PEM certificates to trust, or an empty text for the system's.
+    pub ca_cert: Option<String>,
+}
+
+/// The provider's settings, without the client secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcProviderInfo {
+    /// The issuer's URL.
+    pub issuer: String,
+    /// The cluster's client ID at the provider.
+    pub client_id: String,
+    /// False for a public client.
+    pub has_client_secret: bool,
+    /// The provider's name on the sign-in button.
+    pub label: String,
+    /// The requested scopes, separated by spaces.
+    pub scopes: String,
+    /// The claim that names a new user.
+    pub name_claim: String,
+    /// The claim that lists a person's groups.
+    pub groups_claim: String,
+    /// The group mappings, sorted.
+    pub mappings: Vec<OidcGroupMapping>,
+    /// The provider's group whose members may sign in; null if everyone may.
+    pub required_group: Option<String>,
+    /// How long credentials work after a sign-in, in milliseconds.
+    pub lifetime_ms: u64,
+    /// The trusted PEM certificates; null for the system's.
+    pub ca_cert: Option<String>,
+}
+
+/// Response to `GET oidc/provider`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcSettings {
+    /// Null if single sign-on is not set up.
+    pub provider: Option<OidcProviderInfo>,
+    /// The address to register at the provider; null until the cluster has a URL.
+    pub redirect_uri: Option<String>,
+}
+
+/// A user's account at a provider.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcIdentity {
+    /// The issuer's URL.
+    pub issuer: String,
+    /// The issuer's identifier for the person.
+    pub subject: String,
+    /// Whether the issuer is the cluster's current provider.
+    pub current: bool,
+    /// When the user's credentials stop working unless they sign in again (RFC 3339).
+    pub expires: String,
+}
+
+/// Response to `GET users/{name}/oidc`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcLink {
+    /// Null for a local user.
+    pub identity: Option<OidcIdentity>,
+}
+
+/// A session, and how it was opened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SignedInBrowser {
+    /// The session's user, times and browser.
+    #[serde(flatten)]
+    pub session: BrowserSession,
+    /// True if the provider opened it, instead of a token or a password. Otherwise it is omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub oidc: bool,
+}
+
+/// A page of sessions. Response to `GET sessions`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SignedInBrowsers {
+    /// Sessions that have not expired, oldest first.
+    pub sessions: Vec<SignedInBrowser>,
+    /// Value of `after` for the next page; null on the last page.
+    #[serde(default)]
+    pub next: Option<String>,
+}

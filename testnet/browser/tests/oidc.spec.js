@@ -1,0 +1,65 @@
+// Single sign-on against a mock provider.
+
+import { expect, testWithOwnCluster } from "../support/fixtures.js";
+import { withProvider } from "../support/provider.js";
+
+const test = testWithOwnCluster(1).extend({ provider: ({}, use) => withProvider(use) });
+
+test("an administrator sets up a provider, a new user signs in and another links", async ({
+  ui,
+  visitor,
+  cluster,
+  provider,
+}) => {
+  await cluster.api("PATCH", "cluster/options", { url: cluster.url });
+  await cluster.api("POST", "groups", { name: "team" });
+  await ui.signIn("single-sign-on");
+  await expect(ui.page.getByLabel("Redirect URI")).toHaveValue(`${cluster.url}/`);
+  await ui.click("Set up");
+  await ui.expectAccessible();
+  await ui.complete("Save", {
+    Name: "Acme",
+    "Issuer URL": provider.issuer,
+    "Client ID": "shoal",
+    "Client secret": "walrus",
+  });
+  await ui.click("Map a group");
+  await ui.complete("Save", { "Group at the provider": "Staff" });
+  await expect(ui.region("Group mapping")).toContainText("Staff");
+  await ui.inspect("single-sign-on");
+
+  const { page } = visitor;
+  provider.person = { sub: "1", preferred_username: "ann", groups: ["Staff"] };
+  await visitor.open("files");
+  await expect(visitor.button("Sign in with Acme")).toBeVisible();
+  await visitor.expectAccessible();
+  await visitor.click("Sign in with Acme");
+  await visitor.link("Deny").click();
+  await expect(page.getByRole("alert")).toContainText("cancelled");
+  await visitor.expectAccessible();
+  await visitor.link("Go to sign-in").click();
+  await visitor.click("Sign in with Acme");
+  await visitor.link("Allow").click();
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
+  expect(new URL(page.url()).search).toBe("");
+  expect((await cluster.api("GET", "users/ann")).groups).toEqual(["team"]);
+
+  await cluster.api("POST", "users", { name: "bob", restricted: true });
+  const { token } = await cluster.api("POST", "tokens", { user: "bob" });
+  provider.person = { sub: "2", preferred_username: "robert" };
+  await page.goto("about:blank");
+  await page.context().clearCookies();
+  await visitor.signIn("account", {}, token);
+  await visitor.click("Link account");
+  await visitor.submit("Continue");
+  await visitor.link("Allow").click();
+  await expect(visitor.region("Single sign-on")).toContainText(provider.issuer);
+  await expect(visitor.button("Set password")).toBeHidden();
+  await page.goto("about:blank");
+
+  await ui.open("account", { user: "bob" });
+  await ui.click("Unlink");
+  await ui.complete("Unlink");
+  await expect(ui.button("Set password")).toBeVisible();
+  expect((await cluster.api("GET", "users/bob/oidc")).identity).toBeNull();
+});
