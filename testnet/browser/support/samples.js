@@ -1,7 +1,7 @@
 // Generated file contents.
 
 import { createHash } from "node:crypto";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
 export function seededBytes(seed, outputLength) {
@@ -23,9 +23,13 @@ export function svg(extra = "") {
 }
 
 /** Has the browser encode a landscape. Like a sensor's noise, the grain makes it hard to compress. */
-export async function photo(page, seed, { width = 640, height = 480, type = "image/jpeg" } = {}) {
+export async function photo(
+  page,
+  seed,
+  { width = 640, height = 480, type = "image/jpeg", quality = 0.9 } = {},
+) {
   const url = await page.evaluate(
-    ({ seed, width, height, type }) => {
+    ({ seed, width, height, type, quality }) => {
       const canvas = Object.assign(document.createElement("canvas"), { width, height });
       const context = canvas.getContext("2d");
       const sky = context.createLinearGradient(0, 0, 0, height);
@@ -44,9 +48,9 @@ export async function photo(page, seed, { width = 640, height = 480, type = "ima
         for (let channel = 0; channel < 3; channel += 1) data[at + channel] += grain;
       }
       context.putImageData(image, 0, 0);
-      return canvas.toDataURL(type, 0.9);
+      return canvas.toDataURL(type, quality);
     },
-    { seed, width, height, type },
+    { seed, width, height, type, quality },
   );
   return Buffer.from(url.slice(url.indexOf(",") + 1), "base64");
 }
@@ -101,4 +105,18 @@ export async function webm(page) {
     return [...new Uint8Array(await new Blob(chunks).arrayBuffer())];
   });
   return Buffer.from(bytes);
+}
+
+/** Gives a JPEG file the EXIF `DateTimeOriginal` for a time such as `2024-07-14T10:30:00`. */
+export function takenAt(jpeg, time) {
+  const root = "4d4d002a" + "00000008" + "0001" + "87690004000000010000001a" + "00000000";
+  const exif = "0001" + "90030002000000140000002c" + "00000000";
+  const text = `${time.slice(0, 19).replaceAll("-", ":").replace("T", " ")}\0`;
+  const parts = [Buffer.from("Exif\0\0"), Buffer.from(root + exif, "hex"), Buffer.from(text)];
+  return withSegment(jpeg, 0xe1, Buffer.concat(parts));
+}
+
+/** Reads one of the daemon's test images. */
+export function imageFixture(name) {
+  return readFile(new URL(`../../../node/tests/fixtures/images/${name}`, import.meta.url));
 }

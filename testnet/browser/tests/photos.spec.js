@@ -1,7 +1,8 @@
-// Thumbnails, the grid, and stepping through a folder's files.
+// Thumbnails, the grid, the viewer, and stepping through a folder's files.
 
 import { expect, test } from "../support/fixtures.js";
-import { asPortrait, photo, svg, withSegment } from "../support/samples.js";
+import { asPortrait, photo, svg, webm, withSegment } from "../support/samples.js";
+import { expectViewed, swipe as swipeViewer, viewerOf } from "../support/viewer.js";
 
 const tileOf = (ui, name) => ui.page.getByRole("listitem").filter({ has: ui.link(name) });
 
@@ -90,6 +91,8 @@ test("the preview steps through the folder in its order", async ({ ui, page, clu
 
   await ui.signIn("folder", { bucket: "slides" });
   await ui.link("P2.jpg").click();
+  await expect(await expectViewed(page, "P2.jpg")).toHaveJSProperty("naturalWidth", 1500);
+  await ui.click("Details");
   await expectShown("P2.jpg", 1);
   await expect(ui.button("Previous file")).toBeDisabled();
   await ui.click("Next file");
@@ -104,4 +107,61 @@ test("the preview steps through the folder in its order", async ({ ui, page, clu
   await expectShown("p9.jpg", 2);
   await page.goBack();
   await expect(ui.button("Upload files")).toBeVisible();
+});
+
+test("the viewer steps through a folder's photos and videos, and Back closes it", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  const jpeg = await photo(page, 6);
+  const files = {
+    "a.jpg": jpeg,
+    "b.txt": "text",
+    "c.jpg": asPortrait(jpeg),
+    "d.webm": await webm(page),
+    "e.heic": "not a photo",
+  };
+  for (const [key, body] of Object.entries(files)) await cluster.put("viewed", key, body);
+  expectedErrors.push(/status of 400.*thumbnails\/viewed\/e\.heic/);
+  const viewer = viewerOf(page);
+  await ui.signIn("search");
+  await ui.open("folder", { bucket: "viewed" });
+  await ui.link("a.jpg").click();
+  await expectViewed(page, "a.jpg");
+  await expect(viewer).toContainText("1 of 4");
+  await expect(ui.button("Previous", viewer)).toBeDisabled();
+  await ui.expectAccessible();
+  expect(await ui.download(() => ui.click("Download", viewer))).toEqual({
+    name: "a.jpg",
+    bytes: jpeg,
+  });
+  await ui.click("Share", viewer);
+  await expect(page.getByRole("dialog", { name: "Share file" })).toBeVisible();
+  await page.keyboard.press("Escape");
+  await expect(ui.button("Share", viewer)).toBeFocused();
+
+  await page.keyboard.press("ArrowRight");
+  await expectViewed(page, "c.jpg");
+  await swipeViewer(page, -150);
+  await expect(viewer.locator("video")).toHaveJSProperty("ended", true);
+  await ui.click("Next", viewer);
+  await expect(viewer.getByRole("alert")).toContainText("Cannot show this photo");
+  await page.goBack();
+  await expect(ui.link("e.heic")).toBeFocused();
+
+  // No way of closing it leaves an entry in the history.
+  for (const close of [
+    () => page.keyboard.press("Escape"),
+    () => ui.click("Close", viewer),
+    () => swipeViewer(page, 0, 200),
+  ]) {
+    await ui.link("a.jpg").press("Enter");
+    await expectViewed(page, "a.jpg");
+    await close();
+    await expect(ui.link("a.jpg")).toBeFocused();
+  }
+  await page.goBack();
+  await expect(page).toHaveURL(/#\/search/);
 });

@@ -7,24 +7,19 @@ import { html, keyed, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { redraw } from "../../lib/view.js";
 import { emptyState, loaded } from "../../ui/elements.js";
-import { mayHaveThumbnail, previewType } from "../files/media.js";
+import { IMAGE_BYTES_MAX, isShownReduced, previewType } from "../files/media.js";
 
 /** @import { StoredObject } from "../../api/types.js" */
 /** @import { View } from "../../lib/view.js" */
 
 const TEXT_BYTES_MAX = 128 * 1024;
-/** Browsers hold a whole image in memory. Audio and video are read in ranges. */
-const IMAGE_BYTES_MAX = 64 * 1024 * 1024;
-/** A larger photo is shown reduced, which loads sooner. */
-const PHOTO_BYTES_MAX = 512 * 1024;
 
 /**
  * Returns the address of a photo's reduced copy, if it is previewed by one.
  * @param {StoredObject} object
  */
 export function reducedUrl(object) {
-  const isPhoto = previewType(object) === "image/jpeg" && mayHaveThumbnail(object);
-  return isPhoto && object.size > PHOTO_BYTES_MAX ? thumbnailUrl(object, true) : undefined;
+  return isShownReduced(object) ? thumbnailUrl(object, true) : undefined;
 }
 
 /**

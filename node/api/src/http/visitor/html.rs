@@ -5,10 +5,11 @@ use axum::response::{IntoResponse as _, Response};
 
 use crate::common::headers::insert;
 
-/// Allows no inline code, no other origin and no framing.
+/// Allows no inline code, no other origin and no framing by other pages. PDFs need `frame-src`.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
-    img-src 'self'; media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; \
-    frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+    img-src 'self'; media-src 'self'; frame-src 'self'; connect-src 'self'; form-action 'self'; \
+    base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+    trusted-types lit-html";
 
 pub(in crate::http) struct HtmlPage {
     /// The page's title, as plain text.
@@ -34,6 +35,7 @@ impl HtmlPage {
 <link rel="icon" href="/console/logo.svg">
 <link rel="stylesheet" href="/console/styles/base.css">
 <link rel="stylesheet" href="/console/styles/components.css">
+<link rel="stylesheet" href="/console/styles/gallery.css">
 <link rel="stylesheet" href="/console/visitor/visitor.css">
 </head>
 <body>

@@ -5,6 +5,7 @@
 //! nothing above the link's file or folder, and no user or peer.
 
 pub(super) mod html;
+mod media;
 mod pages;
 mod password;
 mod read;

@@ -3,31 +3,16 @@
 
 use protocol_api::s3::encode_query;
 use protocol_base::{Fault, Kind, WallTime, byte_count};
-use protocol_metadata::metadata::ObjectVersion;
 use protocol_metadata::metadata::share::{Scope, Volume};
+use protocol_metadata::metadata::{ContentType, ObjectVersion};
 
 use super::Visit;
 use super::html::{HtmlPage, Icon, escape, name};
+use super::media::{Media, preview_type};
 use crate::http::documents::time_text;
 
-/// Content that browsers can display inside a page.
-#[derive(Clone, Copy)]
-pub(super) enum Media {
-    Image,
-    Video,
-    Audio,
-}
-
-impl Media {
-    pub(super) fn of(content_type: &str) -> Option<Self> {
-        match content_type.split(';').next()?.trim().split_once('/')? {
-            ("image", "jpeg" | "png" | "gif" | "webp" | "avif" | "svg+xml") => Some(Self::Image),
-            ("video", "mp4" | "webm" | "quicktime" | "ogg") => Some(Self::Video),
-            ("audio", _) => Some(Self::Audio),
-            _ => None,
-        }
-    }
-}
+/// Adds the photo grid and the viewer. The pages are complete without it.
+const ALBUM_SCRIPT: &str = r#"<script type="module" src="/console/visitor/album.js"></script>"#;
 
 /// A file in a folder.
 pub(super) struct FileRow {
@@ -46,12 +31,7 @@ pub(super) struct FolderPage {
     pub(super) next: Option<String>,
 }
 
-pub(super) fn file(
-    visit: &Visit,
-    file_name: &str,
-    object: &ObjectVersion,
-    media: Option<Media>,
-) -> HtmlPage {
+pub(super) fn file(visit: &Visit, file_name: &str, object: &ObjectVersion) -> HtmlPage {
     let href = visit.href(&visit.path);
     let label = escape(file_name);
     let size = byte_count::format(object.size());
@@ -61,15 +41,22 @@ pub(super) fn file(
             r#"<{tag} controls preload="metadata" src="{href}?preview" aria-label="{label}"></{tag}>"#
         )
     };
-    let preview = match media {
+    let preview = match Media::of(&type_of(file_name, object)) {
         Some(Media::Image) => format!(r#"<img src="{href}?preview" alt="{label}">"#),
+        Some(Media::ConvertedImage) => {
+            format!(r#"<img src="{href}?thumbnail=large" alt="{label}">"#)
+        }
+        Some(Media::Pdf) => format!(
+            r#"<iframe src="{href}?preview#navpanes=0" title="{label}" loading="lazy"></iframe>"#
+        ),
         Some(Media::Video) => player("video"),
         Some(Media::Audio) => player("audio"),
         None => empty_state(Icon::File, "No preview", "Download the file to open it."),
     };
     let summary = format!("{size} · Modified {modified}");
     let header = header(visit, file_name, &summary, &download_button(&href, "Download"));
-    let main = format!(r#"{header}<div class="card media">{preview}</div>"#);
+    let data = album_attributes(&href, file_name, object);
+    let main = format!(r#"{header}<div class="card media"{data}>{preview}</div>{ALBUM_SCRIPT}"#);
     HtmlPage { title: file_name.to_owned(), main, footer: expiry(visit) }
 }
 
@@ -100,7 +87,7 @@ pub(super) fn folder(visit: &Visit, page: &FolderPage) -> HtmlPage {
         pager = format!(r#"<nav class="pager" aria-label="Pages">{pager}</nav>"#);
     }
     let header = header(visit, title, "Shared folder", &action);
-    let main = format!(r#"{header}<div class="card">{content}{pager}</div>"#);
+    let main = format!(r#"{header}<div class="card">{content}{pager}</div>{ALBUM_SCRIPT}"#);
     HtmlPage { title: title.to_owned(), main, footer: expiry(visit) }
 }
 
@@ -112,12 +99,11 @@ fn folder_row(visit: &Visit, folder: &str) -> String {
 
 fn file_row(visit: &Visit, FileRow { name: file_name, object, is_available }: &FileRow) -> String {
     let path = format!("{}{file_name}", visit.path);
-    let content_type = object.content.as_ref().map_or("", |it| it.content_type.as_str());
-    let icon = match Media::of(content_type) {
-        Some(Media::Image) => Icon::Image,
+    let icon = match Media::of(&type_of(file_name, object)) {
+        Some(Media::Image | Media::ConvertedImage) => Icon::Image,
         Some(Media::Video) => Icon::Video,
         Some(Media::Audio) => Icon::Audio,
-        None => Icon::File,
+        Some(Media::Pdf) | None => Icon::File,
     };
     let entry = icon.markup() + &name(file_name);
     // No URL can name `.` or `..`. The archive has them.
@@ -131,8 +117,33 @@ fn file_row(visit: &Visit, FileRow { name: file_name, object, is_available }: &F
     let arrow = Icon::Download.markup();
     let size = byte_count::format(object.size());
     let modified = date(object.modified);
+    let data = album_attributes(&href, file_name, object);
     format!(
-        r#"<li><a class="entry" href="{href}">{entry}</a><span class="muted size">{size}</span><span class="muted date">{modified}</span><a class="button quiet" href="{href}?download" aria-label="Download {label}">{arrow}</a></li>"#
+        r#"<li{data}><a class="entry" href="{href}">{entry}</a><span class="muted size">{size}</span><span class="muted date">{modified}</span><a class="button quiet" href="{href}?download" aria-label="Download {label}">{arrow}</a></li>"#
+    )
+}
+
+fn type_of(file_name: &str, object: &ObjectVersion) -> ContentType {
+    let content = object.content.as_ref();
+    content.map(|content| preview_type(file_name, &content.content_type)).unwrap_or_default()
+}
+
+/// Returns the attributes that describe a photo or video to [`ALBUM_SCRIPT`]. Other files have none.
+fn album_attributes(href: &str, file_name: &str, object: &ObjectVersion) -> String {
+    let content_type = type_of(file_name, object);
+    let size = object.size();
+    let is_viewable = matches!(
+        Media::of(&content_type),
+        Some(Media::Image | Media::ConvertedImage | Media::Video)
+    );
+    if !is_viewable || size == 0 {
+        return String::new();
+    }
+    format!(
+        r#" data-url="{href}" data-name="{}" data-type="{}" data-size="{size}" data-date="{}""#,
+        escape(file_name),
+        escape(content_type.as_str()),
+        date(object.modified)
     )
 }
 

@@ -1,19 +1,23 @@
-//! Serves file and folder links: their pages, bytes and archives.
+//! Serves file and folder links: their pages, bytes, thumbnails and archives.
 
 use axum::http::StatusCode;
 use axum::response::Response;
 use node_services::meta::Freshness;
 use protocol_api::dav::Properties;
+use protocol_base::Kind;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::share::Scope;
 use protocol_metadata::metadata::{
-    ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError, query, s3,
+    Content, ListQuery, NamedObject, ObjectKey, ObjectName, ObjectVersion, Source, SourceError,
+    query, s3,
 };
 
-use super::pages::{self, FileRow, FolderPage, Media};
+use super::media::{Media, preview_type};
+use super::pages::{self, FileRow, FolderPage};
 use super::{Visit, guest_of, unavailable};
 use crate::common::entity::Entity;
 use crate::common::problem::Failure;
+use crate::http::thumbnails;
 use crate::http::zip::{self, Budget, Plan, Selection};
 
 /// Files and folders on one page.
@@ -52,18 +56,35 @@ async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
     let object = &version.object;
     let content = object.content.as_ref().ok_or_else(unavailable)?;
     let file_name = name.key.as_str().rsplit('/').next().unwrap_or_default();
-    let entity = Entity::object(&name, content, object.modified).known_as(file_name);
-    let media = Media::of(content.content_type.as_str());
+    let entity_of =
+        |content: &Content| Entity::object(&name, content, object.modified).known_as(file_name);
+    let content_type = preview_type(file_name, &content.content_type);
     let has = |parameter: &str| !visit.params().take_all(parameter).is_empty();
-    let entity = match (has("download"), has("preview") && media.is_some()) {
-        (true, _) => entity.with_download_name(&mut visit.params())?,
-        (false, true) => entity,
-        (false, false) => {
-            return Ok(pages::file(visit, file_name, &with_file_date(version), media)
-                .respond(StatusCode::OK));
-        }
+    let thumbnail_size = visit.params().take("thumbnail")?;
+    let entity = if has("download") {
+        entity_of(content).with_download_name(&mut visit.params())?
+    } else if let Some(size) = thumbnail_size {
+        thumbnail(visit, content, &size).await?
+    } else if has("preview") && Media::of(&content_type).is_some() {
+        entity_of(&Content { content_type, ..content.clone() })
+    } else {
+        return Ok(pages::file(visit, file_name, &with_file_date(version)).respond(StatusCode::OK));
     };
     entity.serve(&visit.api, &visit.request.method, &visit.request.headers).await
+}
+
+/// Browsers revalidate a thumbnail, so revoking the link also ends the use of cached ones.
+async fn thumbnail(visit: &Visit, content: &Content, size: &str) -> Result<Entity, Failure> {
+    if !matches!(size, "" | "large") {
+        return Err(Failure::invalid("thumbnail must have no value, or the value large"));
+    }
+    match thumbnails::entity(&visit.api, content.root, content.size, size == "large").await {
+        // The reason can name the peer's tools, which guests must not see.
+        Err(fault) if fault.kind == Kind::Invalid => {
+            Err(Failure::invalid("this file has no thumbnail"))
+        }
+        result => result.map_err(Failure::from),
+    }
 }
 
 /// Returns a version as pages show it: with the file's own date, if its upload recorded one.
@@ -84,6 +105,9 @@ async fn folder(visit: &Visit, budget: &Budget, prefix: String) -> Result<Respon
         let reserved = budget.reserve(&guest_of(&visit.request).0)?;
         let plan = Plan::build(&visit.api, reserved, rights, selection).await?;
         return Ok(zip::respond(&visit.api, plan, &disposition, &visit.request.method));
+    }
+    if params.take("thumbnail")?.is_some() {
+        return Err(Failure::invalid("a folder has no thumbnail"));
     }
     let after = params.take("after")?.map(|name| format!("{prefix}{name}"));
     let delimiter = Some("/".to_owned());

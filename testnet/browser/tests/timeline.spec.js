@@ -1,0 +1,107 @@
+// The Photos page, with mocked listings so that a library can be large and change on demand.
+
+import { expect, test } from "../support/fixtures.js";
+import { photo } from "../support/samples.js";
+import { expectViewed, viewerOf } from "../support/viewer.js";
+
+// Far from UTC, where converting a date taken would change its day.
+test.use({ timezoneId: "Pacific/Honolulu" });
+
+/** Serves a library with `counts` photos per month. Changes to the result apply to later requests. */
+async function mockLibrary(page, counts) {
+  const library = { counts, pending: 0, listedRows: 0, isFailing: false };
+  const images = await Promise.all(
+    [0, 1, 2, 3, 4].map((seed) => photo(page, seed, { width: 200, height: 150 })),
+  );
+  await page.route("**/api/v1/thumbnails/**", (route, request) =>
+    route.fulfill({
+      body: images[/(\d+)\.jpg/.exec(request.url())[1] % images.length],
+      contentType: "image/jpeg",
+    }),
+  );
+  await page.route("**/api/v1/photos/months", (route) => {
+    const months = Object.entries(library.counts).map(([month, count]) => ({ month, count }));
+    return route.fulfill({ json: { months, pending: library.pending } });
+  });
+  await page.route(/\/api\/v1\/photos\?/, (route, request) => {
+    if (library.isFailing) return route.fulfill({ status: 503, json: { detail: "no leader" } });
+    const { month, after = 0, limit } = Object.fromEntries(new URL(request.url()).searchParams);
+    const start = Number(after);
+    const end = Math.min(start + Number(limit), library.counts[month]);
+    const photos = Array.from({ length: end - start }, (_, offset) => ({
+      bucket: "library",
+      key: `${month}_${start + offset}.jpg`,
+      cid: "mock",
+      size: 3e6,
+      content_type: "image/jpeg",
+      taken: `${month}-01T01:30:00`,
+    }));
+    library.listedRows += photos.length;
+    return route.fulfill({ json: { photos, next: end < library.counts[month] ? `${end}` : null } });
+  });
+  return library;
+}
+
+test("a timeline of 50,000 photos loads only what is near the screen", async ({ ui, page }) => {
+  const library = await mockLibrary(page, {
+    "2024-07": 10,
+    "2024-01": 47_000,
+    "2019-05": 490,
+    "2018-02": 2499,
+    "2001-12": 1,
+  });
+  const picker = page.getByLabel("Go to month");
+  const expectOnScreen = (name) => expect(ui.link(name).locator("img")).toBeInViewport();
+  await ui.signIn("photos");
+  await expect(page.getByText("50,000 items")).toBeVisible();
+  await expectOnScreen("2024-07_0.jpg");
+  await picker.selectOption("May 2019");
+  await expectOnScreen("2019-05_0.jpg");
+  expect(library.listedRows).toBeLessThan(1000);
+  expect(await page.locator(".photo-grid li").count()).toBeLessThan(120);
+
+  await expect(page).toHaveURL(/month=2019-05$/);
+  await page.reload();
+  await expectOnScreen("2019-05_0.jpg");
+  await page.setViewportSize({ width: 390, height: 844 });
+  await expect(page.locator(".photo-grid").first()).toHaveCSS("--columns", "3");
+  await expectOnScreen("2019-05_0.jpg");
+  await page.evaluate(() => window.scrollTo(0, document.body.scrollHeight));
+  await expect(picker).toHaveValue("2001-12");
+
+  await ui.link("2001-12_0.jpg").click();
+  await expect(viewerOf(page)).toContainText(/Dec 1, 2001, 1:30\sAM/);
+  for (let index = 2498; index >= 2480; index -= 1) {
+    await page.keyboard.press("ArrowLeft");
+    await expect(viewerOf(page)).toContainText(`2018-02_${index}.jpg`);
+  }
+  await expectViewed(page, "2018-02_2480.jpg");
+  await expect(viewerOf(page)).toContainText("49,981 of 50,000");
+  await page.goBack();
+  await expect(ui.link("2018-02_2480.jpg")).toBeFocused();
+  await expectOnScreen("2018-02_2480.jpg");
+});
+
+test("the timeline recovers from errors and follows changes", async ({
+  ui,
+  page,
+  expectedErrors,
+}) => {
+  const library = await mockLibrary(page, { "2024-07": 9 });
+  library.isFailing = true;
+  expectedErrors.push(/status of 503.*\/photos/);
+  await ui.signIn("photos");
+  await expect(page.getByRole("alert")).toContainText("no leader");
+  Object.assign(library, { isFailing: false, pending: 4 });
+  await ui.click("Try again");
+  await expect(ui.region("July 2024").getByRole("link")).toHaveCount(9);
+  await expect(page.getByText("Sorting 4 by date")).toBeVisible();
+
+  Object.assign(library, { counts: { "2024-07": 5, "2023-12": 17 }, pending: 0 });
+  await expect(ui.region("December 2023").locator("img")).toHaveCount(17);
+  await expect(ui.region("July 2024").getByRole("link")).toHaveCount(5);
+  await ui.expectAccessible();
+  library.counts = {};
+  await page.reload();
+  await expect(page.getByText("No photos yet")).toBeVisible();
+});
