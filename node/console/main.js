@@ -1,6 +1,14 @@
 // Entry point: restores the session and opens the page that the address names.
 
-import { checkSession, currentSession, isAdmin, sessionEvents } from "./api/session.js";
+import { setPlainErrors } from "./api/client.js";
+import { shareAt } from "./api/places.js";
+import {
+  checkSession,
+  currentSession,
+  isAdmin,
+  isTechnical,
+  sessionEvents,
+} from "./api/session.js";
 import { html, keyed } from "./lib/lit.js";
 import { currentRoute } from "./lib/routes.js";
 import { restoreTheme } from "./lib/theme.js";
@@ -16,16 +24,22 @@ import { usersPage } from "./pages/admin/users.js";
 import { webhooksPage } from "./pages/admin/webhooks.js";
 import { clusterPage } from "./pages/cluster/page.js";
 import { replacePage } from "./pages/cluster/replace/page.js";
+import { devicesPage } from "./pages/devices.js";
 import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
 import { pinsPage } from "./pages/files/pins.js";
+import { startingAtHome } from "./pages/files/start.js";
 import { invitationPage } from "./pages/invitation.js";
-import { linksPage } from "./pages/links/page.js";
 import { objectPage } from "./pages/object/page.js";
+import { callbackPage, captureCallback } from "./pages/oidc/callback.js";
+import { oidcPage } from "./pages/oidc/settings.js";
+import { photosPage } from "./pages/photos/page.js";
 import { searchPage } from "./pages/search/page.js";
+import { sharedPage } from "./pages/shared/page.js";
 import { signInPage } from "./pages/sign-in.js";
-import { trashPage } from "./pages/trash/page.js";
-import { shell } from "./shell.js";
+import { toolsPage } from "./pages/tools.js";
+import { trashListPage, trashPage } from "./pages/trash/page.js";
+import { isInMenu, shell } from "./shell.js";
 import { connectionNotice, watchConnection } from "./ui/connection.js";
 import { closeDialogs } from "./ui/dialog.js";
 import { emptyState, pageHeader, spinner } from "./ui/elements.js";
@@ -38,11 +52,17 @@ import { refuseStrayDrops } from "./uploads/sources.js";
 
 /** @type {Map<string, Route>} */
 const ROUTES = new Map([
-  ["files", { section: "Files", page: filesPage }],
+  ["files", { section: "Files", page: startingAtHome(folderPage, filesPage) }],
+  ["places", { section: "Files", page: filesPage }],
   ["folder", { section: "Files", page: folderPage }],
   ["object", { section: "Files", page: objectPage }],
-  ["trash", { section: "Trash", page: trashPage }],
-  ["links", { section: "Links", page: linksPage }],
+  ["trash", { section: "Trash", page: startingAtHome(trashPage, trashListPage) }],
+  ["trashes", { section: "Trash", page: trashListPage }],
+  ["photos", { section: "Photos", page: photosPage }],
+  ["shared", { section: "Shared", page: sharedPage }],
+  ["links", { section: "Shared", page: sharedPage }],
+  ["settings", { section: "Settings", page: toolsPage }],
+  ["devices", { section: "Connect a device", page: devicesPage }],
   ["pins", { section: "Pins", page: pinsPage }],
   ["search", { section: "Search", page: searchPage }],
   ["cluster", { section: "Cluster", page: clusterPage }],
@@ -52,6 +72,7 @@ const ROUTES = new Map([
   ["users", { section: "Users", page: usersPage, adminOnly: true }],
   ["groups", { section: "Groups", page: groupsPage, adminOnly: true }],
   ["group", { section: "Groups", page: groupPage, adminOnly: true }],
+  ["single-sign-on", { section: "Single sign-on", page: oidcPage, adminOnly: true }],
   ["webhooks", { section: "Webhooks", page: webhooksPage, adminOnly: true }],
   ["account", { section: "Account", page: accountPage }],
   ["tokens", { section: "Tokens", page: tokensPage }],
@@ -83,6 +104,7 @@ function errorRoute(section, reason) {
  */
 function findRoute(name) {
   if (name === "invitation") return { section: "Invitation", page: invitationPage };
+  if (name === "oidc") return { section: "Sign in", page: callbackPage };
   if (!currentSession()) return { section: "Sign in", page: signInPage };
   const route = ROUTES.get(name) ?? errorRoute("Not found", "There is no page at this address");
   return route.adminOnly && !isAdmin()
@@ -99,13 +121,16 @@ function openPage() {
   const session = currentSession();
   const { name, params } = currentRoute();
   const { section, page } = findRoute(name);
+  setPlainErrors(isInMenu(section) && !isTechnical());
+  const path = params.get("key") ?? params.get("prefix") ?? "";
+  const isInShare = () => section === "Files" && shareAt(params.get("bucket") ?? "", path);
   const view = page(params, pageLifetime.signal);
   document.title = `${section} · Shoal`;
   mount(root, () => {
     const content = keyed(view, view());
     return [
-      session && page !== invitationPage
-        ? shell(session, section, content)
+      session && page !== invitationPage && page !== callbackPage
+        ? shell(session, isInShare() ? "Shared" : section, content)
         : [connectionNotice(), content],
       toastView(),
     ];
@@ -116,6 +141,7 @@ function openPage() {
   if (start instanceof HTMLElement) start.focus({ preventScroll: true });
 }
 
+captureCallback();
 restoreTheme();
 refuseStrayDrops();
 watchConnection();

@@ -1,10 +1,10 @@
 // The frame around every page: navigation, theme and account.
 
-import { isAdmin, signOut } from "./api/session.js";
+import { isAdmin, isTechnical, signOut } from "./api/session.js";
 import { count } from "./lib/format.js";
 import { html, nothing } from "./lib/lit.js";
 import { isDark, toggleTheme } from "./lib/theme.js";
-import { redraw } from "./lib/view.js";
+import { availableTools } from "./pages/tools.js";
 import { clusterWarning } from "./ui/cluster-warning.js";
 import { connectionNotice } from "./ui/connection.js";
 import { formDialog } from "./ui/dialog.js";
@@ -14,13 +14,20 @@ import { toastError } from "./ui/toast.js";
 import { uploadPanel } from "./uploads/panel.js";
 import { clearUploads, unfinishedUploads } from "./uploads/queue.js";
 
-/** Only narrow screens fold the menu away. */
-let menuOpen = false;
+/** @typedef {Omit<import("./pages/tools.js").Tool, "hint">} MenuEntry */
 
-/** @param {boolean} open */
-function showMenu(open) {
-  menuOpen = open;
-  redraw();
+/** @type {MenuEntry[]} */
+const MENU = [
+  { label: "Files", route: "files", icon: "folder" },
+  { label: "Photos", route: "photos", icon: "image" },
+  { label: "Shared", route: "shared", icon: "group" },
+  { label: "Trash", route: "trash", icon: "trash" },
+  { label: "Search", route: "search", icon: "search" },
+];
+
+/** @param {string} section */
+export function isInMenu(section) {
+  return MENU.some(({ label }) => label === section);
 }
 
 async function confirmSignOut() {
@@ -33,7 +40,6 @@ async function confirmSignOut() {
     return;
   }
   clearUploads();
-  showMenu(false);
   await signOut().catch((error) => toastError("Cannot sign out", error));
 }
 
@@ -43,45 +49,32 @@ async function confirmSignOut() {
  * @param {unknown} content
  */
 export function shell({ user, cluster }, section, content) {
-  /** @type {(label: string, name: import("./ui/icons.js").IconName) => unknown} */
-  const link = (label, name) =>
-    html`<a
-      href="#/${label.toLowerCase()}"
-      aria-current=${label === section ? "page" : nothing}
-      @click=${() => showMenu(false)}
-      >${icon(name)}${label}</a
+  const tools = availableTools();
+  const isInTool = tools.some(({ label }) => label === section);
+  const showsTools = isInTool && isTechnical();
+  const current = isInTool && !showsTools ? "Settings" : section;
+  /** @param {MenuEntry} entry */
+  const link = (entry) =>
+    html`<a href="#/${entry.route}" aria-current=${entry.label === current ? "page" : nothing}
+      >${icon(entry.icon)}${entry.label}</a
     >`;
   return html`<div class="shell">
-    <header class="sidebar ${menuOpen ? "open" : ""}">
+    <header class="sidebar">
       <div class="brand">
         <img src="/console/logo.svg" alt="" width="34" height="34" />
         <div class="grow">
-          <strong>Shoal</strong><small>Cluster ${userText(cluster.name)}</small>
+          <strong>Shoal</strong
+          >${isTechnical() ? html`<small>Cluster ${userText(cluster.name)}</small>` : nothing}
         </div>
-        <button
-          class="quiet"
-          aria-label="Menu"
-          aria-expanded=${menuOpen}
-          @click=${() => showMenu(!menuOpen)}
-        >
-          ${icon("menu")}
-        </button>
       </div>
-      <nav aria-label="Main">
-        ${link("Files", "folder")} ${link("Links", "link")} ${link("Trash", "trash")}
-        ${link("Pins", "pin")} ${link("Search", "search")} ${link("Cluster", "cluster")}
-        <small>${isAdmin() ? "Administration" : "Settings"}</small>
-        ${link("Buckets", "bucket")}
-        ${isAdmin() ? [link("Users", "user"), link("Groups", "group")] : nothing}
-        ${isAdmin() ? link("Webhooks", "bell") : nothing} ${link("Tokens", "key")}
-        ${isAdmin() ? link("Audit", "file") : nothing} ${link("Account", "account")}
+      <nav class="main-menu" aria-label="Main">${MENU.map(link)}</nav>
+      <nav class="settings-menu" aria-label="More">
+        ${link({ label: "Settings", route: "settings", icon: "settings" })}
+        ${showsTools ? html`<div class="submenu">${tools.map(link)}</div>` : nothing}
       </nav>
       <div class="account">
         <div class="grow">
-          <strong>${user.name}</strong
-          ><small
-            >${isAdmin() ? "Administrator" : user.restricted ? "Restricted user" : "User"}</small
-          >
+          <strong>${user.name}</strong>${isAdmin() ? html`<small>Administrator</small>` : nothing}
         </div>
         ${iconButton(isDark() ? "sun" : "moon", isDark() ? "Use light theme" : "Use dark theme", toggleTheme)}
         ${iconButton("signOut", "Sign out", confirmSignOut)}

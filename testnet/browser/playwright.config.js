@@ -28,6 +28,7 @@ export default defineConfig({
   },
   projects: [
     { name: "tests", testDir: "tests" },
+    { name: "screenshots", testDir: "screenshots", timeout: 900_000 },
     { name: "bench", testDir: "bench", timeout: 3_600_000 },
   ],
 });

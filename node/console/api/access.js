@@ -170,7 +170,7 @@ export function listTokens(after, signal) {
 
 /**
  * @param {{ user: string, label: string, expires_in_ms?: number }} body
- * @returns {Promise<{ token: string }>}
+ * @returns {Promise<{ token: string, expires?: string | null }>}
  */
 export function createToken(body) {
   return request("POST", apiUrl(["tokens"]), { body });

@@ -1,5 +1,6 @@
 // HTTP requests to the peer that served the console. The session cookie authenticates them.
 
+import { plainError } from "../lib/plain-errors.js";
 import { withQuery } from "../lib/routes.js";
 
 export const PAGE_ROWS = 100;
@@ -17,6 +18,13 @@ const RESPONSE_TIMEOUT_MS = 300_000;
 
 /** Dispatches `unauthorized` when the peer rejects the session, and `unreachable` when it is silent. */
 export const apiEvents = new EventTarget();
+
+let hasPlainErrors = false;
+
+/** @param {boolean} isPlain Whether to reword the peer's errors without storage terms. */
+export function setPlainErrors(isPlain) {
+  hasPlainErrors = isPlain;
+}
 
 /** An error response. */
 export class ApiError extends Error {
@@ -94,7 +102,8 @@ function failure(status, problem) {
       "The file has changed since it was loaded. Check it and try again.",
     );
   }
-  return new ApiError(status, problem?.detail ?? `The request failed with HTTP status ${status}.`);
+  const detail = problem?.detail ?? `The request failed with HTTP status ${status}.`;
+  return new ApiError(status, hasPlainErrors ? plainError(status, detail) : detail);
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { ifDenied } from "./client.js";
 import { findObject, listObjects } from "./objects.js";
+import { relativePath, shareAt } from "./places.js";
 
 /** @import { ObjectName } from "./types.js" */
 
@@ -25,6 +26,16 @@ export function checkPath(path) {
   }
 }
 
+/**
+ * Returns a path of the form `name (2).ext` or `folder (2)/`.
+ * @param {string} path
+ * @param {number} number
+ */
+export function numberedPath(path, number) {
+  const end = path.search(/\/$|(?<=[^/])\.[^./]+$|$/);
+  return `${path.slice(0, end)} (${number})${path.slice(end)}`;
+}
+
 /** Checks new names against the existing ones. Use one per action, because it remembers folders. */
 export class NameCheck {
   /** @type {Set<string>} */
@@ -41,7 +52,7 @@ export class NameCheck {
     await this.#parents({ bucket, key }, signal, moved);
     const { objects } = await listObjects(bucket, { prefix: `${key}/`, limit: 2 }, signal);
     if (objects.some((object) => object.key !== moved)) {
-      throw new Error(`${key} is a folder. Choose another name.`);
+      throw new Error(`${relativePath(bucket, key)} is a folder. Choose another name.`);
     }
   }
 
@@ -62,13 +73,16 @@ export class NameCheck {
    * @param {string} [moved]
    */
   async #parents({ bucket, key }, signal, moved) {
+    const sharedPrefix = shareAt(bucket, key)?.key ?? "";
     for (const { index } of key.matchAll(/\//g)) {
       const parent = key.slice(0, index);
       const id = `${bucket}/${parent}`;
-      if (parent === moved || this.#folders.has(id)) continue;
+      if (index < sharedPrefix.length || parent === moved || this.#folders.has(id)) continue;
       // A policy may confine the user to a folder below this one.
       if (await findObject({ bucket, key: parent }, signal).catch(ifDenied(undefined))) {
-        throw new Error(`${parent} is a file, so it cannot also be a folder. Choose another name.`);
+        throw new Error(
+          `${relativePath(bucket, parent)} is a file, so it cannot also be a folder. Choose another name.`,
+        );
       }
       this.#folders.add(id);
     }

@@ -3,7 +3,16 @@
 import { apiEvents, apiUrl, request } from "./client.js";
 
 /** @import { Bucket, ClusterName, User } from "./types.js" */
-/** @typedef {{ user: User, cluster: ClusterName }} Session */
+
+/**
+ * @typedef {object} Session
+ * @property {User} user
+ * @property {ClusterName} cluster
+ * @property {string | null} [home] The home bucket: null if there is none, undefined if unknown.
+ */
+
+/** After this time the console opens without knowing the home, so that it can report an outage. */
+const HOME_TIMEOUT_MS = 5000;
 
 /** Dispatches `change` when a session starts or ends. */
 export const sessionEvents = new EventTarget();
@@ -25,6 +34,33 @@ export function hasExpired() {
 
 export function isAdmin() {
   return session?.user.role === "admin";
+}
+
+/** Whether to show buckets, CIDs and the peer's own messages. Without a home, a user needs them. */
+export function isTechnical() {
+  return isAdmin() || session?.home === null;
+}
+
+/**
+ * @param {"GET" | "POST"} method
+ * @param {Session | undefined} target
+ * @param {AbortSignal} [signal]
+ */
+async function requestHome(method, target, signal) {
+  /** @type {{ bucket: string | null }} */
+  const { bucket } = await request(method, apiUrl(["home"]), { signal });
+  if (target) target.home = bucket;
+  return bucket;
+}
+
+/** @param {AbortSignal} signal */
+export function loadHome(signal) {
+  return requestHome("GET", session, signal);
+}
+
+/** Returns null if the cluster's feature level has no homes. */
+export function createHome() {
+  return requestHome("POST", session);
 }
 
 /** @param {Bucket} bucket */
@@ -51,7 +87,11 @@ export async function checkSession() {
   if (!user) expire();
   // Another tab may have signed in as someone else.
   else if (user.name !== session?.user.name) {
-    setSession({ user, cluster: await request("GET", apiUrl(["cluster"])) });
+    /** @type {Session} */
+    const next = { user, cluster: await request("GET", apiUrl(["cluster"])) };
+    // The pages that start in the home ask again, and report a failure.
+    await requestHome("GET", next, AbortSignal.timeout(HOME_TIMEOUT_MS)).catch(() => {});
+    setSession(next);
   }
   return user;
 }

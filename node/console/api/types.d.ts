@@ -1,5 +1,8 @@
 // The fields of the HTTP API's documents that the console uses. See protocol/api.
 
+import type { ReceivedShare } from "./people.js";
+
+export type { ReceivedShare };
 export type PageOf<Field extends string, Row> = Record<Field, Row[]> & { next: string | null };
 export type Tags = Record<string, string>;
 
@@ -76,6 +79,8 @@ export interface Bucket {
   name: string;
   owner: string;
   access: "read" | "write" | "manage";
+  /** Set by `openPlace` if `access` comes from this share, and has the limits of one. */
+  share?: ReceivedShare;
   class: string;
   conversion?: Conversion;
   public: boolean;

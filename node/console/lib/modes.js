@@ -14,9 +14,9 @@ const MODES = {
   },
   unversioned: {
     label: "Unversioned",
-    overwrite: "This bucket keeps no versions, so the previous content cannot be restored.",
-    remove: "This bucket keeps no versions, so a deleted file cannot be restored.",
-    removed: "This bucket keeps no versions.",
+    overwrite: "This folder keeps no versions, so the previous content cannot be restored.",
+    remove: "This folder keeps no versions, so a deleted file cannot be restored.",
+    removed: "This folder keeps no versions.",
     emptiness: "",
   },
   enabled: {
@@ -66,7 +66,7 @@ export function modeOf(bucket) {
     mode.remove += ` They are removed permanently after ${trashPeriod(bucket)}.`;
   }
   if (keep_versions !== 1 || versioning === "unversioned") return mode;
-  const overwrite = "This bucket keeps one version, so the previous content cannot be restored.";
+  const overwrite = "This folder keeps one version, so the previous content cannot be restored.";
   return { ...mode, overwrite };
 }
 

@@ -9,9 +9,7 @@ import {
   revokeSessions,
   setPassword,
 } from "../api/access.js";
-import { linkOrigin, loginLink, trustUrl } from "../api/addresses.js";
-import { checkSession, currentSession, isAdmin } from "../api/session.js";
-import { commandLine } from "../lib/command.js";
+import { checkSession, currentSession, isAdmin, isTechnical } from "../api/session.js";
 import { date } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
@@ -27,11 +25,11 @@ import {
   pageHeader,
   userText,
 } from "../ui/elements.js";
-import { copyCommand, copyField } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
 import { inviteDialog } from "./admin/invite.js";
+import { singleSignOn } from "./oidc/account.js";
 
 /** @import { Account, BrowserSession } from "../api/accounts.js" */
 
@@ -41,6 +39,7 @@ export function accountPage(params, signal) {
   const name = params.get("user") ?? own;
   const account = new Resource(signal, (signal) => getAccount(name, signal));
   const sessions = new Resource(signal, (signal) => listSessions(name, signal));
+  const sso = singleSignOn(name, signal, reload);
 
   /** The change may have ended this browser's session. */
   async function reload() {
@@ -55,7 +54,7 @@ export function accountPage(params, signal) {
   function signInView(account) {
     const { password_changed, invitation_expires, groups } = account;
     const administration = [
-      action("Invite", () => inviteDialog(name)),
+      sso.isLinked() ? nothing : action("Invite", () => inviteDialog(name)),
       invitation_expires ? action("Revoke invitation", () => withdrawDialog(name)) : nothing,
       password_changed ? action("Remove password", () => removePasswordDialog(name)) : nothing,
     ];
@@ -64,10 +63,12 @@ export function accountPage(params, signal) {
         Password: password_changed ? `Set on ${date(password_changed)}` : "None",
         ...(invitation_expires && { Invitation: `Open until ${date(invitation_expires)}` }),
         Groups: groups.join(", ") || "None",
-        Access: html`<a href=${grantsLink({ user: name })}>Show grants</a>`,
+        ...(isTechnical() && {
+          Access: html`<a href=${grantsLink({ user: name })}>Show grants</a>`,
+        }),
       })}
       <div class="actions padded">
-        ${action(password_changed ? "Change password" : "Set password", () => passwordDialog(account))}
+        ${sso.isLinked() ? nothing : action(password_changed ? "Change password" : "Set password", () => passwordDialog(account))}
         ${isAdmin() ? administration : nothing}
       </div>`;
   }
@@ -83,7 +84,11 @@ export function accountPage(params, signal) {
         </div>`,
     },
     { title: "Address", cell: ({ address }) => address ?? "Unknown" },
-    { title: "Method", cell: ({ token }) => (token ? `Token ${token}` : "Password") },
+    {
+      title: "Method",
+      cell: ({ token }) =>
+        token ? `Token ${token}` : sso.isLinked() ? "Single sign-on" : "Password",
+    },
     { title: "Signed in", cell: ({ created }) => date(created) },
     { title: "Expires", cell: ({ expires }) => date(expires) },
     {
@@ -102,45 +107,10 @@ export function accountPage(params, signal) {
   const title = name === own ? "Account" : userText(`Account of ${name}`);
   const revokeAll = action("Revoke all", () => revokeAllDialog(name));
   return () => html`
-    ${pageHeader(title, html`A password works in the console, with <code>shoal login</code> and for network drives.`)}
-    ${card("Sign-in", loaded(account, "the account", signInView))}
-    ${name === own ? [deviceCard(), driveCard()] : nothing}
+    ${pageHeader(title, html`A password works in the console, with <code>shoal login</code> and for network drives.`, name === own ? html`<a href="#/devices">Set up a device</a>` : nothing)}
+    ${card("Sign-in", loaded(account, "the account", signInView))} ${sso.card(account.value)}
     ${card("Sessions", loaded(sessions, "sessions", sessionsView), revokeAll)}
   `;
-}
-
-function deviceCard() {
-  const trustPage = trustUrl();
-  const browser = trustPage
-    ? html`<p class="muted">
-          On a new phone or computer, open this page first. It helps the device to trust the
-          cluster, and then leads to the sign-in page.
-        </p>
-        ${copyField("Trust page", trustPage)}`
-    : html`<p class="muted">Open this address in the device's browser, and sign in.</p>
-        ${copyField("Console address", linkOrigin())}`;
-  return card(
-    "Connect a device",
-    html`<div class="padded stack drive">
-      ${browser}
-      <p class="muted">To use the <code>shoal</code> command, run this in a terminal.</p>
-      ${copyCommand("Login command", commandLine("shoal", "login", loginLink()))}
-    </div>`,
-  );
-}
-
-function driveCard() {
-  return card(
-    "Network drive",
-    html`<div class="padded stack drive">
-      <p class="muted">
-        Open this WebDAV address in a file manager, and sign in with your user name and your
-        password or a token.
-        ${linkOrigin().startsWith("https:") ? nothing : "Without HTTPS, they are sent unencrypted."}
-      </p>
-      ${copyField("WebDAV address", `${linkOrigin()}/dav/`)}
-    </div>`,
-  );
 }
 
 /** @param {BrowserSession} session */

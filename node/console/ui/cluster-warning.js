@@ -1,7 +1,7 @@
 // The banner that every page shows while the cluster is degraded or full.
 
 import { apiUrl, request } from "../api/client.js";
-import { currentSession, sessionEvents } from "../api/session.js";
+import { currentSession, isTechnical, sessionEvents } from "../api/session.js";
 import { visible } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
@@ -44,7 +44,7 @@ async function check(signal) {
  * @returns {Warning | undefined}
  */
 function warningOf({ health, capacity, safety }) {
-  const detail = health.summary;
+  const detail = isTechnical() ? health.summary : "Tell your administrator if this continues.";
   if (health.state === "unavailable") {
     return { tone: "bad", title: "Changes cannot be saved.", detail };
   }
@@ -54,7 +54,8 @@ function warningOf({ health, capacity, safety }) {
     return {
       tone: "warn",
       title: "Some files have one copy for now.",
-      detail: safety.summary + more,
+      detail:
+        (isTechnical() ? safety.summary : "Keep your originals until this message is gone.") + more,
     };
   }
   if (capacity?.state === "full") {
@@ -80,7 +81,7 @@ export function clusterWarning(section) {
     ${icon("warning")}
     <p>
       <strong>${warning.title}</strong> ${visible(warning.detail)}
-      <a href="#/cluster">See details</a>
+      ${isTechnical() ? html`<a href="#/cluster">See details</a>` : nothing}
     </p>
   </div>`;
 }

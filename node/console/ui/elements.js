@@ -2,6 +2,7 @@
 
 import { linkOrigin } from "../api/addresses.js";
 import { ApiError } from "../api/client.js";
+import { isTechnical } from "../api/session.js";
 import { errorText, visible } from "../lib/format.js";
 import { isLoopback } from "../lib/listeners.js";
 import { html, nothing } from "../lib/lit.js";
@@ -181,7 +182,7 @@ export function loaded(resource, subject, view) {
   /** @param {unknown} error */
   function failure(error) {
     const actions = [button("Try again", resource.reload, { disabled: resource.loading })];
-    if (error instanceof ApiError && error.status >= 500) {
+    if (error instanceof ApiError && error.status >= 500 && isTechnical()) {
       actions.push(html`<a href="#/cluster">Check the cluster's health</a>`);
     }
     return html`<div role="alert">

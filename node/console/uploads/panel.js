@@ -1,16 +1,18 @@
 // The panel that shows upload progress and asks before a file is overwritten.
 
 import { fileDate } from "../api/objects.js";
+import { relativePath } from "../api/places.js";
 import { bytes, count, date, number, visible } from "../lib/format.js";
 import { html, nothing, repeat } from "../lib/lit.js";
 import { modeOf } from "../lib/modes.js";
 import { redraw } from "../lib/view.js";
-import { button, iconButton, notice, userText } from "../ui/elements.js";
+import { button, iconButton, notice, success, userText } from "../ui/elements.js";
 import { icon } from "../ui/icons.js";
 import {
   cancel,
   clearUploads,
   isCommitting,
+  keepBoth,
   replace,
   retry,
   unfinishedUploads,
@@ -24,15 +26,23 @@ const ROWS_MAX = 50;
 /** @type {UploadState[]} */
 const ROW_ORDER = ["conflict", "failed", "sending", "queued", "cancelled", "skipped", "done"];
 
-let collapsed = false;
+const phone = matchMedia("(width < 760px)");
+/** @type {boolean | undefined} */
+let collapsedByUser;
+
+/** On a phone the list would cover the folder, so it opens only for files that need attention. */
+function isCollapsed() {
+  return collapsedByUser ?? (phone.matches && !uploadsIn("conflict", "failed").length);
+}
 
 function toggle() {
-  collapsed = !collapsed;
+  collapsedByUser = !isCollapsed();
   redraw();
 }
 
 export function uploadPanel() {
   if (!uploads.length) return nothing;
+  const collapsed = isCollapsed();
   const unfinished = unfinishedUploads();
   return html`<section class="card uploads" aria-label="Uploads">
     <header>
@@ -45,7 +55,8 @@ export function uploadPanel() {
       </div>
     </header>
     ${unfinished.length ? progress("All uploads", uploadsIn("queued", "sending", "done")) : nothing}
-    ${conflictNotice()} ${failureNotice()} ${singleCopyNotice()} ${collapsed ? nothing : list()}
+    ${conflictNotice()} ${failureNotice()} ${singleCopyNotice()} ${presentNotice()}
+    ${collapsed ? nothing : list()}
   </section>`;
 }
 
@@ -68,6 +79,22 @@ function progress(label, parts) {
   return html`<progress aria-label=${visible(label)} max=${total || 1} value=${sent}></progress>`;
 }
 
+/**
+ * The recipient of a single file cannot create another beside it.
+ * @param {string} label
+ * @param {Upload[]} conflicts
+ */
+function keepBothControl(label, conflicts) {
+  const targets = conflicts.filter(({ settings }) => settings.share?.kind !== "file");
+  return targets.length ? control(label, targets, keepBoth) : nothing;
+}
+
+function presentNotice() {
+  const { length } = uploads.filter(({ wasPresent }) => wasPresent);
+  if (!length) return nothing;
+  return success(`${count(length, "file")} ${length === 1 ? "was" : "were"} already here.`);
+}
+
 function conflictNotice() {
   const conflicts = uploadsIn("conflict");
   if (!conflicts.length) return nothing;
@@ -76,10 +103,11 @@ function conflictNotice() {
     "warn",
     html`<p>
         ${count(conflicts.length, "file")} would be overwritten. ${[...effects].join(" ")} A
-        replacement has no tags, and is private unless its bucket is public.
+        replacement has no tags, and is not published unless its folder is.
       </p>
       <div class="actions">
-        ${control("Replace all", conflicts, replace)} ${control("Skip all", conflicts, cancel)}
+        ${keepBothControl("Keep all", conflicts)} ${control("Replace all", conflicts, replace)}
+        ${control("Skip all", conflicts, cancel)}
       </div>`,
   );
 }
@@ -116,10 +144,11 @@ function list() {
 /** @param {Upload} upload */
 function row(upload) {
   const [status, controls] = describe(upload);
+  const path = relativePath(upload.bucket, upload.key);
   return html`<li>
     <div class="grow">
-      ${userText(upload.key)}<small>${status}</small>
-      ${upload.state === "sending" ? progress(upload.key, [upload]) : nothing}
+      ${userText(path)}<small>${status}</small>
+      ${upload.state === "sending" ? progress(path, [upload]) : nothing}
     </div>
     ${controls}
   </li>`;
@@ -143,7 +172,11 @@ function describe(upload) {
     case "conflict":
       return [
         existing && `Already exists: ${bytes(existing.size)}, ${date(fileDate(existing))}`,
-        [control("Replace", [upload], replace), control("Skip", [upload], cancel)],
+        [
+          keepBothControl("Keep both", [upload]),
+          control("Replace", [upload], replace),
+          control("Skip", [upload], cancel),
+        ],
       ];
     case "failed":
       return [upload.error, control("Retry", [upload], retry)];
@@ -152,6 +185,7 @@ function describe(upload) {
     case "skipped":
       return ["Skipped", nothing];
     case "done":
+      if (upload.wasPresent) return ["Already here, not sent again", icon("check")];
       return [bytes(file.size) + (upload.hasSingleCopy ? ", one copy for now" : ""), icon("check")];
   }
 }

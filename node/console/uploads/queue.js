@@ -1,10 +1,11 @@
 // The upload queue. It outlives pages, so uploads continue while the user browses.
 
 import { ApiError, isTransient, sendFile } from "../api/client.js";
-import { NameCheck } from "../api/names.js";
+import { NameCheck, numberedPath } from "../api/names.js";
 import { findObject, objectUrl, precondition } from "../api/objects.js";
 import { errorText } from "../lib/format.js";
 import { redraw } from "../lib/view.js";
+import { isIdentical } from "./identical.js";
 import { PART_BYTES_MIN, ResumableUpload } from "./resumable.js";
 
 /** Browsers open six connections to a host. The rest stay free for browsing. */
@@ -25,6 +26,8 @@ const RETRY_DELAYS_MS = [500, 1500, 4000, ...Array(60).fill(10_000)];
  * @property {string} [error]
  * @property {import("../api/types.js").StoredObject} [existing] What the upload conflicts with.
  * @property {import("../api/types.js").StoredObject} [replaces] What the user agreed to replace.
+ * @property {string} [takenKey] The original key, if the user chose to keep both files.
+ * @property {boolean} [wasPresent] Whether the same content was already stored under its name.
  * @property {AbortController} [controller]
  * @property {ResumableUpload} [resumable] The stored parts of a large file.
  * @property {Record<string, string>} [headers] The precondition and request id. Retries repeat
@@ -82,6 +85,12 @@ export function retry(upload) {
 /** @param {Upload} upload */
 export function replace(upload) {
   upload.replaces = upload.existing;
+  retry(upload);
+}
+
+/** @param {Upload} upload */
+export function keepBoth(upload) {
+  upload.takenKey = upload.key;
   retry(upload);
 }
 
@@ -189,6 +198,22 @@ function requestId() {
 }
 
 /**
+ * Looks up what is stored under the upload's name. To keep both files, it takes the first numbered
+ * name that is free or already holds this content.
+ * @param {Upload} upload
+ * @param {AbortSignal} signal
+ */
+async function findTarget(upload, signal) {
+  for (let number = 2; ; number += 1) {
+    if (upload.takenKey) upload.key = numberedPath(upload.takenKey, number);
+    const existing = await findObject(upload, signal);
+    const needsComparing = existing && existing.version !== upload.replaces?.version;
+    const isPresent = needsComparing && (await isIdentical(upload.file, existing, signal));
+    if (!existing || isPresent || !upload.takenKey) return { existing, isPresent };
+  }
+}
+
+/**
  * The lookup avoids sending a large file in vain. The precondition is what prevents overwriting.
  * @param {Upload} upload
  * @param {AbortSignal} signal
@@ -196,7 +221,12 @@ function requestId() {
  */
 async function send(upload, signal) {
   if (!upload.headers) {
-    const existing = await findObject(upload, signal);
+    const { existing, isPresent } = await findTarget(upload, signal);
+    if (isPresent) {
+      upload.wasPresent = true;
+      upload.sentBytes = upload.file.size;
+      return "done";
+    }
     upload.existing = existing;
     if (existing && existing.version !== upload.replaces?.version) return "conflict";
     if (!existing) await names.file(upload, signal);

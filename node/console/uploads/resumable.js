@@ -1,14 +1,14 @@
 // Sends a large file in parts, so that a dropped connection costs only the part in flight.
 // The object appears once, when all parts are stored.
 
-import { ApiError, apiUrl, sendFile, request } from "../api/client.js";
+import { ApiError, apiUrl, request, sendFile } from "../api/client.js";
 import { objectUrl } from "../api/objects.js";
+import { CHUNK_BYTES } from "./cid.js";
 
 /** @import { UploadOptions } from "../api/client.js" */
 /** @typedef {{ cid: string, size: number }} Stored */
 
 /** Parts must be a multiple of the peer's chunk size. */
-const CHUNK_BYTES = 2 ** 20;
 export const PART_BYTES_MIN = 8 * CHUNK_BYTES;
 const PARTS_MAX = 10_000;
 /** How long unfinished parts are kept. They count against the user's quota meanwhile. */

@@ -7,17 +7,21 @@ import { toastError } from "../ui/toast.js";
 /** @typedef {(path: string, file: File) => void} OnFile */
 
 /**
- * @param {"files" | "folder"} kind
+ * @param {"file" | "files" | "folder"} kind
  * @param {OnFile} onFile
  */
 export function pick(kind, onFile) {
   const input = document.createElement("input");
   input.type = "file";
-  input.multiple = true;
+  input.multiple = kind !== "file";
   input.webkitdirectory = kind === "folder";
   input.addEventListener("change", () => {
     for (const file of input.files ?? []) onFile(file.webkitRelativePath || file.name, file);
   });
+  // A detached input can be garbage collected while a phone is still preparing the photos.
+  document.querySelector('body > input[type="file"]')?.remove();
+  input.hidden = true;
+  document.body.append(input);
   input.click();
 }
 

@@ -35,6 +35,18 @@ export class Console {
     await expect(this.page.getByRole("banner")).toBeVisible();
   }
 
+  /** The tile of a page on the Settings page. */
+  tool(name) {
+    return this.page.getByRole("main").getByRole("link", { name: new RegExp(`^${name} `) });
+  }
+
+  /** Opens one of the pages behind Settings. */
+  async goTo(name) {
+    await this.link("Settings").click();
+    await expect(this.page.getByRole("heading", { level: 1 })).toHaveText("Settings");
+    await this.tool(name).click();
+  }
+
   region(name) {
     return this.page.getByRole("region", { name, exact: true });
   }

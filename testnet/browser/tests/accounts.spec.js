@@ -75,7 +75,6 @@ test("a user changes their password and revokes sessions", async ({
   await ui.open("account");
   await enterPassword(ui, "jonas", PASSWORD);
   await expect(ui.row("This browser")).toContainText("Password");
-  await expect(page.getByLabel("WebDAV address")).toHaveValue(`${cluster.url}/dav/`);
   await ui.inspect("account");
   await ui.click("Revoke", ui.row("Safari on iPhone"));
   await ui.complete("Revoke");
@@ -124,8 +123,10 @@ test("one grant serves a group", async ({ ui, page, cluster }) => {
   await ui.open("folder", { bucket: "recipes" });
   await enterPassword(ui, "karin", PASSWORD);
   await expect(ui.link("bread.txt")).toBeVisible();
-  await expect(ui.link("Groups")).toBeHidden();
   await expect(page.getByText("Read-only")).toBeVisible();
+  await ui.link("Settings").click();
+  await expect(ui.tool("Account")).toBeVisible();
+  await expect(ui.tool("Groups")).toBeHidden();
 });
 
 testWithOwnCluster(3)(

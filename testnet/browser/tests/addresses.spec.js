@@ -44,9 +44,11 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   const endpoints = { url: CLUSTER_URL, ca_fingerprint: "ab".repeat(32), peers: [] };
   await page.route("**/api/v1/status", (route) => route.fulfill({ json: status }));
   await page.route("**/api/v1/endpoints", (route) => route.fulfill({ json: endpoints }));
-  await ui.signIn("account");
+  await ui.signIn("devices");
   const login = page.getByLabel("Login command");
   await expect(login).toHaveValue(`shoal login '${CLUSTER_URL}/#ca=${endpoints.ca_fingerprint}'`);
+  await expect(page.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
+  await ui.goTo("Account");
   await ui.click("Invite");
   await ui.submit("Create link");
   await expect(ui.dialog.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
@@ -55,6 +57,7 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   await ui.click("Revoke invitation");
   await ui.complete("Revoke");
 
+  await ui.open("devices");
   endpoints.url = "https://files.example";
   await page.reload();
   await expect(login).toHaveValue("shoal login https://files.example");
@@ -73,7 +76,7 @@ test("a console without its peer offers the others until it recovers", async ({
   endpoints.url = CLUSTER_URL;
   endpoints.peers.push({ peer_id: "other", name: "other", url: "ftp://other.example" });
   await page.route("**/api/v1/endpoints", (route) => route.fulfill({ json: endpoints }));
-  await ui.signIn("account");
+  await ui.signIn("devices");
   await expect(page.getByLabel("Console address")).toHaveValue(CLUSTER_URL);
 
   const offer = page.getByRole("status", { name: "Connection" });

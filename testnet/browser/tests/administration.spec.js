@@ -41,7 +41,7 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.complete("Done");
   expect(await whoami()).toMatchObject({ name: "builder", role: "user" });
 
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await ui.click("New bucket");
   await ui.complete("Create", { Name: "artifacts" });
   await ui.click("Edit artifacts");
@@ -61,11 +61,11 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.complete("Delete");
   await expect(ui.row("artifacts")).toBeHidden();
 
-  await ui.link("Tokens").click();
+  await ui.goTo("Tokens");
   await ui.click("Revoke", ui.row("pipeline"));
   await ui.complete("Revoke");
   expect(await whoami()).toMatchObject({ status: 401 });
-  await ui.link("Users").click();
+  await ui.goTo("Users");
   await ui.act("Delete", "builder");
   await ui.complete("Delete");
   await expect(ui.row("builder")).toBeHidden();
@@ -121,7 +121,7 @@ test("a user sees only the controls they may use", async ({
 
   expectedErrors.push(/status of 401/);
   await cluster.api("DELETE", `tokens/${id}`);
-  await ui.link("Tokens").click();
+  await ui.open("tokens");
   await expect(page.getByRole("alert")).toContainText("Your session has ended");
 });
 
@@ -141,7 +141,7 @@ test("a bucket is published and unpublished as a whole", async ({ ui, page, clus
   await ui.link("note").click();
   await expect(page.getByText("like every file in this bucket")).toBeVisible();
 
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await ui.click("Unpublish gallery");
   await ui.complete("Unpublish");
   await expect(ui.row("gallery")).toContainText("Private");

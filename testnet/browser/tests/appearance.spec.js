@@ -52,7 +52,7 @@ test("pages are accessible and fit the screen", async ({ ui, page, cluster, expe
   await inspect("folder", "would be overwritten");
   await ui.click("Skip all");
   await ui.click("Close uploads");
-  await ui.link("harbour.svg").click();
+  await ui.open("object", { bucket, key: "harbour.svg" });
   await inspect("object", "Versions");
   await ui.open("search", { q: "harbor" });
   await inspect("search", "2 results");
@@ -71,8 +71,7 @@ test("pages are accessible and fit the screen", async ({ ui, page, cluster, expe
   await inspect("error", "Cannot load this folder");
 
   await page.setViewportSize({ width: 390, height: 900 });
-  await ui.click("Menu");
   await ui.link("Search").click();
   await expect(page.getByText("Type to search")).toBeVisible();
-  await expect(ui.link("Search")).toBeHidden();
+  await expect(ui.link("Search")).toHaveAttribute("aria-current", "page");
 });

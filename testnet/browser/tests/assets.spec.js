@@ -24,7 +24,7 @@ test("every source file is embedded and revalidated", async ({ cluster, request 
   for (const path of filesIn(SOURCE_DIR).filter((path) => !/\.(ts|json)$/.test(path))) {
     const url = path === "index.html" ? cluster.url : `${cluster.url}/console/${path}`;
     const response = await request.get(url);
-    expect(await response.text(), path).toBe(readFileSync(join(SOURCE_DIR, path), "utf8"));
+    expect((await response.body()).equals(readFileSync(join(SOURCE_DIR, path))), path).toBe(true);
     expect(response.headers()["cache-control"]).toBe("no-cache");
     const statusFor = async (tags) =>
       (await request.get(url, { headers: { "If-None-Match": tags } })).status();

@@ -48,7 +48,7 @@ test("a class is described before it is confirmed, and its conversion is followe
   await expect(card).toContainText("garbage collection to be resumed");
   await ui.capture("bucket");
 
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await expect(ui.row("photos")).toContainText("Waiting");
   await ui.capture("buckets");
   await cluster.api("PUT", "cluster/gc", { paused: false });

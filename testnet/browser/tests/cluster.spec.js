@@ -22,7 +22,7 @@ threePeers(
     const release = await ui.holdUploads(/late\.bin$/);
     await ui.drop(await writeTree(info.outputPath("trip"), files));
     await expect(ui.uploads).toContainText(/[1-9]\d* of 20 files uploaded/);
-    await ui.link("Cluster").click();
+    await ui.goTo("Cluster");
     await expect(ui.health).toContainText(/Healthy.*1 peer can fail/);
     await expect(ui.region("Totals")).toContainText(/Free space.*usable with 3 replicas/s);
     await cluster.kill(victim);

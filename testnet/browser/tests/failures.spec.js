@@ -15,6 +15,8 @@ const PAGES = [
   ["bucket", { name: bucket }],
   ["grants", { bucket }],
   ["users"],
+  ["shared"],
+  ["photos"],
   ["links"],
   ["groups"],
   ["group", { name: "a" }],

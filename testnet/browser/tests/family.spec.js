@@ -23,11 +23,13 @@ test("an invited user uploads, organises, restores and shares photos", async ({
   const others = Object.keys(photos).filter((name) => !chosen.includes(name));
   const organised = [...others, ...chosen.map((name) => `beach/${name}`)];
   let link;
+  let home;
 
   await test.step("invite a user, who sets a password", async () => {
     await ui.through(issuer).signIn("users");
     await ui.click("New user");
     await ui.complete("Create", { Name: "maria" });
+    await expect(ui.row("maria")).toContainText("Restricted");
     await ui.click("Invite", ui.row("maria"));
     await ui.submit("Create link");
     const invitation = await page.getByLabel("Invitation link").inputValue();
@@ -44,8 +46,8 @@ test("an invited user uploads, organises, restores and shares photos", async ({
   });
 
   await test.step("upload photos and view the grid", async () => {
-    await ui.click("New bucket");
-    await ui.complete("Create", { Name: "family" });
+    await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
+    home = (await (await page.request.get(`${issuer.http}/api/v1/home`)).json()).bucket;
     await ui.choose(
       "Upload files",
       Object.entries(photos).map(([name, buffer]) => ({ name, buffer, mimeType: "image/jpeg" })),
@@ -65,7 +67,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await expect(page.getByRole("group", { name: "Destination" })).toContainText("beach");
     await ui.expectAccessible();
     await ui.complete("Move here");
-    expect(await cluster.keys("family")).toEqual(organised);
+    expect(await cluster.keys(home)).toEqual(organised);
   });
 
   await test.step("delete the folder and restore it", async () => {
@@ -73,13 +75,13 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await ui.click("Delete 1 selected");
     await expect(ui.dialog).toContainText("30 days");
     await ui.complete("Delete");
-    expect(await cluster.keys("family")).toEqual(others);
+    expect(await cluster.keys(home)).toEqual(others);
     await ui.act("Deleted files");
     await expect(ui.button("Restore beach/")).toBeVisible();
     await ui.expectAccessible();
     await ui.click("Restore beach/");
     await ui.complete("Restore");
-    expect(await cluster.keys("family")).toEqual(organised);
+    expect(await cluster.keys(home)).toEqual(organised);
     await ui.click("Browse files");
   });
 
@@ -87,6 +89,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await ui.select("beach/");
     await ui.click("Share 1 selected");
     await ui.expectAccessible();
+    await ui.click("Link options", ui.dialog);
     await ui.submit("Create link", { Password: LINK_PASSWORD });
     const field = ui.dialog.getByRole("textbox", { name: "Link", exact: true });
     link = other.http + new URL(await field.inputValue()).pathname;
@@ -119,15 +122,18 @@ test("an invited user uploads, organises, restores and shares photos", async ({
       await cluster.put("probe", "after-election", "");
       expect((await fetch(link)).status).toBeLessThan(500);
     }).toPass();
-    await ui.through(survivor).open("folder", { bucket: "family", prefix: "beach/" });
+    await ui.through(survivor).open("folder", { bucket: home, prefix: "beach/" });
     await expect(page.getByRole("banner")).toContainText("maria");
     await expect(page.locator('tbody img[src*="/thumbnails/"]')).toHaveCount(3);
-    await expect(page.getByRole("status", { name: "Cluster warning" })).toContainText(issuer.name);
+    await expect(page.getByRole("status", { name: "Cluster warning" })).toContainText(
+      "Tell your administrator",
+    );
     await ui.expectAccessible();
   });
 
   await test.step("revoke the link", async () => {
-    await ui.link("Links").click();
+    await ui.link("Shared").click();
+    await ui.link("Shared by me").click();
     await ui.click("Revoke link to beach");
     await ui.complete("Revoke");
     await expect(page.getByText("No links")).toBeVisible();

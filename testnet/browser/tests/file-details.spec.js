@@ -25,7 +25,14 @@ async function details(cluster, bucket) {
   return objects.map((object) => `${object.content_type} ${object.metadata?.mtime}`);
 }
 
-test("small and large uploads keep their details", async ({ ui, page, cluster }) => {
+test("small and large uploads keep their details", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  // The content is not real media.
+  expectedErrors.push(/status of 400.*\/thumbnails\//);
   await cluster.api("PUT", "buckets/phone");
   await ui.signIn("folder", { bucket: "phone" });
   await choose(page, () => ui.click("Upload files"), { "a.HEIC": 100, "b.MOV": 9 * 2 ** 20 });

@@ -142,7 +142,7 @@ test("a disk is safe again only once it is swapped and repaired", async ({ ui, p
   await expect(page.getByLabel("Replace command")).toHaveValue(
     String.raw`sudo shoald setup --replace-disk '/mnt/Ann'\''s disk' --with /mnt/new`,
   );
-  await ui.link("Cluster").click();
+  await ui.goTo("Cluster");
   await ui.link("Continue the replacement").click();
   disk.path = "/mnt/new";
   await publish({ ...status, safety: { ...status.safety, settled: false } });

@@ -62,7 +62,7 @@ test("a selection moves and copies across buckets, and overwrites only on reques
     await ui.click(`${operation} ${names.length} selected`);
   }
   async function resolve(operation, choice) {
-    await ui.pickFolder("All buckets", "shelf", "2024");
+    await ui.pickFolder("All folders", "shelf", "2024");
     await ui.submit(`${operation} here`);
     await ui.dialog.getByLabel("What to do").selectOption(choice);
     if (choice === "both") await ui.inspect("conflict");

@@ -31,7 +31,7 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await ui.act("Grants", "contractor");
   await ui.click("New grant");
   await ui.complete("Save", { Bucket: "contracts" });
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await ui.click("Access to contracts");
   await ui.click("Change", row);
   await ui.dialog.getByLabel("Access").selectOption("Read and write");
@@ -44,10 +44,10 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await expect(page.getByText("No grants")).toBeVisible();
 
   await cluster.api("POST", "tokens", { user: "contractor", label: "lapsed", expires_in_ms: 1 });
-  await ui.link("Tokens").click();
+  await ui.goTo("Tokens");
   await expect(ui.row("lapsed")).toContainText("Expired");
 
-  await ui.link("Audit").click();
+  await ui.goTo("Audit");
   await expect(row).toContainText([
     "valid for 1ms",
     "revoke the access",
@@ -98,7 +98,9 @@ test("a restricted user works in granted buckets and sees no others", async ({
   await ui.signIn("files", {}, token);
   await expect(page.locator(".card.bucket")).toContainText([/handbook[^]*Read-only/, "workspace"]);
   await expect(page.locator(".card.bucket")).toHaveCount(2);
-  await expect(ui.link("Audit")).toBeHidden();
+  await ui.link("Settings").click();
+  await expect(ui.tool("Tokens")).toBeVisible();
+  await expect(ui.tool("Audit")).toBeHidden();
   await ui.open("search", { q: "narwhal" });
   await expect(page.getByText("2 results")).toBeVisible();
   await expect(page.locator("body")).not.toContainText("payroll");
@@ -109,7 +111,7 @@ test("a restricted user works in granted buckets and sees no others", async ({
   await ui.upload("draft.txt", "mine");
   await expect(ui.link("draft.txt")).toBeVisible();
   expect(await cluster.text("workspace", "draft.txt")).toBe("mine");
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await expect(ui.row("workspace")).toBeVisible();
   await expect(ui.row("workspace").getByRole("button")).toHaveCount(0);
 

@@ -44,6 +44,8 @@ class Link {
 const test = base.extend({
   async link({ cluster, expectedErrors }, use) {
     expectedErrors.push(/net::ERR_/);
+    // The content is not real media.
+    expectedErrors.push(/status of 400.*\/thumbnails\//);
     const link = new Link(cluster.url);
     await once(link.server.listen(0, "127.0.0.1"), "listening");
     link.http = `http://127.0.0.1:${link.server.address().port}`;

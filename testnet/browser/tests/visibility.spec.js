@@ -24,7 +24,7 @@ test("public-read is shown and revoked, on a file and on a bucket", async ({ ui,
   await expect(ui.region("Sharing")).toContainText("Private.");
   expect(await s3.anonymousStatus("leaflets/map.txt")).toBe(403);
 
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await expect(ui.row("leaflets")).toContainText("Public listing");
   expect(await s3.anonymousStatus("leaflets")).toBe(200);
   await ui.click("Unpublish leaflets");
@@ -66,7 +66,7 @@ test("a published pin is shown and revoked, as is a file with its content", asyn
   await cluster.api("PATCH", `content/${cid}`, { public: true });
   await ui.signIn("object", { bucket: "twins", key: "twin.txt" });
   await expect(ui.region("Sharing")).toContainText("download the content by its CID");
-  await ui.link("Pins").click();
+  await ui.goTo("Pins");
   await expect(ui.row(cid)).toContainText("Public");
   await ui.capture("pins");
   const link = await ui.link(cid).getAttribute("href");
@@ -121,7 +121,7 @@ test("lifecycle rules, retention and legal holds are visible", async ({ ui, clus
   await ui.signIn();
   await expect(ui.page.getByRole("link", { name: "ledgers" })).toBeVisible();
   await ui.capture("files");
-  await ui.link("Buckets").click();
+  await ui.goTo("Buckets");
   await expect(ui.row("ledgers")).toContainText("1 lifecycle rule");
   await ui.capture("buckets");
   await ui.row("ledgers").getByRole("link", { name: "S3 versioning" }).click();

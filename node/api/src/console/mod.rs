@@ -25,7 +25,7 @@ use assets::{ASSETS, Asset};
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
     img-src 'self'; media-src 'self'; frame-src 'self'; connect-src 'self'; base-uri 'none'; \
     form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
-    trusted-types lit-html";
+    trusted-types lit-html; manifest-src 'self'";
 
 /// Assets and their entity tags, by URL path.
 type Files = BTreeMap<String, (&'static Asset, String)>;

@@ -1,7 +1,7 @@
 // One bucket's visibility, storage class and settings.
 
-import { getListeners } from "../../api/cluster.js";
 import { ifDenied } from "../../api/client.js";
+import { getListeners } from "../../api/cluster.js";
 import { getBucket, setBucketPublic } from "../../api/objects.js";
 import { getSetting } from "../../api/settings.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -19,6 +19,7 @@ import { notificationsCard } from "../settings/notifications.js";
 import { policyCard } from "../settings/policy.js";
 import { versionsCard } from "../settings/versions.js";
 import { websiteCard } from "../settings/website.js";
+import { givenLink } from "../shared/common.js";
 import { trashCard } from "../trash/period.js";
 import { classCard, followConversions } from "./class.js";
 
@@ -29,6 +30,7 @@ export function bucketPage(params, signal) {
   const name = params.get("name") ?? "";
   const resource = new Resource(signal, (signal) => load(name, signal));
   followConversions(resource, signal, ({ bucket }) => [bucket]);
+  const shares = button("Shares and links", () => location.assign(givenLink({ bucket: name })));
   const browse = button("Browse files", () => location.assign(folderLink(name)));
   const { reload } = resource;
   const backlog = createBacklog(signal, () => resource.value?.bucket.index_contents, name);
@@ -46,7 +48,7 @@ export function bucketPage(params, signal) {
     </div>`;
 
   return () => html`
-    ${pageHeader(userText(name), "The bucket's owner and administrators can change these settings.", browse)}
+    ${pageHeader(userText(name), "The bucket's owner and administrators can change these settings.", [shares, browse])}
     ${loaded(resource, "this bucket", content)}
   `;
 }

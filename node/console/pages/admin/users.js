@@ -18,8 +18,8 @@ import { newTokenDialog } from "./tokens.js";
 /** @import { Account } from "../../api/accounts.js" */
 
 const ROLES = {
-  restricted: "Restricted: sees only owned and granted buckets",
-  user: "Unrestricted: reads every bucket",
+  restricted: "Restricted: sees only their own and shared files",
+  user: "Unrestricted: reads every bucket except homes",
   admin: "Administrator",
 };
 
@@ -74,7 +74,7 @@ export function usersPage(_params, signal) {
   ];
 
   return () => html`
-    ${pageHeader("Users", "Restricted users see only the buckets that they own or were granted. Invite a user to let them choose a password.", create)}
+    ${pageHeader("Users", "Restricted users see only what they own or were given. An invited user chooses a password and gets a private home folder.", create)}
     <div class="card">
       ${loaded(pages, "users", ({ users }) => table(users, ({ name }) => name, columns))}
       ${pager(pages)}
@@ -102,7 +102,7 @@ function restrictDialog(name, restricted) {
   const action = restricted ? "Restrict" : "Unrestrict";
   const effect = restricted
     ? "will see only the buckets that they own or were granted"
-    : "will be able to read every bucket";
+    : "will be able to read every bucket except other users' homes";
   return formDialog({
     title: `${action} user`,
     action,

@@ -7,7 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { downloadZip } from "../../ui/download-zip.js";
 import { download } from "../../ui/download.js";
 import { button, iconButton } from "../../ui/elements.js";
-import { shareDialog } from "../links/dialog.js";
+import { shareDialog } from "../shared/dialog.js";
 import { deleteDialog, renameDialog } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
 import { renameFolderDialog, transferDialog } from "./transfer.js";
@@ -60,7 +60,7 @@ export function entryActions(entry, bucket, reload) {
   const remove = () => deleteDialog([entry], bucket).then(reload);
   return [
     isReadable && { label: "Download", icon: "download", run: () => downloadEntries([entry]) },
-    isReadable && { label: "Share", icon: "link", run: () => shareEntry(entry) },
+    isReadable && !bucket.share && { label: "Share", icon: "share", run: () => shareEntry(entry) },
     { label: "Copy", icon: "copy", run: transfer("Copy") },
     isWritable && { label: "Move", icon: "move", run: transfer("Move") },
     isWritable && { label: "Rename", icon: "edit", run: rename },
@@ -82,7 +82,7 @@ export function selectionBar(selected, { bucket, all, selection, finish }) {
   const buttons = [];
   if (!only || canDownload(only)) {
     buttons.push(action("Download", "download", () => downloadEntries(selected)));
-    if (only) buttons.push(action("Share", "link", () => shareEntry(only)));
+    if (only && !bucket.share) buttons.push(action("Share", "share", () => shareEntry(only)));
   }
   buttons.push(action("Copy", "copy", () => transferDialog("Copy", selected, bucket).then(finish)));
   if (canWrite(bucket)) {

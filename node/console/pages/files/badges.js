@@ -1,5 +1,6 @@
 // Badges that say who can read a bucket or a version, and what protects it.
 
+import { isTechnical } from "../../api/session.js";
 import { count } from "../../lib/format.js";
 import { nothing } from "../../lib/lit.js";
 import { badge } from "../../ui/elements.js";
@@ -13,7 +14,8 @@ export function isBucketPublic(bucket) {
 
 /** @param {Bucket} bucket */
 export function bucketBadges(bucket) {
-  const published = bucket.scanning ? "Public, updating the catalog" : "Public bucket";
+  const label = isTechnical() ? "Public bucket" : "Public folder";
+  const published = bucket.scanning ? "Public, updating the catalog" : label;
   return [
     bucket.public ? badge(published, "info") : nothing,
     bucket.public_read ? badge("Public listing (S3)", "info") : nothing,
@@ -48,7 +50,9 @@ export function objectBadges(object) {
     object.public_read ? badge("Public (S3)", "info") : nothing,
     object.public_policy ? badge("Public by policy", "info") : nothing,
     object.customer_key ? badge("Customer key") : nothing,
-    object.public_cid && !isPublished ? badge("Public by CID", "info") : nothing,
+    object.public_cid && !isPublished
+      ? badge(isTechnical() ? "Public by CID" : "A copy is public", "info")
+      : nothing,
     isRetained(object) ? badge("Retained", "warn") : nothing,
     object.legal_hold ? badge("Legal hold", "warn") : nothing,
   ];

@@ -2,6 +2,7 @@
 
 import { ApiError, isTransient } from "../../api/client.js";
 import { isFolderMarker, walkObjects } from "../../api/objects.js";
+import { relativePath } from "../../api/places.js";
 import { count, errorText, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
@@ -98,7 +99,10 @@ export class Batch {
           this.#done += 1;
         } catch (error) {
           if (error === signal.reason) return;
-          this.#failures.push({ key: item.object.key, reason: errorText(error) });
+          this.#failures.push({
+            key: relativePath(item.object.bucket, item.object.key),
+            reason: errorText(error),
+          });
           if (stopsBatch(error)) this.#isRunning = false;
         }
         redraw();

@@ -1,8 +1,9 @@
-// The start page: buckets to browse.
+// The buckets that a user can browse. Without a home, this is the start page.
 
 import { getSettings } from "../../api/cluster.js";
 import { createBucket, listBuckets } from "../../api/objects.js";
-import { canWrite } from "../../api/session.js";
+import { homeBucket, placeName } from "../../api/places.js";
+import { canWrite, createHome, isTechnical } from "../../api/session.js";
 import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -13,6 +14,7 @@ import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements
 import { field } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
+import { toastError } from "../../ui/toast.js";
 import { classField } from "../admin/class.js";
 import { bucketBadges } from "./badges.js";
 
@@ -25,11 +27,32 @@ const CONTENTS_LEVEL = 4;
 export function filesPage(_params, signal) {
   const pages = new PagedResource(signal, listBuckets);
   const create = newBucketButton((name) => location.assign(folderLink(name)));
+  const header = () =>
+    homeBucket()
+      ? pageHeader(
+          "All folders",
+          "Your own files, and the other folders that you can open.",
+          isTechnical() ? create : nothing,
+        )
+      : pageHeader("Files", "Choose a bucket to browse or upload files.", [
+          button("Set up My files", openNewHome),
+          create,
+        ]);
   return () => html`
-    ${pageHeader("Files", "Choose a bucket to browse or upload files.", create)}
-    ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
+    ${header()}
+    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
     ${pager(pages)}
   `;
+}
+
+async function openNewHome() {
+  try {
+    const home = await createHome();
+    if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
+    location.assign(folderLink(home));
+  } catch (error) {
+    toastError("Cannot set up My files", error);
+  }
 }
 
 /** @param {import("../../api/types.js").Bucket} bucket */
@@ -37,9 +60,9 @@ function tile(bucket) {
   // A user whom the policy confines to a folder is told that the bucket is empty.
   const mayBeHidden = bucket.policy && bucket.access !== "manage" && !bucket.objects;
   return html`<a class="card bucket" href=${folderLink(bucket.name)}>
-    ${icon("bucket")}
+    ${icon(homeBucket() ? "folder" : "bucket")}
     <div class="grow">
-      <strong>${bucket.name}</strong>
+      <strong>${placeName(bucket.name)}</strong>
       ${mayBeHidden ? nothing : html`<small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>`}
       <small>Owned by ${bucket.owner}</small>
       <div class="tags">

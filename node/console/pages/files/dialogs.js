@@ -10,6 +10,7 @@ import {
   getBucket,
   moveObject,
 } from "../../api/objects.js";
+import { relativePath } from "../../api/places.js";
 import { bytes, count, date, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
@@ -74,17 +75,18 @@ export async function confirmTarget(name, signal, moved) {
   const existing = await findObject(name, signal);
   if (!existing) return undefined;
   const { overwrite } = modeOf(await getBucket(name.bucket, signal));
+  const path = relativePath(name.bucket, name.key);
   const agreed = await formDialog({
     title: "Replace file",
     action: "Replace",
     danger: true,
     body: () =>
       html`<p>
-        <b>${userText(name.key)}</b> already exists (${bytes(existing.size)}, modified
+        <b>${userText(path)}</b> already exists (${bytes(existing.size)}, modified
         ${date(fileDate(existing))}). Replace it? ${overwrite}
       </p>`,
   });
-  if (!agreed) throw new Error(`${name.key} already exists. Choose another name.`);
+  if (!agreed) throw new Error(`${path} already exists. Choose another name.`);
   return existing;
 }
 
@@ -119,6 +121,7 @@ export async function dialogWithHistoryNote({ versioning, object_lock }, options
  * @param {(name: ObjectName) => unknown} onRenamed
  */
 export function renameDialog(object, bucket, onRenamed) {
+  const root = bucket.share?.key ?? "";
   const hasLink = object.public || object.public_bucket;
   const hint = [
     "Use slashes to move it to another folder.",
@@ -128,12 +131,12 @@ export function renameDialog(object, bucket, onRenamed) {
   return dialogWithHistoryNote(bucket, {
     title: "Rename file",
     action: "Rename",
-    body: () => field("New path", "key", { value: object.key, hint }),
+    body: () => field("New path", "key", { value: object.key.slice(root.length), hint }),
     async submit(value, signal) {
-      const to = { bucket: object.bucket, key: value("key") };
+      const to = { bucket: object.bucket, key: root + value("key") };
       if (to.key === object.key) return;
       await moveObject(object, to, await confirmTarget(to, signal, object.key));
-      toast(`Renamed to ${to.key}`);
+      toast(`Renamed to ${value("key")}`);
       onRenamed(to);
     },
   });
@@ -141,9 +144,10 @@ export function renameDialog(object, bucket, onRenamed) {
 
 /** @param {Entry} entry */
 export function describe(entry) {
-  if ("key" in entry) return html`<b>${userText(entry.key)}</b>`;
+  if ("key" in entry) return html`<b>${userText(relativePath(entry.bucket, entry.key))}</b>`;
   return html`All files in
-    <b>${userText(entry.prefix)}</b> ${entry.owner && `owned by ${entry.owner}`}`;
+    <b>${userText(relativePath(entry.bucket, entry.prefix))}</b>
+    ${entry.owner && `owned by ${entry.owner}`}`;
 }
 
 /**

@@ -1,6 +1,7 @@
 // The files and subfolders of a folder, as a table or a grid.
 
 import { fileDate } from "../../api/objects.js";
+import { homeBucket } from "../../api/places.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { redrawNow } from "../../lib/view.js";
@@ -12,6 +13,7 @@ import { canDownload, downloadEntries, entryActions, shareEntry } from "./action
 import { objectBadges } from "./badges.js";
 import { entryLink, nameOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
+import { viewOnClick } from "./viewer.js";
 
 /** @import { Bucket, StoredObject } from "../../api/types.js" */
 /** @import { Entry } from "./listing.js" */
@@ -21,6 +23,11 @@ import { thumbnail } from "./thumbnail.js";
 /** @param {Entry} entry */
 function labelOf(entry) {
   return nameOf(entry) || "(no name)";
+}
+
+/** @param {Bucket} bucket */
+function viewerActions(bucket) {
+  return bucket.share ? {} : { share: shareEntry };
 }
 
 /**
@@ -68,16 +75,18 @@ function entryMenu(entry, bucket, reload) {
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket: Bucket, selection: Selection, reload: () => unknown, order: Order,
+ * @param {{ bucket: Bucket, all: Entry[], selection: Selection, reload: () => unknown, order: Order,
  *   sortBy: (order: Order) => unknown }} folder
  */
-export function entryTable(entries, { bucket, selection, reload, order, sortBy }) {
+export function entryTable(entries, { bucket, all, selection, reload, order, sortBy }) {
   /** @param {Entry} entry */
   function link(entry) {
+    /** @param {MouseEvent} event */
+    const onClick = (event) => viewOnClick(event, entry, all, viewerActions(bucket));
     return html`<div class="entry">
       ${thumbnail(entry)}
       <div class="tags">
-        <a href=${entryLink(entry)}>${userText(labelOf(entry))}</a>
+        <a href=${entryLink(entry)} @click=${onClick}>${userText(labelOf(entry))}</a>
         ${"key" in entry ? objectBadges(entry) : nothing}
       </div>
     </div>`;
@@ -89,7 +98,7 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
     const shortcuts = html`<span class="shortcuts"
       >${[
         iconButton("download", `Download ${name}`, () => downloadEntries([entry])),
-        iconButton("link", `Share ${name}`, () => shareEntry(entry)),
+        bucket.share ? nothing : iconButton("share", `Share ${name}`, () => shareEntry(entry)),
       ]}</span
     >`;
     return [canDownload(entry) ? shortcuts : nothing, entryMenu(entry, bucket, reload)];
@@ -117,6 +126,9 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
   /** @type {(cell: (file: StoredObject) => string) => (entry: Entry) => unknown} */
   const ofFile = (cell) => (entry) => ("key" in entry ? cell(entry) : nothing);
   const selected = selection.among(entries).length;
+  const isPersonal =
+    bucket.name === homeBucket() &&
+    entries.every((entry) => !("key" in entry) || entry.owner === bucket.owner);
   const isAll = selected === entries.length;
 
   return table(entries, entryLink, [
@@ -134,7 +146,7 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
       kind: "number",
       cell: ofFile((file) => bytes(file.size)),
     },
-    { title: "Owner", cell: ofFile((file) => file.owner) },
+    ...(isPersonal ? [] : [{ title: "Owner", cell: ofFile((file) => file.owner) }]),
     {
       ...sortable("Modified", "-modified", "modified"),
       cell: ofFile((file) => date(fileDate(file))),
@@ -145,9 +157,9 @@ export function entryTable(entries, { bucket, selection, reload, order, sortBy }
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket: Bucket, selection: Selection, reload: () => unknown }} folder
+ * @param {{ bucket: Bucket, all: Entry[], selection: Selection, reload: () => unknown }} folder
  */
-export function entryGrid(entries, { bucket, selection, reload }) {
+export function entryGrid(entries, { bucket, all, selection, reload }) {
   /** @param {Entry} entry */
   function tile(entry) {
     /**
@@ -155,7 +167,10 @@ export function entryGrid(entries, { bucket, selection, reload }) {
      * @param {MouseEvent} event
      */
     function onClick(event) {
-      if (selection.isEmpty || !event.detail) return;
+      if (selection.isEmpty || !event.detail) {
+        viewOnClick(event, entry, all, viewerActions(bucket));
+        return;
+      }
       event.preventDefault();
       selection.toggle(entry, entries, event.shiftKey);
     }

@@ -1,11 +1,12 @@
 // One folder of a bucket, a page at a time.
 
 import { PAGE_ROWS } from "../../api/client.js";
-import { getBucket } from "../../api/objects.js";
-import { canWrite } from "../../api/session.js";
-import { baseName, number } from "../../lib/format.js";
+import { listBuckets } from "../../api/objects.js";
+import { displayPath, foldersTo, homeBucket, openPlace } from "../../api/places.js";
+import { canWrite, isTechnical } from "../../api/session.js";
+import { number } from "../../lib/format.js";
 import { html, live, nothing } from "../../lib/lit.js";
-import { PagedResource } from "../../lib/resource.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
 import { bucketLink, saveQuery } from "../../lib/routes.js";
 import { debounce, every, withInput } from "../../lib/view.js";
 import { downloadZip } from "../../ui/download-zip.js";
@@ -23,7 +24,7 @@ import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
 import { enqueue, uploadEvents } from "../../uploads/queue.js";
 import { acceptDrops, pick } from "../../uploads/sources.js";
-import { shareDialog } from "../links/dialog.js";
+import { shareDialog } from "../shared/dialog.js";
 import { folderHistoryActions } from "../trash/links.js";
 import { selectionBar } from "./actions.js";
 import { bucketBadges, ruleBadges } from "./badges.js";
@@ -45,6 +46,11 @@ export function folderPage(params, signal) {
   const prefix = params.get("prefix") ?? "";
   const filters = { name: params.get("name") ?? "", owner: params.get("owner") ?? "" };
   const selection = new Selection();
+  const isTopOfHome = bucket === homeBucket() && !prefix;
+  const places = isTopOfHome
+    ? new Resource(signal, (signal) => listBuckets(undefined, signal))
+    : undefined;
+  const showsOwnerFilter = isTechnical() || filters.owner !== "";
 
   /**
    * One listing serves several pages. A cursor is `OFFSET/AFTER`: a page within a listing.
@@ -62,7 +68,7 @@ export function folderPage(params, signal) {
     const feedCursor = reusable ? "" : await currentCursor(query, signal);
     const [listing, settings] = await Promise.all([
       reusable ?? listFolder(query, after, signal),
-      getBucket(bucket, signal),
+      openPlace(bucket, prefix, signal),
     ]);
     signal.throwIfAborted();
     shown = { cursor, after, listing };
@@ -118,8 +124,9 @@ export function folderPage(params, signal) {
     });
     return html`<input
       type="search"
+      name=${name}
       aria-label=${label}
-      placeholder=${label}
+      placeholder=${name === "name" ? "Filter" : label}
       autocapitalize="off"
       .value=${filters[name]}
       @input=${onInput}
@@ -130,7 +137,7 @@ export function folderPage(params, signal) {
     if (!pages.value) return nothing;
     const { settings } = pages.value;
     const writing = [
-      button("New folder", () => newFolderDialog(bucket, prefix)),
+      button("New folder", () => newFolderDialog(bucket, prefix), { icon: "folderPlus" }),
       button("Upload files", () => pick("files", upload), { icon: "upload", style: "primary" }),
     ];
     const menu = menuButton(
@@ -143,21 +150,28 @@ export function folderPage(params, signal) {
         },
         { label: "Download as ZIP", icon: "download", run: () => downloadZip(bucket, prefix) },
         ...folderHistoryActions(settings, prefix, pages.reload),
-        {
-          label: "Bucket settings",
-          icon: "bucket",
-          run: () => location.assign(bucketLink(bucket)),
-        },
+        isTechnical() &&
+          !settings.share && {
+            label: "Bucket settings",
+            icon: "bucket",
+            run: () => location.assign(bucketLink(bucket)),
+          },
       ],
       "square",
     );
     return [canUpload() ? writing : nothing, menu];
   }
 
+  function homeLinks() {
+    const hasOthers = places?.error || places?.value?.buckets.some(({ name }) => name !== bucket);
+    return hasOthers ? html`<a href="#/places">Other folders</a>` : nothing;
+  }
+
   function description() {
     const settings = pages.value?.settings;
     return html`<div class="tags">
-      ${breadcrumbs(bucket, prefix, filters.owner)}
+      ${isTopOfHome ? homeLinks() : settings || isTechnical() ? breadcrumbs(bucket, prefix, filters.owner) : nothing}
+      ${settings?.share ? badge(`From ${settings.share.owner}`, "info") : nothing}
       ${settings && [bucketBadges(settings), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
     </div>`;
   }
@@ -171,13 +185,13 @@ export function folderPage(params, signal) {
         html`<option value=${value} .selected=${live(value === order)}>${label}</option>`,
     );
     return html`<div class="toolbar">
-      ${filter("name", "Name starts with")} ${filter("owner", "Owner")}
+      ${filter("name", "Name starts with")} ${showsOwnerFilter ? filter("owner", "Owner") : nothing}
       <div class="actions">
         <select aria-label="Sort by" @change=${onSort}>
           ${options}
         </select>
         ${iconButton(other, `Show as ${other}`, () => prefer({ layout: other }))}
-        ${iconButton("link", "Share this folder", () => shareDialog(bucket, prefix))}
+        ${pages.value && !pages.value.settings.share ? iconButton("share", "Share this folder", () => shareDialog(bucket, prefix)) : nothing}
         ${iconButton("refresh", "Refresh", pages.reload)}
       </div>
     </div>`;
@@ -221,11 +235,12 @@ export function folderPage(params, signal) {
     if (!entries.length) return empty();
     const order = listing.isWhole ? preferences.order : "name";
     const refusal = `A folder with more than ${number(SORTED_ENTRIES_MAX)} items is always listed by name. To sort part of it, filter it first.`;
+    const folder = { bucket: settings, all: listing.entries, selection, reload: pages.reload };
     return [
       order === preferences.order || pages.loading ? nothing : notice("info", refusal),
       preferences.layout === "grid"
-        ? entryGrid(entries, { bucket: settings, selection, reload: pages.reload })
-        : entryTable(entries, { bucket: settings, selection, reload: pages.reload, order, sortBy }),
+        ? entryGrid(entries, folder)
+        : entryTable(entries, { ...folder, order, sortBy }),
     ];
   }
 
@@ -234,22 +249,27 @@ export function folderPage(params, signal) {
       return emptyState(
         "search",
         "No matching files",
-        "A name must start with the text, and the owner must match exactly.",
+        `A name must start with the text${filters.owner ? ", and the owner must match exactly" : ""}.`,
       );
     }
     const hint = canUpload()
-      ? "Drop files or folders here to upload them."
-      : "To upload here, ask the bucket's owner for write access.";
-    return emptyState("folder", pages.page > 1 ? "No more files" : "This folder is empty", hint);
+      ? "Files that you upload or drop here appear in this list."
+      : "To upload here, ask the owner to let you edit this folder.";
+    return emptyState(
+      "folder",
+      pages.page > 1 ? "No more files" : "This folder is empty",
+      hint,
+      isTopOfHome ? html`<a href="#/devices">Connect your computer or phone</a>` : nothing,
+    );
   }
 
   return () => html`
-    ${pageHeader(userText(baseName(prefix) || bucket), description(), actions())}
+    ${pageHeader(userText(foldersTo(bucket, prefix).at(-1)?.label ?? ""), description(), actions())}
     <div class="card files folder" @keydown=${onKey}>
       ${bars()} ${loaded(pages, "this folder", content)} ${pager(pages)}
     </div>
     ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing}
-    ${isDragging() ? html`<div class="drop-target">${emptyState("upload", "Drop to upload", userText(`${bucket}/${prefix}`))}</div>` : nothing}
+    ${isDragging() ? html`<div class="drop-target">${emptyState("upload", "Drop to upload", userText(displayPath(bucket, prefix)))}</div>` : nothing}
   `;
 }
 

@@ -1,6 +1,7 @@
 // Loads and sorts the entries of a folder. A peer lists only by key, so sorting needs all of them.
 
 import { LISTING_ROWS_MAX, fileDate, isFolderMarker, listObjects } from "../../api/objects.js";
+import { openPlace } from "../../api/places.js";
 import { sessionEvents } from "../../api/session.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { preferences } from "./preferences.js";
@@ -161,7 +162,12 @@ export function recentListingOf(name) {
  */
 export async function listAround(name, signal) {
   const query = { bucket: name.bucket, prefix: parentOf(name), name: "", owner: "" };
-  const listing = recentListingOf(name) ?? (await listFolder(query, "", signal));
+  const known = recentListingOf(name);
+  if (!known && (await openPlace(name.bucket, name.key, signal)).share?.kind === "file") {
+    // The recipient of a single file may not list its folder.
+    return { query, entries: [], isWhole: true, next: null };
+  }
+  const listing = known ?? (await listFolder(query, "", signal));
   if (listing.isWhole) return listing;
   if (!contains(listing, name)) return listFolder(query, name.key, signal);
   const last = listing.entries.at(-1);

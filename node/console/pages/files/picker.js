@@ -1,6 +1,7 @@
-// Chooses a folder in any bucket that the user can write to.
+// Chooses a folder in any bucket or share that the user can write to.
 
-import { LISTING_ROWS_MAX, getBucket, listBuckets, listObjects } from "../../api/objects.js";
+import { LISTING_ROWS_MAX, listBuckets, listObjects } from "../../api/objects.js";
+import { foldersTo, homeBucket, loadShares, openPlace } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
@@ -9,7 +10,7 @@ import { icon } from "../../ui/icons.js";
 import { folderNameDialog } from "./dialogs.js";
 import { compareNames } from "./listing.js";
 
-/** @typedef {{ bucket: string, prefix: string }} Place Without a bucket, the list of buckets. */
+/** @typedef {{ bucket: string, prefix: string }} Place Without a bucket, the list of buckets and shares. */
 /** @typedef {{ places: Place[], hasMore: boolean, settings?: import("../../api/types.js").Bucket }} Contents */
 
 /** Requests for one list. Subfolders are listed together with the files between them. */
@@ -24,6 +25,10 @@ async function listPage({ bucket, prefix }, after, signal) {
   if (!bucket) {
     const { buckets, next } = await listBuckets(after, signal);
     const places = buckets.filter(canWrite).map(({ name }) => ({ bucket: name, prefix: "" }));
+    const shares = after ? [] : await loadShares(signal);
+    for (const { bucket, key, kind, access } of shares) {
+      if (kind === "folder" && access === "write") places.push({ bucket, prefix: key });
+    }
     return { places, next };
   }
   const query = { prefix, delimiter: "/", after, limit: LISTING_ROWS_MAX };
@@ -37,29 +42,33 @@ async function listPage({ bucket, prefix }, after, signal) {
  * @returns {Promise<Contents>}
  */
 async function listContents(place, signal) {
-  const settings = place.bucket ? await getBucket(place.bucket, signal) : undefined;
+  const settings = place.bucket ? await openPlace(place.bucket, place.prefix, signal) : undefined;
   let { places, next } = await listPage(place, undefined, signal);
   for (let requests = 1; next && requests < REQUESTS_MAX; requests += 1) {
     const page = await listPage(place, next, signal);
     places = places.concat(page.places);
     next = page.next;
   }
-  places.sort((a, b) => compareNames(a.prefix, b.prefix));
+  const home = homeBucket();
+  places.sort(
+    (a, b) =>
+      Number(b.bucket === home) - Number(a.bucket === home) || compareNames(a.prefix, b.prefix),
+  );
   return { places, hasMore: next !== null, settings };
 }
 
 /** @param {Place} place */
 function labelOf({ bucket, prefix }) {
-  if (!prefix) return bucket || "All buckets";
-  return prefix.split("/").at(-2) || "(no name)";
+  return foldersTo(bucket, prefix).at(-1)?.label || "All folders";
 }
 
 /**
  * @param {Place} start
  * @param {(place: Place) => boolean} isExcluded Whether a folder cannot be entered.
  * @param {AbortSignal} signal
+ * @param {boolean} isConfined Whether to stay within the bucket or share of `start`.
  */
-export function folderPicker(start, isExcluded, signal) {
+export function folderPicker(start, isExcluded, signal, isConfined) {
   let current = start;
   const contents = new Resource(signal, (signal) => listContents(current, signal));
 
@@ -80,13 +89,10 @@ export function folderPicker(start, isExcluded, signal) {
 
   function path() {
     const { bucket, prefix } = current;
-    const ends = [...prefix.matchAll(/\//g)].map(({ index }) => index + 1);
-    const inside = bucket
-      ? [0, ...ends].map((end) => ({ bucket, prefix: prefix.slice(0, end) }))
-      : [];
-    const steps = [{ bucket: "", prefix: "" }, ...inside];
+    const steps = bucket ? foldersTo(bucket, prefix).map(({ prefix }) => ({ bucket, prefix })) : [];
+    if (!isConfined) steps.unshift({ bucket: "", prefix: "" });
     return steps.map((place, depth) =>
-      depth === inside.length
+      depth === steps.length - 1
         ? html`<li aria-current="location"><b>${userText(labelOf(place))}</b></li>`
         : html`<li>
             <button type="button" @click=${() => open(place)}>${userText(labelOf(place))}</button>
@@ -103,16 +109,14 @@ export function folderPicker(start, isExcluded, signal) {
         ?disabled=${isExcluded(place)}
         @click=${() => open(place)}
       >
-        ${icon(place.prefix ? "folder" : "bucket")}<span class="grow"
-          >${userText(labelOf(place))}</span
-        >${icon("right")}
+        ${icon("folder")}<span class="grow">${userText(labelOf(place))}</span>${icon("right")}
       </button>
     </li>`;
   }
 
   /** @param {Contents} contents */
   function list({ places, hasMore, settings }) {
-    const empty = settings ? "No subfolders" : "You cannot write to any bucket.";
+    const empty = settings ? "No subfolders" : "You cannot write to any folder.";
     const hint = settings ? " To open another, enter its name under New folder." : "";
     return html`${
       places.length
@@ -136,7 +140,7 @@ export function folderPicker(start, isExcluded, signal) {
         </header>
         <div class="places">${loaded(contents, "the folders", list)}</div>
       </div>
-      ${isPublic ? notice("warn", "This bucket has public access. Others may be able to read files that you put here.") : nothing}`;
+      ${isPublic ? notice("warn", "This folder has public access. Others may be able to read files that you put here.") : nothing}`;
   }
 
   return { view, place: () => current };

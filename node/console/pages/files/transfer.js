@@ -1,6 +1,6 @@
 // Moving and copying files and folders. Taken names are found, and decided, before anything changes.
 
-import { NameCheck } from "../../api/names.js";
+import { NameCheck, numberedPath } from "../../api/names.js";
 import {
   copyObject,
   findObject,
@@ -10,15 +10,15 @@ import {
   moveObject,
   walkObjects,
 } from "../../api/objects.js";
+import { homeBucket, placeName, relativePath } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
 import { followFolder } from "../../api/shares.js";
-import { count } from "../../lib/format.js";
+import { count, errorText } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
-import { toastError } from "../../ui/toast.js";
 import { Batch } from "./batch.js";
 import { asPrefix, describe, dialogWithHistoryNote, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
@@ -43,9 +43,8 @@ import { folderPicker } from "./picker.js";
  * @param {AbortSignal} signal
  */
 async function freePath(bucket, path, reserved, signal) {
-  const end = path.search(/\/$|(?<=[^/])\.[^./]+$|$/);
   for (let number = 2; ; number += 1) {
-    const key = `${path.slice(0, end)} (${number})${path.slice(end)}`;
+    const key = numberedPath(path, number);
     if (reserved.has(key)) continue;
     const { objects } = await listObjects(bucket, { prefix: key, limit: 1 }, signal);
     if (!objects.length) {
@@ -88,7 +87,9 @@ async function plan(batch, bucket, paths, signal) {
     const key = paths.get(entry) + object.key.slice(pathOf(entry).length);
     const isInside = !("key" in entry) && entry.bucket === bucket && key.startsWith(entry.prefix);
     if (isInside || sources.has(`${bucket}/${key}`)) {
-      throw new Error(`${key} is inside the folder being moved or copied. Choose another path.`);
+      throw new Error(
+        `${relativePath(bucket, key)} is inside the folder being moved or copied. Choose another path.`,
+      );
     }
     steps.set(key, { item, key });
   }
@@ -129,7 +130,7 @@ async function resolveConflicts(batch, bucket, steps, signal) {
     title: `${count(conflicts.length, "name")} already taken`,
     action: "Continue",
     body: () => [
-      sample(conflicts, ({ key }) => html`<b>${userText(key)}</b>`),
+      sample(conflicts, ({ key }) => html`<b>${userText(relativePath(bucket, key))}</b>`),
       select("What to do", "choice", [
         ["both", "Keep both, adding a number"],
         ["skip", "Skip these files"],
@@ -160,7 +161,8 @@ async function resolveConflicts(batch, bucket, steps, signal) {
 function perform(operation, batch, bucket, steps, signal) {
   const stepOf = new Map(steps.map((step) => [step.item, step]));
   const names = new NameCheck();
-  return batch.run(signal, async (item) => {
+  /** @param {Item} item */
+  async function transfer(item) {
     const { object } = item;
     const { key, existing } = /** @type {Step} */ (stepOf.get(item));
     const to = { bucket, key };
@@ -168,22 +170,41 @@ function perform(operation, batch, bucket, steps, signal) {
     if (!existing && isFolderMarker(object)) await names.folder(bucket, key, signal);
     else if (!existing) await names.file(to, signal, moved);
     await (operation === "Move" ? moveObject : copyObject)(object, to, existing);
+  }
+  if (operation === "Copy") return batch.run(signal, transfer);
+
+  // Moving a shared folder's marker pauses its recipients' syncs, which would otherwise see its files
+  // as deleted. Each file therefore waits for the markers above it, which are listed before it.
+  /** @type {Map<string, Promise<void>>} */
+  const markerMoves = new Map();
+  return batch.run(signal, (item) => {
+    const { key } = item.object;
+    const above = [...key.matchAll(/\//g)].map(({ index }) =>
+      markerMoves.get(key.slice(0, index + 1)),
+    );
+    const move = Promise.all(above).then(() => transfer(item));
+    if (isFolderMarker(item.object)) markerMoves.set(key, move);
+    return move;
   });
 }
 
 /**
- * Takes the share links of moved folders along. With an owner filter, only part of a folder moved.
+ * Takes the shares and links of moved folders along. With an owner filter, only part of a folder
+ * moved. A failure keeps the dialog open, because only a retry can still move the shares.
  * @param {string} bucket
  * @param {Map<Entry, string>} paths The new path of each entry.
  * @param {AbortSignal} signal
  */
-async function moveLinks(bucket, paths, signal) {
+async function moveShares(bucket, paths, signal) {
   if (signal.aborted) return;
   for (const [entry, prefix] of paths) {
     if ("key" in entry || entry.owner) continue;
-    await followFolder(entry, { bucket, prefix }).catch((error) =>
-      toastError(`Cannot move the links of ${entry.prefix}`, error),
-    );
+    await followFolder(entry, { bucket, prefix }).catch((cause) => {
+      throw new Error(
+        `The files were moved, but not the folder's shares. Try again. (${errorText(cause)})`,
+        { cause },
+      );
+    });
   }
 }
 
@@ -198,9 +219,13 @@ export function transferDialog(operation, entries, source) {
   const folders = new Set(entries.flatMap((entry) => ("key" in entry ? [] : [entry.prefix])));
   const closed = new AbortController();
   const picker = folderPicker(
-    canWrite(source) ? { bucket: source.name, prefix: parent } : { bucket: "", prefix: "" },
+    canWrite(source) && source.share?.kind !== "file"
+      ? { bucket: source.name, prefix: parent }
+      : { bucket: homeBucket(), prefix: "" },
     ({ bucket, prefix }) => bucket === source.name && folders.has(prefix),
     closed.signal,
+    // A move out of a share would take the history away from its owner.
+    operation === "Move" && source.share !== undefined,
   );
   /**
    * Kept, so that a second attempt continues in the same folders.
@@ -209,15 +234,26 @@ export function transferDialog(operation, entries, source) {
   let duplicates;
   const hasLinks = source.public || entries.some((entry) => "key" in entry && entry.public);
   const note = html`<p class="muted">Public links of moved files will change.</p>`;
+  function departureNote() {
+    if (operation === "Copy" || ["", source.name].includes(picker.place().bucket)) return nothing;
+    return html`<p class="muted">
+      What you move out of ${placeName(source.name)} loses its shares and links.
+    </p>`;
+  }
 
   /** @type {import("../../ui/dialog.js").FormDialog} */
   const options = {
     title: `${operation} ${count(entries.length, "item")}`,
     action: `${operation} here`,
-    body: () => [picker.view(), operation === "Move" && hasLinks ? note : nothing, batch.view()],
+    body: () => [
+      picker.view(),
+      operation === "Move" && hasLinks ? note : nothing,
+      departureNote(),
+      batch.view(),
+    ],
     async submit(_value, signal) {
       const { bucket, prefix } = picker.place();
-      if (!bucket) throw new Error("Open a bucket first.");
+      if (!bucket) throw new Error("Open a folder first.");
       const isSameFolder = bucket === source.name && prefix === parent;
       if (isSameFolder && operation === "Move") {
         throw new Error("The selection is already in this folder. Choose another.");
@@ -229,7 +265,7 @@ export function transferDialog(operation, entries, source) {
       const steps = await plan(batch, bucket, paths, signal);
       await resolveConflicts(batch, bucket, steps, signal);
       await perform(operation, batch, bucket, steps, signal);
-      if (operation === "Move") await moveLinks(bucket, paths, signal);
+      if (operation === "Move") await moveShares(bucket, paths, signal);
     },
   };
   const dialog =
@@ -243,25 +279,28 @@ export function transferDialog(operation, entries, source) {
  */
 export function renameFolderDialog(folder, settings) {
   const { bucket, prefix } = folder;
+  const root = settings.share?.key ?? "";
   const batch = new Batch("Moved", [folder]);
   return dialogWithHistoryNote(settings, {
     title: "Rename folder",
     action: "Rename",
     body: () =>
       html`<p>${describe(folder)} are moved one at a time.</p>
-        ${field("New path", "path", { value: prefix })} ${batch.view()}`,
+        ${field("New path", "path", { value: prefix.slice(root.length) })} ${batch.view()}`,
     async submit(value, signal) {
-      const target = asPrefix(value("path"));
+      const target = root + asPrefix(value("path"));
       if (target === prefix) return;
       await new NameCheck().folder(bucket, target, signal);
       const paths = new Map([[folder, target]]);
       const steps = await plan(batch, bucket, paths, signal);
       const taken = steps.find(isConflict);
       if (taken) {
-        throw new Error(`${taken.key} already exists. Rename or delete it, then try again.`);
+        throw new Error(
+          `${relativePath(bucket, taken.key)} already exists. Rename or delete it, then try again.`,
+        );
       }
       await perform("Move", batch, bucket, steps, signal);
-      await moveLinks(bucket, paths, signal);
+      await moveShares(bucket, paths, signal);
     },
   });
 }

@@ -4,13 +4,13 @@ import { ApiError, ifDenied } from "../../api/client.js";
 import {
   fileDate,
   findObject,
-  getBucket,
   isDownloadable,
   isTree,
   listVersions,
   objectUrl,
 } from "../../api/objects.js";
-import { canWrite } from "../../api/session.js";
+import { displayPath, openPlace } from "../../api/places.js";
+import { canWrite, isTechnical } from "../../api/session.js";
 import { baseName, bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
@@ -20,6 +20,8 @@ import { download, downloadAs } from "../../ui/download.js";
 import { button, card, facts, loaded, notice, pageHeader, userText } from "../../ui/elements.js";
 import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
+import { enqueue, uploadEvents } from "../../uploads/queue.js";
+import { pick } from "../../uploads/sources.js";
 import { isRetained } from "../files/badges.js";
 import { deleteDialog, renameDialog } from "../files/dialogs.js";
 import { parentOf } from "../files/listing.js";
@@ -41,18 +43,21 @@ export function objectPage(params, signal) {
   const preview = createPreview(signal, Number(params.get("page")));
   const searchable = createSearchable(signal);
   const pages = new PagedResource(signal, async (after, signal) => {
-    const [page, bucket] = await Promise.all([
-      // A policy may allow only current versions.
-      listVersions(name, after, signal).catch(ifDenied({ versions: [], next: null })),
-      getBucket(name.bucket, signal),
-    ]);
+    const bucket = await openPlace(name.bucket, name.key, signal);
+    // A read-only share allows only current versions, and so may a policy.
+    const noHistory = { versions: [], next: null };
+    const page =
+      bucket.share && !canWrite(bucket)
+        ? noHistory
+        : await listVersions(name, after, signal).catch(ifDenied(noHistory));
     const current =
       page.versions.find((version) => version.current) ?? (await findObject(name, signal));
     if (!current && !page.versions.length && !after) {
-      throw new ApiError(404, `${name.bucket}/${name.key} does not exist.`);
+      throw new ApiError(404, `${displayPath(name.bucket, name.key)} does not exist.`);
     }
     return { ...page, name, current, bucket };
   });
+  uploadEvents.addEventListener("idle", pages.poll, { signal });
   const neighbours = createNeighbours(name, signal, () => pages.value?.bucket);
   const { object: known, bucket } = neighbours.arrival ?? {};
   if (bucket) pages.value = { versions: [], next: null, name, current: known, bucket };
@@ -62,18 +67,15 @@ export function objectPage(params, signal) {
     const { current, versions, bucket } = file;
     const editing = { writable: canWrite(bucket), reload: pages.first };
     const searchNote = searchable(bucket.index_contents ? current : undefined);
+    const sharing = bucket.share ? nothing : sharingCard(file, editing);
     const overview = current
       ? html`<div class="object">
           ${card("Preview", isTree(current) ? treeNotice() : preview(current), neighbours.view())}
           <div class="stack">
-            ${detailsCard(current, searchNote)} ${sharingCard(file, editing)}
-            ${tagsCard(current, editing)}
+            ${detailsCard(current, searchNote)} ${sharing} ${tagsCard(current, editing)}
           </div>
         </div>`
-      : [
-          notice("warn", `This file was deleted. ${modeOf(bucket).removed}`),
-          sharingCard(file, editing),
-        ];
+      : [notice("warn", `This file was deleted. ${modeOf(bucket).removed}`), sharing];
     return html`<div class="stack">
       ${overview}
       ${versions.length || pages.page > 1 ? card("Versions", [versionTable(versions, current, bucket, editing), pager(pages)]) : nothing}
@@ -83,7 +85,8 @@ export function objectPage(params, signal) {
   return () => {
     const file = pages.value;
     const buttons = file?.current && actions(file.current, file.bucket, pages.first);
-    return html`${pageHeader(userText(baseName(name.key)), breadcrumbs(name.bucket, name.key), buttons)}
+    const path = file || isTechnical() ? breadcrumbs(name.bucket, name.key) : nothing;
+    return html`${pageHeader(userText(baseName(name.key)), path, buttons)}
     ${loaded(pages, "this file", content)}`;
   };
 }
@@ -96,7 +99,9 @@ export function objectPage(params, signal) {
 function actions(object, bucket, reload) {
   /** @param {string} download */
   const urlFor = (download) => objectUrl(object, { download, version: object.version });
-  const [isReadable, isWritable] = [isDownloadable(object), canWrite(bucket)];
+  const isReadable = isDownloadable(object);
+  const isSharedAlone = bucket.share?.kind === "file";
+  const canOrganise = canWrite(bucket) && !isSharedAlone;
   /** @param {boolean} isGone */
   const leave = (isGone) =>
     isGone ? location.assign(folderLink(object.bucket, parentOf(object))) : reload();
@@ -105,7 +110,7 @@ function actions(object, bucket, reload) {
   const rename = () => renameDialog(object, bucket, (name) => location.replace(objectLink(name)));
   const remove = () => deleteDialog([object], bucket).then(leave);
   return [
-    shareButton(object),
+    bucket.share ? nothing : shareButton(object),
     isReadable ? button("Download", save, { icon: "download", style: "primary" }) : nothing,
     menuButton(
       "More actions",
@@ -120,9 +125,15 @@ function actions(object, bucket, reload) {
           icon: "copy",
           run: () => transferDialog("Copy", [object], bucket).then(reload),
         },
-        isWritable && { label: "Move", icon: "move", run: move },
-        isWritable && { label: "Rename", icon: "edit", run: rename },
-        isWritable && { label: "Delete", icon: "trash", danger: true, run: remove },
+        isSharedAlone &&
+          canWrite(bucket) && {
+            label: "Upload new version",
+            icon: "upload",
+            run: () => pick("file", (_path, file) => enqueue(bucket, object.key, file)),
+          },
+        canOrganise && { label: "Move", icon: "move", run: move },
+        canOrganise && { label: "Rename", icon: "edit", run: rename },
+        canOrganise && { label: "Delete", icon: "trash", danger: true, run: remove },
       ],
       "square",
     ),
@@ -150,7 +161,7 @@ function detailsCard(object, searchNote) {
       Modified: date(fileDate(object)),
       Written: date(object.modified),
       ...(searchNote && { Searchable: searchNote }),
-      CID: html`<code>${object.cid}</code>`,
+      ...(isTechnical() && { CID: html`<code>${object.cid}</code>` }),
       ...(retention && {
         Retention: `${isRetained(object) ? "Until" : "Ended"} ${date(retention.until)} (${retention.mode} mode)`,
       }),

@@ -28,9 +28,11 @@ export function versionTable(versions, current, bucket, { writable, reload }) {
   /** @param {StoredObject} object */
   function controls(object) {
     const { key, version } = object;
-    const remove = iconButton("trash", `Delete version ${version}`, () =>
-      deleteVersionDialog(object).then(reload),
-    );
+    const remove = bucket.share
+      ? nothing
+      : iconButton("trash", `Delete version ${version}`, () =>
+          deleteVersionDialog(object).then(reload),
+        );
     // Only a native bucket removes its delete markers by itself.
     if (object.deleted) return writable && bucket.versioning !== "native" ? remove : nothing;
     const save = object.customer_key

@@ -1,5 +1,6 @@
 // Explains which documents a search did not look inside, and offers to include them.
 
+import { isTechnical } from "../../api/session.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { bucketLink } from "../../lib/routes.js";
@@ -38,6 +39,11 @@ export function skippedNote(coverage) {
  */
 export function unindexedNote(coverage, buckets) {
   if (!coverage?.unindexed_buckets) return nothing;
+  if (!isTechnical()) {
+    return html`<p class="coverage muted">
+      In some folders, only names and tags were searched, because search inside documents is off.
+    </p>`;
+  }
   const where = coverage.indexed_buckets
     ? ` in ${count(coverage.unindexed_buckets, "bucket")}`
     : "";

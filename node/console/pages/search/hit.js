@@ -2,7 +2,8 @@
 
 import { apiUrl } from "../../api/client.js";
 import { importHit, isTree, listBuckets, objectUrl } from "../../api/objects.js";
-import { canWrite, currentSession } from "../../api/session.js";
+import { displayPath, foldersTo, homeBucket, relativePath } from "../../api/places.js";
+import { canWrite, currentSession, isTechnical } from "../../api/session.js";
 import { bytes, date, duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
@@ -44,6 +45,21 @@ function snippetView({ text, marks, page }) {
   return html`<p class="snippet">${place}${highlight(text, marks)}</p>`;
 }
 
+/**
+ * Shows the path of a file in this cluster from its home, share or bucket.
+ * @param {Hit} hit
+ */
+function localPath({ bucket, key, marks }) {
+  const shown = relativePath(bucket, key);
+  const hidden = [...key].length - [...shown].length;
+  const keyMarks = marks
+    .filter(({ part, end }) => part === "key" && end > hidden)
+    .map(({ start, end }) => ({ start: start - hidden, end: end - hidden }));
+  const root = foldersTo(bucket, key)[0]?.label ?? "Shared";
+  const rootMarks = root === bucket ? marks.filter(({ part }) => part === "bucket") : [];
+  return [highlight(root, rootMarks), "/", highlight(shown, keyMarks)];
+}
+
 /** @param {Hit} hit */
 export function hitView(hit) {
   const isLocal = hit.cluster_id === currentSession()?.cluster.id;
@@ -57,7 +73,9 @@ export function hitView(hit) {
   const urlFor = (download) =>
     isLocal ? objectUrl(hit, { download }) : apiUrl(["content", hit.cid], { download });
 
-  const path = [marked("bucket", hit.bucket), "/", marked("key", hit.key)];
+  const path = isLocal
+    ? localPath(hit)
+    : [marked("bucket", hit.bucket), "/", marked("key", hit.key)];
   const tags = Object.entries(hit.tags).map(([name, value]) =>
     badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
   );
@@ -66,8 +84,14 @@ export function hitView(hit) {
     ? badge("This cluster", "good")
     : badge(["Cluster ", userText(hit.cluster), ` · ${age}`], "info");
   const downloads = [
-    button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" }),
-    iconButton("download", `Download ${hit.key}`, () => download(hit.key, urlFor)),
+    isTechnical()
+      ? button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" })
+      : nothing,
+    iconButton(
+      "download",
+      `Download ${isLocal ? relativePath(hit.bucket, hit.key) : hit.key}`,
+      () => download(hit.key, urlFor),
+    ),
   ];
   return html`<li>
     ${fileIcon(hit.content_type)}
@@ -80,7 +104,7 @@ export function hitView(hit) {
         ${date(hit.modified)}</small
       >
       ${hit.snippet ? snippetView(hit.snippet) : nothing}
-      <div class="tags">${source}${tags}</div>
+      <div class="tags">${isLocal && !isTechnical() ? nothing : source}${tags}</div>
     </div>
     <div class="actions">
       ${isLocal ? nothing : button("Import", () => importDialog(hit), { style: "small" })}
@@ -96,23 +120,26 @@ async function importDialog(hit) {
     const { buckets } = await listBuckets(undefined, signal);
     return buckets.filter(canWrite).map(({ name }) => name);
   });
+  const home = isTechnical() ? "" : homeBucket();
+  const destination = () =>
+    home
+      ? html`<p>Store a copy (${bytes(hit.size)}) in My files.</p>`
+      : html`<p>
+            Store a copy (${bytes(hit.size)}) in this cluster. It is private unless the bucket is
+            public.
+          </p>
+          ${field("Bucket", "bucket", { list: "buckets", hint: "An existing bucket that you can write to." })}
+          <datalist id="buckets">
+            ${suggestions.value?.map((name) => html`<option>${name}</option>`)}
+          </datalist>`;
   await formDialog({
     title: isTree(hit) ? "Import directory" : "Import file",
     action: "Import",
-    body: () =>
-      html`<p>
-          Store a copy (${bytes(hit.size)}) in this cluster. It is private unless the bucket is
-          public.
-        </p>
-        ${field("Bucket", "bucket", { list: "buckets", hint: "An existing bucket that you can write to." })}
-        <datalist id="buckets">
-          ${suggestions.value?.map((name) => html`<option>${name}</option>`)}
-        </datalist>
-        ${field("Path", "key", { value: hit.key })}`,
+    body: () => [destination(), field("Path", "key", { value: hit.key })],
     async submit(value, signal) {
-      const to = { bucket: value("bucket").trim(), key: value("key") };
+      const to = { bucket: home || value("bucket").trim(), key: value("key") };
       await importHit(hit, to, await confirmTarget(to, signal), signal);
-      toast(`Imported as ${to.bucket}/${to.key}`);
+      toast(`Imported as ${displayPath(to.bucket, to.key)}`);
     },
   });
   closed.abort();

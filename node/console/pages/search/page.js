@@ -2,7 +2,9 @@
 
 import { storageAddresses } from "../../api/addresses.js";
 import { listBuckets } from "../../api/objects.js";
+import { loadShares } from "../../api/places.js";
 import { isMissingIndex, listCatalogs, search } from "../../api/search.js";
+import { isTechnical } from "../../api/session.js";
 import { count, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
@@ -28,6 +30,7 @@ const EXAMPLES = [
   "tag:year=2024",
   "type:image",
   "size:>1MB",
+  "taken:2024-07",
   "owner:admin",
 ];
 
@@ -40,6 +43,8 @@ export function searchPage(params, signal) {
   const catalogs = new Resource(signal, listCatalogs);
   every(5000, signal, catalogs.poll);
   const buckets = new Resource(signal, (signal) => listBuckets(undefined, signal));
+  // Hits in a newly received share are shown under its name.
+  new Resource(signal, loadShares);
   // Consent covers one query and is not in the address, so neither typing nor a link sends words away.
   let asksOthers = false;
   const pages = new PagedResource(signal, async (after, signal) => {
@@ -94,7 +99,7 @@ export function searchPage(params, signal) {
   }
 
   return () => html`
-    ${pageHeader("Search", "Find files in this cluster and files that other clusters have published.")}
+    ${pageHeader("Search", isTechnical() ? "Find files in this cluster and files that other clusters have published." : "")}
     <form class="search" role="search" @submit=${onSubmit}>
       <input
         type="search"
@@ -105,7 +110,11 @@ export function searchPage(params, signal) {
         .value=${query.q}
         @input=${update("q")}
       />
-      <select aria-label="Cluster" @change=${update("cluster")}>
+      <select
+        aria-label="Cluster"
+        ?hidden=${!isTechnical() && !catalogs.value?.clusters?.length}
+        @change=${update("cluster")}
+      >
         <option value="">All clusters</option>
         ${clusterOptions()}
       </select>
@@ -114,7 +123,7 @@ export function searchPage(params, signal) {
       ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsWithNotes)}
       ${pager(pages)}
     </section>
-    ${card("Known clusters", loaded(catalogs, "clusters", catalogTable))}
+    ${isTechnical() ? card("Known clusters", loaded(catalogs, "clusters", catalogTable)) : nothing}
   `;
 }
 

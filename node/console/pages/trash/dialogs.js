@@ -1,5 +1,6 @@
 // Restoring deleted files and folders, and deleting them permanently.
 
+import { displayPath, relativePath } from "../../api/places.js";
 import { purgeDeleted, readTrash, restoreDeleted } from "../../api/trash.js";
 import { count } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
@@ -15,9 +16,10 @@ import { Progress } from "./progress.js";
  * @param {TrashEntry} entry
  */
 export function restoreFile(bucket, entry) {
+  const path = relativePath(bucket, entry.key);
   return restoreDeleted(bucket, entry).then(
-    () => toast(`Restored ${entry.key}`),
-    (error) => toastError(`Cannot restore ${entry.key}`, error),
+    () => toast(`Restored ${path}`),
+    (error) => toastError(`Cannot restore ${path}`, error),
   );
 }
 
@@ -31,7 +33,7 @@ export async function restoreFolderDialog(bucket, prefix) {
     title: "Restore folder",
     action: "Restore",
     body: () =>
-      html`<p>Restore every deleted file in <b>${userText(`${bucket}/${prefix}`)}</b>?</p>
+      html`<p>Restore every deleted file in <b>${userText(displayPath(bucket, prefix))}</b>?</p>
         ${progress.view()}`,
     async submit(_value, signal) {
       const entries = (await readTrash(bucket, prefix, signal)).filter(({ version }) => version);
@@ -48,7 +50,7 @@ export async function restoreFolderDialog(bucket, prefix) {
 export async function purgeDialog(bucket, target) {
   const progress = new Progress();
   const isFolder = typeof target === "string";
-  const name = html`<b>${userText(isFolder ? `${bucket}/${target}` : target.key)}</b>`;
+  const name = html`<b>${userText(isFolder ? displayPath(bucket, target) : target.key)}</b>`;
   await formDialog({
     title: "Delete permanently",
     action: "Delete permanently",

@@ -15,7 +15,7 @@ export function trashLink(bucket, prefix = "") {
 
 /** @param {Bucket} bucket */
 function canRewind(bucket) {
-  return canWrite(bucket) && ["native", "enabled"].includes(bucket.versioning);
+  return canWrite(bucket) && !bucket.share && ["native", "enabled"].includes(bucket.versioning);
 }
 
 /**
@@ -39,8 +39,9 @@ export function rewindButton(bucket, prefix, reload) {
 export function folderHistoryActions(bucket, prefix, reload) {
   const open = () => location.assign(trashLink(bucket.name, prefix));
   const rewind = () => rewindDialog(bucket, prefix).then(reload);
+  const hasTrash = bucket.versioning !== "unversioned" && (!bucket.share || canWrite(bucket));
   return [
-    bucket.versioning !== "unversioned" && { label: "Deleted files", icon: "trash", run: open },
+    hasTrash && { label: "Deleted files", icon: "trash", run: open },
     canRewind(bucket) && { label: "Restore to a time", icon: "restore", run: rewind },
   ];
 }

@@ -1,6 +1,7 @@
 // The deleted files of a bucket, by folder.
 
-import { getBucket, listBuckets } from "../../api/objects.js";
+import { listBuckets } from "../../api/objects.js";
+import { foldersTo, openPlace, placeName } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
 import { listTrash } from "../../api/trash.js";
 import { bytes, date } from "../../lib/format.js";
@@ -21,8 +22,7 @@ import { rewindButton, trashLink } from "./links.js";
 
 /** @type {import("../../lib/routes.js").Page} */
 export function trashPage(params, signal) {
-  const bucket = params.get("bucket");
-  return bucket ? folderView(bucket, params.get("prefix") ?? "", signal) : bucketsView(signal);
+  return folderView(params.get("bucket") ?? "", params.get("prefix") ?? "", signal);
 }
 
 /** @param {Bucket} bucket */
@@ -32,18 +32,20 @@ function retention(bucket) {
   return "Deleted files are kept until you or a lifecycle rule remove them.";
 }
 
-/** @param {AbortSignal} signal */
-function bucketsView(signal) {
+/** @type {import("../../lib/routes.js").Page} */
+export function trashListPage(_params, signal) {
   const pages = new PagedResource(signal, listBuckets);
   /** @param {Bucket} bucket */
   const tile = (bucket) =>
     html`<a class="card bucket" href=${trashLink(bucket.name)}>
       ${icon("trash")}
-      <div class="grow"><strong>${bucket.name}</strong><small>${retention(bucket)}</small></div>
+      <div class="grow">
+        <strong>${placeName(bucket.name)}</strong><small>${retention(bucket)}</small>
+      </div>
     </a>`;
   return () => html`
-    ${pageHeader("Trash", "Choose a bucket to see its deleted files.")}
-    ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
+    ${pageHeader("Trash", "Choose a folder to see its deleted files.")}
+    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
     ${pager(pages)}
   `;
 }
@@ -53,15 +55,13 @@ function bucketsView(signal) {
  * @param {string} prefix
  */
 function path(bucket, prefix) {
-  const names = prefix.split("/").slice(0, -1);
-  const folders = names.map((name, depth) => {
-    const link = trashLink(bucket, `${names.slice(0, depth + 1).join("/")}/`);
-    return html`<li><a href=${link}>${userText(name || "(no name)")}</a></li>`;
-  });
+  const folders = foldersTo(bucket, prefix).map(
+    ({ prefix, label }) =>
+      html`<li><a href=${trashLink(bucket, prefix)}>${userText(label)}</a></li>`,
+  );
   return html`<nav aria-label="Path">
     <ol class="breadcrumbs">
-      <li><a href="#/trash">Trash</a></li>
-      <li><a href=${trashLink(bucket)}>${userText(bucket)}</a></li>
+      <li><a href="#/trashes">All folders</a></li>
       ${folders}
     </ol>
   </nav>`;
@@ -76,7 +76,7 @@ function folderView(bucket, prefix, signal) {
   const pages = new PagedResource(signal, async (after, signal) => {
     const [{ prefixes, objects, next }, settings] = await Promise.all([
       listTrash(bucket, { prefix, delimiter: "/", after }, signal),
-      getBucket(bucket, signal),
+      openPlace(bucket, prefix, signal),
     ]);
     return { rows: [...prefixes, ...objects], next, settings };
   });
@@ -86,7 +86,9 @@ function folderView(bucket, prefix, signal) {
     if (!pages.value?.rows.length || !canWrite(pages.value.settings)) return browse;
     return [
       browse,
-      button("Empty trash", () => purgeDialog(bucket, prefix).then(pages.first)),
+      pages.value.settings.share
+        ? nothing
+        : button("Empty trash", () => purgeDialog(bucket, prefix).then(pages.first)),
       button("Restore all", () => restoreFolderDialog(bucket, prefix).then(pages.first), {
         style: "primary",
       }),
@@ -151,9 +153,11 @@ function rowTable(rows, settings, prefix, reload) {
       typeof row === "string" || row.version
         ? iconButton("restore", `Restore ${nameOf(row)}`, restore)
         : nothing,
-      iconButton("trash", `Delete ${nameOf(row)} permanently`, () =>
-        purgeDialog(bucket, row).then(reload),
-      ),
+      settings.share
+        ? nothing
+        : iconButton("trash", `Delete ${nameOf(row)} permanently`, () =>
+            purgeDialog(bucket, row).then(reload),
+          ),
     ];
   }
 

@@ -1,5 +1,6 @@
 // Returns a folder to its state at an earlier time, after a preview.
 
+import { displayPath } from "../../api/places.js";
 import { checkPlan, readPlan, revert } from "../../api/trash.js";
 import { count, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -26,7 +27,7 @@ function localValue(ms) {
  * @param {string} prefix
  */
 export async function rewindDialog({ name }, prefix) {
-  const folder = html`<b>${userText(`${name}/${prefix}`)}</b>`;
+  const folder = html`<b>${userText(displayPath(name, prefix))}</b>`;
   const suggested = localValue(Date.now() - HOUR_MS);
   let at = "";
   /** @type {CheckedStep[]} */

@@ -1,0 +1,138 @@
+// The places that hold a user's files: their home, other buckets, and shares that they received.
+// A path within a share is shown from the share down, because the folders above it are private.
+
+import { redraw } from "../lib/view.js";
+import { getBucket, listBuckets } from "./objects.js";
+import { listReceived } from "./people.js";
+import { currentSession, sessionEvents } from "./session.js";
+
+/** @import { Bucket, ReceivedShare } from "./types.js" */
+
+/**
+ * The received shares in buckets that the user cannot otherwise open, outermost first.
+ * @type {ReceivedShare[]}
+ */
+let confiningShares = [];
+let sessionLifetime = new AbortController();
+
+sessionEvents.addEventListener("change", () => {
+  sessionLifetime.abort();
+  sessionLifetime = new AbortController();
+  confiningShares = [];
+  // A page that depends on the shares loads them again, and reports a failure.
+  if (currentSession()) loadShares(sessionLifetime.signal).then(redraw, () => {});
+});
+
+/** Returns the name of the user's home bucket, or "" if they have none. */
+export function homeBucket() {
+  return currentSession()?.home ?? "";
+}
+
+/** @param {string} bucket */
+export function placeName(bucket) {
+  return bucket && bucket === homeBucket() ? "My files" : bucket;
+}
+
+/**
+ * Returns the shares that the user received, and updates what `shareAt` knows.
+ * @param {AbortSignal} signal
+ */
+export async function loadShares(signal) {
+  const shares = await listReceived(signal);
+  const unlisted = new Set(shares.map(({ bucket }) => bucket));
+  /** @type {string | undefined} */
+  let after;
+  while (unlisted.size) {
+    const { buckets, next } = await listBuckets(after, signal);
+    for (const { name } of buckets) unlisted.delete(name);
+    if (!next) break;
+    after = next;
+  }
+  confiningShares = shares
+    .filter(({ bucket }) => unlisted.has(bucket))
+    .sort((a, b) => a.key.length - b.key.length);
+  return shares;
+}
+
+/**
+ * @param {ReceivedShare} share
+ * @param {string} bucket
+ * @param {string} path
+ */
+function covers(share, bucket, path) {
+  if (share.bucket !== bucket) return false;
+  return share.kind === "folder" ? path.startsWith(share.key) : path === share.key;
+}
+
+/**
+ * Returns the outermost share that holds a path, if the user has no other access to its bucket.
+ * @param {string} bucket
+ * @param {string} path
+ */
+export function shareAt(bucket, path) {
+  return confiningShares.find((share) => covers(share, bucket, path));
+}
+
+/**
+ * Returns a bucket's settings, with the access that the user has at one path.
+ * @param {string} bucket
+ * @param {string} path
+ * @param {AbortSignal} signal
+ * @returns {Promise<Bucket>}
+ */
+export async function openPlace(bucket, path, signal) {
+  const settings = await getBucket(bucket, signal);
+  if (settings.access === "manage") return settings;
+  const shares = (await loadShares(signal)).filter((share) => covers(share, bucket, path));
+  const confining = shareAt(bucket, path);
+  if (!confining && settings.access === "write") return settings;
+  const writable = shares.find(({ access }) => access === "write");
+  return { ...settings, share: confining ?? writable, access: writable ? "write" : "read" };
+}
+
+/**
+ * Returns the folders that lead to a path, starting with its bucket or share.
+ * @param {string} bucket
+ * @param {string} path
+ * @returns {{ prefix: string, label: string }[]}
+ */
+export function foldersTo(bucket, path) {
+  const share = shareAt(bucket, path);
+  if (share?.kind === "file") return [];
+  let prefix = share?.key ?? "";
+  const folders = [{ prefix, label: share?.name ?? placeName(bucket) }];
+  for (const name of path.slice(prefix.length).split("/").slice(0, -1)) {
+    prefix += `${name}/`;
+    folders.push({ prefix, label: name || "(no name)" });
+  }
+  return folders;
+}
+
+/**
+ * Returns a path below its bucket or shared folder. For a shared file, that is its name.
+ * @param {string} bucket
+ * @param {string} path
+ */
+export function relativePath(bucket, path) {
+  const root = shareAt(bucket, path)?.key ?? "";
+  return path.slice(root.lastIndexOf("/") + 1);
+}
+
+/**
+ * Returns a path as the user knows it, such as `My files/Taxes/2024.pdf`.
+ * @param {string} bucket
+ * @param {string} path
+ */
+export function displayPath(bucket, path) {
+  const [root] = foldersTo(bucket, path);
+  return (root ? `${root.label}/` : "") + relativePath(bucket, path);
+}
+
+/**
+ * Whether the user reaches a path only through a share, and so may not share it further.
+ * @param {string} bucket
+ * @param {string} path
+ */
+export function isReceived(bucket, path) {
+  return shareAt(bucket, path) !== undefined;
+}

@@ -1,0 +1,93 @@
+// The Settings page: the one entry to the account, administration and developer tools.
+
+import { isAdmin, isTechnical } from "../api/session.js";
+import { html, nothing } from "../lib/lit.js";
+import { pageHeader } from "../ui/elements.js";
+import { icon } from "../ui/icons.js";
+
+/** @typedef {{ label: string, route: string, icon: import("../ui/icons.js").IconName, hint: string }} Tool */
+
+/** @type {Tool[]} */
+const PERSONAL = [
+  {
+    label: "Account",
+    route: "account",
+    icon: "account",
+    hint: "Your password and signed-in browsers",
+  },
+  {
+    label: "Connect a device",
+    route: "devices",
+    icon: "phone",
+    hint: "Synced folder, network drive, camera upload",
+  },
+];
+
+/** @type {Tool} */
+const CLUSTER = {
+  label: "Cluster",
+  route: "cluster",
+  icon: "cluster",
+  hint: "Machines, free space and health",
+};
+
+/** @type {Tool[]} */
+const ADMINISTRATION = [
+  CLUSTER,
+  { label: "Users", route: "users", icon: "user", hint: "Invite people and set quotas" },
+  { label: "Groups", route: "groups", icon: "group", hint: "Give several people the same access" },
+  {
+    label: "Single sign-on",
+    route: "single-sign-on",
+    icon: "lock",
+    hint: "Use the accounts that you already have",
+  },
+  { label: "Webhooks", route: "webhooks", icon: "bell", hint: "Notify other programs of changes" },
+  { label: "Audit", route: "audit", icon: "file", hint: "Who changed which setting" },
+];
+
+/** @type {Tool[]} */
+const DEVELOPMENT = [
+  {
+    label: "Buckets",
+    route: "buckets",
+    icon: "bucket",
+    hint: "Storage classes, versions and access",
+  },
+  { label: "Tokens", route: "tokens", icon: "key", hint: "API tokens and S3 keys" },
+  { label: "Pins", route: "pins", icon: "pin", hint: "Content that is kept by its CID" },
+];
+
+/** Returns the pages behind Settings that the user may open. */
+export function availableTools() {
+  return [...PERSONAL, ...(isAdmin() ? ADMINISTRATION : [CLUSTER]), ...DEVELOPMENT];
+}
+
+/** @param {Tool} tool */
+function tile(tool) {
+  return html`<a class="card bucket" href="#/${tool.route}">
+    ${icon(tool.icon)}
+    <div class="grow"><strong>${tool.label}</strong><small>${tool.hint}</small></div>
+  </a>`;
+}
+
+/**
+ * @param {string} title
+ * @param {Tool[]} tools
+ */
+function group(title, tools) {
+  return html`<details class="tools" ?open=${isTechnical()}>
+    <summary>${title}</summary>
+    <div class="tiles">${tools.map(tile)}</div>
+  </details>`;
+}
+
+/** @type {import("../lib/routes.js").Page} */
+export function toolsPage() {
+  return () => html`
+    ${pageHeader("Settings", "")}
+    <div class="tiles">${PERSONAL.map(tile)}</div>
+    ${isAdmin() ? group("Administration", ADMINISTRATION) : nothing}
+    ${group("Developer tools", isAdmin() ? DEVELOPMENT : [...DEVELOPMENT, CLUSTER])}
+  `;
+}
