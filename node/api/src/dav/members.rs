@@ -2,6 +2,8 @@
 //!
 //! A member that fails stays where it was, and so keeps its folders in existence.
 
+use std::collections::BTreeMap;
+
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, stream};
@@ -123,8 +125,10 @@ impl MemberReport {
     }
 }
 
+type PlannedSteps = Vec<(DavPath, Result<MemberStep>)>;
+
 struct MemberPage {
-    steps: Vec<(DavPath, Result<MemberStep>)>,
+    steps: PlannedSteps,
     next: Option<String>,
 }
 
@@ -211,13 +215,15 @@ async fn run_pages(
     loop {
         let MemberPage { steps, next } =
             page(call, Freshness::Latest, folder.clone(), job.clone(), after).await?;
-        let mut results = stream::iter(steps)
-            .map(|(path, step)| run_step(call, path, step))
-            .buffer_unordered(COMMANDS_MAX);
-        while let Some((path, result)) = results.next().await {
-            match result {
-                Err(error) if error.is(Kind::Unavailable) => return Err(error),
-                result => report.record(path, result),
+        for batch in batches(job, steps) {
+            let mut results = stream::iter(batch)
+                .map(|(path, step)| run_step(call, path, step))
+                .buffer_unordered(COMMANDS_MAX);
+            while let Some((path, result)) = results.next().await {
+                match result {
+                    Err(error) if error.is(Kind::Unavailable) => return Err(error),
+                    result => report.record(path, result),
+                }
             }
         }
         after = next;
@@ -229,6 +235,21 @@ async fn run_pages(
             return Err(DavError::Status(StatusCode::FAILED_DEPENDENCY, detail.to_owned()));
         }
     }
+}
+
+/// Splits a page into batches that run one after another. A folder's marker moves before its members,
+/// so that recipients of the folder do not take the move for deletions. A marker sorts before its
+/// members, so it is never on a later page.
+fn batches(job: &MemberJob, steps: PlannedSteps) -> Vec<PlannedSteps> {
+    if !matches!(job, MemberJob::Transfer { is_move: true, .. }) {
+        return vec![steps];
+    }
+    let mut by_depth = BTreeMap::<usize, PlannedSteps>::new();
+    for (path, step) in steps {
+        let depth = if path.is_folder() { path.key().matches('/').count() } else { usize::MAX };
+        by_depth.entry(depth).or_default().push((path, step));
+    }
+    by_depth.into_values().collect()
 }
 
 async fn run_step(
