@@ -30,9 +30,9 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// Searches the local objects that the caller can see, and the published objects of other clusters.
 ///
 /// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
-/// `size:>1MB`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or two typos. An
-/// empty `q` matches everything. Set `cluster` to a name or id to search one cluster, or `local` to
-/// search only this one.
+/// `size:>1MB`, `taken:2024-07`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or
+/// two typos. An empty `q` matches everything. Set `cluster` to a name or id to search one cluster,
+/// or `local` to search only this one.
 ///
 /// A cluster whose catalog exceeds the local quota is queried remotely if it is likely to have good
 /// hits. That takes at most one second and adds at most 100 hits to `total`.
