@@ -57,13 +57,13 @@ fn run(mut arguments: ArgsOs) -> anyhow::Result<()> {
     let parent = number(&mut arguments).context("the parent's process id is missing")?;
     let cpu_seconds = number(&mut arguments).context("the time limit is missing")?;
     resources::limit(parent, cpu_seconds.into()).context("cannot limit the parser's resources")?;
-    let inherited = resources::inherited_descriptors().context("cannot read /proc/self/fd")?;
+    resources::close_inherited_descriptors().context("cannot read /proc/self/fd")?;
     let Some(first) = arguments.next() else {
-        system_calls::restrict(Profile::BuiltIn, &inherited)?;
+        system_calls::restrict(Profile::BuiltIn)?;
         return parse_standard_input();
     };
     if first == THUMBNAIL_FLAG {
-        system_calls::restrict(Profile::BuiltIn, &inherited)?;
+        system_calls::restrict(Profile::BuiltIn)?;
         let edge = number(&mut arguments).context("the thumbnail's size is missing")?;
         let image_bytes = number(&mut arguments).context("the image's length is missing")?;
         return render_standard_input(edge as usize, image_bytes as usize);
@@ -75,7 +75,7 @@ fn run(mut arguments: ArgsOs) -> anyhow::Result<()> {
     };
     let program = PathBuf::from(program);
     files::restrict(&program).context("cannot restrict file access with Landlock")?;
-    system_calls::restrict(profile, &inherited)?;
+    system_calls::restrict(profile)?;
     let error = Command::new(&program).args(arguments).envs(PROGRAM_ENVIRONMENT).exec();
     Err(error).with_context(|| format!("cannot run {}", program.display()))
 }

@@ -1,6 +1,6 @@
-//! Limits the lifetime, CPU time and memory of the child process.
+//! Limits the lifetime, CPU time, memory and open files of the child process.
 
-use std::path::Path;
+use std::os::fd::RawFd;
 use std::{fs, io};
 
 use anyhow::{Context, ensure};
@@ -41,16 +41,19 @@ fn mapped_bytes() -> Option<u64> {
     Some(kibibytes.parse::<u64>().ok()? << 10)
 }
 
-/// Returns the open descriptors other than the standard streams. The daemon's own are closed on
-/// `exec`, but it may itself have inherited some, such as one for its encryption key.
-pub(super) fn inherited_descriptors() -> io::Result<Vec<u64>> {
-    let directory = Path::new("/proc/self/fd");
-    let mut descriptors = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        descriptors.extend(entry?.file_name().to_string_lossy().parse::<u64>().ok());
+/// Closes every descriptor other than the standard streams. The daemon's own are closed on `exec`,
+/// but it may itself have inherited some, such as one for its encryption key. Landlock would not
+/// stop a program from reopening a pipe or a memory file through `/proc/self/fd`.
+///
+/// Nothing in this process may own a descriptor when this is called.
+pub(super) fn close_inherited_descriptors() -> io::Result<()> {
+    let mut descriptors: Vec<RawFd> = Vec::new();
+    for entry in fs::read_dir("/proc/self/fd")? {
+        descriptors.extend(entry?.file_name().to_string_lossy().parse::<RawFd>().ok());
     }
-    // The listing included its own descriptor, which is closed by now.
-    descriptors
-        .retain(|number: &u64| *number > 2 && directory.join(number.to_string()).is_symlink());
-    Ok(descriptors)
+    for descriptor in descriptors.into_iter().filter(|number| *number > libc::STDERR_FILENO) {
+        // Linux releases a descriptor even if `close` fails. The listing's own is already closed.
+        nix::unistd::close(descriptor).ok();
+    }
+    Ok(())
 }

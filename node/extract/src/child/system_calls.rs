@@ -37,6 +37,7 @@ const BASIC_CALLS: &[c_long] = &[
     libc::SYS_gettid,
     libc::SYS_gettimeofday,
     libc::SYS_madvise,
+    libc::SYS_mmap,
     libc::SYS_mprotect,
     libc::SYS_mremap,
     libc::SYS_munmap,
@@ -106,9 +107,8 @@ const PROGRAM_CALLS: &[c_long] = &[
     libc::SYS_uname,
 ];
 
-/// Installs the filter. Safe Rust cannot close the `inherited` descriptors, so the filter denies
-/// their use instead.
-pub(super) fn restrict(profile: Profile, inherited: &[u64]) -> anyhow::Result<()> {
+/// Installs the filter.
+pub(super) fn restrict(profile: Profile) -> anyhow::Result<()> {
     let install = |filter: Result<BpfProgram, BackendError>| {
         let filter = filter.context("cannot build the seccomp filter")?;
         seccompiler::apply_filter_all_threads(&filter).context(
@@ -118,7 +118,7 @@ pub(super) fn restrict(profile: Profile, inherited: &[u64]) -> anyhow::Result<()
     if profile == Profile::Media {
         install(hide_clone3())?;
     }
-    install(compile(profile, inherited))
+    install(compile(profile))
 }
 
 /// A filter cannot inspect the flags of `clone3`, and glibc falls back to `clone` only on `ENOSYS`.
@@ -129,24 +129,17 @@ fn hide_clone3() -> Result<BpfProgram, BackendError> {
     SeccompFilter::new(calls, SeccompAction::Allow, missing, architecture)?.try_into()
 }
 
-fn compile(profile: Profile, inherited: &[u64]) -> Result<BpfProgram, BackendError> {
-    let not_inherited = |argument: u8| -> Result<Vec<SeccompCondition>, BackendError> {
-        let differs =
-            |number: &u64| SeccompCondition::new(argument, Dword, SeccompCmpOp::Ne, *number);
-        inherited.iter().map(differs).collect()
-    };
+fn compile(profile: Profile) -> Result<BpfProgram, BackendError> {
     let mut list = AllowList::default();
     list.allow(BASIC_CALLS, &[])?;
-    list.allow(DESCRIPTOR_CALLS, &not_inherited(0)?)?;
-    list.allow(&[libc::SYS_mmap], &not_inherited(4)?)?;
+    list.allow(DESCRIPTOR_CALLS, &[])?;
     // `abort` sends a signal to its own process.
     let own_process = SeccompCondition::new(0, Dword, SeccompCmpOp::Eq, std::process::id().into())?;
     list.allow(&[libc::SYS_kill, libc::SYS_tgkill], &[own_process])?;
     // The commands up to F_SETFL duplicate a descriptor or access its flags. Later ones can lock
     // files and direct signals at other processes.
-    let mut basic_commands = not_inherited(0)?;
-    basic_commands.push(SeccompCondition::new(1, Dword, SeccompCmpOp::Le, widen(libc::F_SETFL))?);
-    list.allow(&[libc::SYS_fcntl], &basic_commands)?;
+    let is_basic = SeccompCondition::new(1, Dword, SeccompCmpOp::Le, widen(libc::F_SETFL))?;
+    list.allow(&[libc::SYS_fcntl], &[is_basic])?;
 
     if profile != Profile::BuiltIn {
         list.allow(PROGRAM_CALLS, &[])?;
@@ -206,20 +199,19 @@ impl AllowList {
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File, Permissions};
-    use std::io::{ErrorKind, Read};
+    use std::io::ErrorKind;
     use std::net::{TcpListener, TcpStream};
-    use std::os::fd::AsRawFd;
     use std::os::unix::fs::PermissionsExt;
 
-    use super::{Profile, compile, widen};
+    use super::{Profile, compile};
 
     #[test]
-    fn filters_deny_sockets_changes_to_files_and_inherited_descriptors() {
+    fn filters_deny_sockets_and_changes_to_files() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         for profile in [Profile::BuiltIn, Profile::Program] {
-            let filter = compile(profile, &[widen(file.as_raw_fd())]).unwrap();
+            let filter = compile(profile).unwrap();
             let confined = || {
                 seccompiler::apply_filter(&filter).unwrap();
                 assert_eq!(File::open(file.path()).is_ok(), profile == Profile::Program);
@@ -228,8 +220,6 @@ mod tests {
                     File::create(file.path()).unwrap_err(),
                     fs::set_permissions(file.path(), Permissions::from_mode(0o644)).unwrap_err(),
                     fs::remove_file(file.path()).unwrap_err(),
-                    file.as_file().read_exact(&mut [0]).unwrap_err(),
-                    file.as_file().try_clone().unwrap_err(),
                 ] {
                     assert_eq!(error.kind(), ErrorKind::PermissionDenied, "{profile:?}");
                 }

@@ -65,6 +65,7 @@ fn a_media_decoder_cannot_reach_files_or_sockets_or_change_its_input() {
         trap 'echo \"allowed:$allowed.\" >&2; exit 127' EXIT
         true </proc/self/fd/0 && allowed+=' input'
         true >/proc/self/fd/1 && allowed+=' output'
+        true </proc/self/fd/7 && allowed+=' inherited'
         true <'{path}' && allowed+=' read'
         true >'{path}' && allowed+=' truncate'
         true >'{path}.new' && allowed+=' create'
@@ -74,7 +75,8 @@ fn a_media_decoder_cannot_reach_files_or_sockets_or_change_its_input() {
         "
     );
     fs::write(dir.path().join("script"), script).unwrap();
-    let setup = "install -D script bin/ffmpeg && export PATH=\"$PWD/bin\"";
+    // The here-document leaves the daemon with a pipe, which Landlock does not cover.
+    let setup = "exec 7<<END\nkey\nEND\ninstall -D script bin/ffmpeg && export PATH=\"$PWD/bin\"";
     let daemon = Daemon::start(dir.path(), setup, &[]);
     let response = refusal(&daemon, VIDEO, 503);
     assert!(response.contains("allowed: input output."), "{response}");
