@@ -45,5 +45,6 @@ async fn an_unrestricted_user_finds_no_trace_of_a_home() {
     for route in ["buckets", "objects", "trash", "changes", "zip"] {
         other.request(&format!("GET {route}/{home}")).expect(404).await;
     }
-    other.request(&format!("GET content/{cid}")).expect(404).await;
+    // A CID is a secret: an unrestricted user who is told one can read its content.
+    other.request(&format!("GET content/{cid}")).expect(200).await;
 }

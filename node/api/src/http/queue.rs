@@ -7,23 +7,27 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use node_services::work::FailedJobAction;
 use protocol_api as api;
+use protocol_metadata::metadata::Source;
 
 use super::id_of;
 use crate::common::Api;
-use crate::common::auth::Caller;
+use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
 
 /// Returns this peer's job queue.
 ///
 /// Each peer has its own queue. A stolen job counts as `granted` on its owner and as `taken` on the
-/// peer that runs it. Failed jobs name blocks, so a restricted user gets only their number.
+/// peer that runs it. Failed jobs name blocks, so a restricted user gets only their number. So does
+/// anyone but an administrator once another user has a home.
 #[utoipa::path(get, path = "/api/v1/queue", responses((status = 200, body = api::Queue)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     caller: Caller,
 ) -> Result<Json<api::Queue>, Failure> {
     let mut queue = api.node.queue().await?;
-    if caller.principal.is_restricted() {
+    let principal = caller.principal;
+    let sees_all = move |state: &dyn Source| principal.sees_all_buckets(state);
+    if !queue.dead_letters.is_empty() && !api.node.meta().read(GUARDED, sees_all).await? {
         queue.dead_letters.clear();
     }
     Ok(Json(queue))

@@ -198,3 +198,29 @@ async fn a_restricted_user_learns_nothing_about_another_bucket_on_any_route() {
     owner.request(&fill("POST content?upload=$upload", &real)).body("x").expect(201).await;
     assert_eq!(user.request("GET whoami").expect(200).await.json()["restricted"], true);
 }
+
+/// An unrestricted user can read any content whose CID they know.
+#[tokio::test]
+async fn an_unrestricted_user_learns_no_cid_of_a_home_on_any_route() {
+    let daemon = Daemon::start(&[]).await;
+    let admin = User { daemon: &daemon, token: daemon.token.clone() };
+    let owner = daemon.restricted("vault-owner").await;
+    let user = daemon.restricted("eve").await;
+    admin.request("PATCH users/eve").json(&json!({ "restricted": false })).expect(200).await;
+    let home = owner.request("POST home").expect(200).await.text("bucket");
+    let put = owner.request(&format!("PUT objects/{home}/diary.jpg")).body(MARKER);
+    let object = put.expect(201).await;
+    let cid = object.text("cid");
+    // Earlier entries take precedence. The user knows every name, but only their own CIDs.
+    let mut names: Names = vec![
+        ("$bucket", home),
+        ("$key", "diary.jpg".into()),
+        ("$user", "vault-owner".into()),
+        ("$version", object.text("version")),
+        ("$their_upload", "$upload".into()),
+    ];
+    names.extend(["$root", "$leaf", "$pin"].map(|name| (name, "$own_root".to_owned())));
+    names.extend(absent_names(&user, &admin, &mut Names::new()).await);
+    wait_for_index(&admin, 2).await;
+    scan(&user, &admin, [&names, &names], &[cid.as_str()]).await;
+}

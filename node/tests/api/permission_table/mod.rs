@@ -154,6 +154,19 @@ async fn routes_without_a_bucket() {
 }
 
 #[tokio::test]
+async fn the_home_of_another_user_hides_the_cids_of_failed_jobs() {
+    let world = World::start(None).await;
+    world.failed_job().await;
+    for (home_owner, shown) in [("unres", 2), ("owner", 0)] {
+        world::succeed(world.api(home_owner, "POST home")).await;
+        for (actor, expected) in [("unres", shown), ("admin", 2)] {
+            let queue = world::succeed(world.api(actor, "GET queue")).await.json();
+            assert_eq!(queue["dead_letters"].as_array().unwrap().len(), expected, "{actor}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_table_has_every_operation_in_every_mode() {
     let served = routes::served(&Daemon::start(&[]).await).await;
     let rows = table::rows();

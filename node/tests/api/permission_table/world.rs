@@ -47,7 +47,7 @@ pub(super) struct World {
     names: u32,
 }
 
-async fn succeed(request: RequestBuilder) -> Reply {
+pub(super) async fn succeed(request: RequestBuilder) -> Reply {
     let response = request.send().await.unwrap();
     let (status, headers) = (response.status(), response.headers().clone());
     let (url, body) = (response.url().clone(), response.text().await.unwrap());
@@ -269,7 +269,7 @@ impl World {
         }
     }
 
-    fn api(&self, user: &str, line: &str) -> RequestBuilder {
+    pub(super) fn api(&self, user: &str, line: &str) -> RequestBuilder {
         self.daemon.guest(&line.replacen(' ', " /api/v1/", 1)).bearer_auth(&self.users[user].0)
     }
 
@@ -468,7 +468,7 @@ impl World {
 
     /// Returns a job that failed permanently. The first call makes two, by corrupting the only
     /// replica of two blocks.
-    async fn failed_job(&self) -> Fixture {
+    pub(super) async fn failed_job(&self) -> Fixture {
         let failed = async || -> Vec<Value> {
             let queue = succeed(self.api("admin", "GET queue")).await.json();
             queue["dead_letters"].as_array().unwrap().clone()

@@ -91,7 +91,9 @@ impl Principal {
         Ok(self.sees_all_buckets(source)? && !any_denies_reading(source, self)?)
     }
 
-    fn sees_all_buckets(&self, source: &dyn Source) -> Result<bool, SourceError> {
+    /// Returns whether the user is an administrator, or is unrestricted while nobody else has a home.
+    #[doc(hidden)]
+    pub fn sees_all_buckets(&self, source: &dyn Source) -> Result<bool, SourceError> {
         Ok(self.user.role == Role::Admin
             || !(self.is_restricted() || home::has_others(source, &self.user.name)?))
     }
@@ -106,10 +108,11 @@ impl Principal {
     }
 
     /// Returns whether knowing a CID lets the user read its content. A CID does not say which
-    /// objects have it, so one Deny or another user's home ends that. An administrator could remove
-    /// the Deny.
+    /// objects have it, so one Deny ends that. An administrator could remove the Deny. Homes do not
+    /// end it, so the CIDs in a home must be kept from other users.
     pub fn may_read_any_cid(&self, source: &dyn Source) -> Result<bool, SourceError> {
-        Ok(self.user.role == Role::Admin || self.may_find_all(source)?)
+        Ok(self.user.role == Role::Admin
+            || !(self.is_restricted() || any_denies_reading(source, self)?))
     }
 
     /// Loads a user by name. Cost: two reads.

@@ -79,12 +79,13 @@ fn an_unrestricted_user_does_not_see_the_home_of_another() {
             user.visible(state, &home).unwrap().is_some(),
             user.may_read(state, &home).unwrap(),
             user.may_find_all(state).unwrap(),
-            user.may_read_any_cid(state).unwrap(),
+            user.sees_all_buckets(state).unwrap(),
             user.bucket_filter(state).unwrap().is_none_or(|all| all.contains(&home)),
             user.searchable_buckets(state).unwrap().iter().any(|it| it.bucket().name == home),
             !user.locks(state, None, 10).unwrap().is_empty(),
         ];
         assert_eq!(answers, [sees; 7]);
+        assert!(user.may_read_any_cid(state).unwrap());
     }
 }
 

@@ -231,9 +231,8 @@ impl View {
     pub(super) fn may_read_any_cid(&self, sender: Sender<'_>) -> bool {
         let mut rules = self.buckets.values().flat_map(|bucket| &bucket.access.policy);
         let is_denied = rules.any(|rule| rule.is_deny && rule.applies(sender, Verb::Read));
-        sender.user.is_some_and(|user| {
-            let sees_homes = self.private_buckets.iter().all(|it| self.homes.get(user) == Some(it));
-            self.is_admin(user) || (self.is_unrestricted(user) && sees_homes && !is_denied)
-        })
+        sender
+            .user
+            .is_some_and(|user| self.is_admin(user) || (self.is_unrestricted(user) && !is_denied))
     }
 }
