@@ -196,7 +196,11 @@ fn a_holder_distributes_only_a_block_that_matches_its_cid() {
         let (owner, _) = begin_upload(node.objects(), actor()).await.unwrap();
         let bytes = random(cluster, ONE_LEAF);
         let root = Cid::of(Codec::Raw, &bytes);
-        let holder = cluster.hosts()[1].machine.peer();
+        let hosts = cluster.hosts();
+        let (holder, distributor) = (hosts[1].machine.peer(), hosts[1].node().unwrap());
+        let sees_all =
+            || hosts.iter().all(|it| distributor.peers().view().is_online(it.machine.peer()));
+        wait_until(cluster, "the holder sees every peer", sees_all).await;
         let send = async |bytes: Bytes| {
             let put =
                 Request::PutBlock { cid: root.in_class(class("2+1")), owner, root: true, bytes };

@@ -17,7 +17,7 @@ use shoal_testnet::sim::scenario::{holdings, operator};
 
 use super::{
     ONE_LEAF, THREE_LEAVES, TIMEOUT, assert_readable, body, class, coded_files, gateway, on_peers,
-    propose, random, restart, settle, stop,
+    propose, restart, settle, stop,
 };
 use crate::cluster::helpers::{is_voter, join, wait_until};
 
@@ -123,8 +123,7 @@ fn read_outvotes_and_replaces_a_wrong_fragment_with_a_valid_checksum() {
         let files = coded_files(cluster, "2+1", &[ONE_LEAF]).await;
         let (hosts, key) = (cluster.hosts(), files[0].root.in_class(class("2+1")));
         for reader in [&hosts[1], &hosts[2]] {
-            let wrong = fragment(key, &random(cluster, ONE_LEAF), &hosts[1]);
-            assert_eq!(send(cluster, &hosts[1], key, OwnerId::REPAIR, wrong).await, Ok(()));
+            super::scrub::falsify(cluster, &hosts[1], key).await;
             let defect = holdings::check_settled(cluster).await.unwrap_err();
             assert!(defect.contains("do not decode"), "{defect}");
             // A read needs only two of the three fragments.

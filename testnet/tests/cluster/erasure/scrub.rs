@@ -26,7 +26,7 @@ async fn stored(host: &Host, key: Cid) -> Bytes {
 
 /// Gives a holder a wrong fragment with a valid checksum, as a faulty gateway would. Returns the
 /// correct one.
-async fn falsify(cluster: &Cluster, host: &Host, key: Cid) -> Bytes {
+pub(super) async fn falsify(cluster: &Cluster, host: &Host, key: Cid) -> Bytes {
     let correct = stored(host, key).await;
     let coding = key.class().coding().unwrap();
     let point = Point::of(host.machine.peer());
