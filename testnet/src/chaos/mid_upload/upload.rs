@@ -145,7 +145,7 @@ impl Upload {
             files.push(file);
         }
         let prefix = format!("{BUCKET}/");
-        let mut arguments = vec!["--token", &self.token, "upload", "--jobs", "2", "--to", &prefix];
+        let mut arguments = vec!["--token", &self.token, "upload", "--to", &prefix];
         arguments.extend(files.iter().map(String::as_str));
         shoal(&self.dir, &[url], &arguments).await?.expect(0).map(drop)
     }
