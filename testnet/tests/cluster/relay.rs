@@ -4,12 +4,16 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use node_peer::{Node, Root};
+use node_peer::objects::begin_upload;
+use node_peer::{Node, Root, UploadOptions};
+use node_runtime::env::Env as _;
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_blocks::transfer::ForwardPolicy;
+use protocol_metadata::metadata::Op;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
+use shoal_testnet::sim::scenario::requests::{actor, new_request};
 use shoal_testnet::sim::{CrashKind, LinkProfile, SimEnv};
 
 use super::helpers::{on_cluster, store, wait_until};
@@ -150,6 +154,31 @@ fn short_uploads_leave_a_limited_gateway_once() {
             assert!(throughput >= 75, "{peers} peers reached {throughput}%");
         });
     }
+}
+
+#[test]
+fn a_commit_does_not_resend_replicas_that_are_being_forwarded() {
+    on_sites(&["home"; 3], false, async |cluster| {
+        let node = cluster.hosts()[0].node().expect("the peer is running");
+        let stage_and_commit = async || {
+            let mut prng = node.env().prng();
+            let bytes = (0..FILE_BYTES / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect();
+            let (upload, _) = begin_upload(node.objects(), actor()).await.unwrap();
+            let (user, body) = (actor(), stream::iter([Ok(bytes)]));
+            let part = node.upload_part(&user, upload, body, UploadOptions::default());
+            let root = Box::pin(part).await.unwrap().root;
+            let pin = Op::Pin { root: root.cid, size: root.size, upload };
+            Box::pin(node.refer(user, new_request(node.env()), pin)).await.unwrap();
+        };
+        stream::iter(0..FILES)
+            .map(|_| Box::pin(stage_and_commit()))
+            .buffer_unordered(4)
+            .count()
+            .await;
+        wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
+        let sent = percent_sent(cluster, &[0], &[1, 2]);
+        assert!(sent <= 110, "the gateway sent {sent}%");
+    });
 }
 
 #[test]

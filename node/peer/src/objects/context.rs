@@ -27,7 +27,7 @@ use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
 use super::thumbnails::Thumbnails;
-use super::upload::ReplicaLag;
+use super::upload::{InFlight, ReplicaLag};
 use super::{LockWaits, ObjectMetrics};
 
 /// Poll interval while waiting for the current topology.
@@ -92,6 +92,7 @@ pub(crate) struct TransferState {
     pub(super) late: Arc<Semaphore>,
     /// Slots for repair jobs that wait for an earlier job of the same block.
     pub(super) handoffs: Arc<Semaphore>,
+    pub(super) in_flight: InFlight,
     pub(super) lag: ReplicaLag,
     pub(super) degraded: DegradedCount,
     pub(super) thumbnails: Thumbnails,
@@ -119,6 +120,7 @@ impl TransferState {
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
             handoffs: Arc::new(Semaphore::new(HANDOFFS_MAX)),
+            in_flight: InFlight::default(),
             lag: ReplicaLag::default(),
             degraded: DegradedCount::default(),
             thumbnails: Thumbnails::new(memory_bytes),

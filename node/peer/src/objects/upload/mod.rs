@@ -10,6 +10,7 @@ mod diagnosis;
 mod direct;
 mod finish;
 mod handoff;
+mod in_flight;
 mod lag;
 mod put;
 mod relay;
@@ -41,6 +42,7 @@ use direct::DirectWrites;
 pub(super) use direct::LeafForm;
 pub(super) use finish::{Durable, RemainingReplicas};
 pub(crate) use handoff::source_in_zone;
+pub(super) use in_flight::InFlight;
 pub(super) use lag::ReplicaLag;
 use relay::RelayPlan;
 

@@ -4,7 +4,7 @@ use futures::future::{AbortHandle, Abortable};
 use node_runtime::env::Env;
 use protocol_base::wire::Class;
 use protocol_base::{Cid, Kind, PeerId};
-use protocol_blocks::transfer::UploadInput;
+use protocol_blocks::transfer::{Uplink, UploadInput};
 use tracing::debug;
 
 use super::relay;
@@ -27,8 +27,14 @@ impl<E: Env> UploadTask<E> {
         self.aborts.insert((cid, peer), abort);
         let is_own = peer == self.context.peers.view().own();
         let turn = self.spread.request(cid, self.context.peers.view().candidate(peer, true));
+        let is_large = copy.bytes.as_ref().is_some_and(|it| it.len() >= Uplink::MEASURED_BYTES_MIN);
+        let listed = is_large.then(|| self.context.state.in_flight.list(cid, peer));
         let write = async move {
+            let _listed = listed;
             let forwarder = turn.await.ok().flatten();
+            if copy.bytes.is_none() {
+                copy.context.state.in_flight.ended(cid, peer).await;
+            }
             relay::write(copy, peer, forwarder).await
         };
         let may_degrade = self.has_default_replicas
