@@ -37,8 +37,9 @@ use crate::transfer::scan::{EntryKind, Scan};
 use crate::transfer::trash::{STATE_DIRECTORY, Trash, is_state_path};
 use crate::transfer::{blocking, parents, preserve};
 
-/// Bytes in flight per file.
-const WINDOW_BYTES: u64 = 4 << 20;
+/// Bytes in flight per file. With less, a lone file leaves the link idle while the gateway fetches
+/// blocks from other peers.
+const WINDOW_BYTES: u64 = 8 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PullMode {
