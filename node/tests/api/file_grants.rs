@@ -174,3 +174,27 @@ async fn suggestions_name_only_contacts_and_a_group_share_reaches_its_members() 
     daemon.admin("DELETE /api/v1/groups/band/members/bea").expect(204).await;
     bea.request("GET objects/box/plan.txt").expect(404).await;
 }
+
+#[tokio::test]
+async fn only_an_editor_learns_that_a_file_was_deleted() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    S3::new(&daemon, "ann")
+        .await
+        .request("PUT /box?versioning=")
+        .body(versioning)
+        .expect(200)
+        .await;
+    let s3 = S3::new(&daemon, "bob").await;
+    put(&ann, "all/trip/gone").await;
+    ann.request("DELETE objects/box/all/trip/gone").expect(200).await;
+    for (access, reason) in [("read", "gone does not exist"), ("write", "gone was deleted")] {
+        share(&ann, "box/all/trip/", "bob", access).await;
+        let reply = bob.request("GET objects/box/all/trip/gone").expect(404).await;
+        assert!(reply.body.contains(reason), "{access}: {}", reply.body);
+        let reply = s3.request("GET /box/all/trip/gone").expect(404).await;
+        assert_eq!(reply.headers.contains_key("x-amz-delete-marker"), access == "write");
+    }
+}

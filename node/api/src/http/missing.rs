@@ -36,7 +36,7 @@ pub(super) async fn object(
         let may_see_history = version.is_some()
             || rights.allows(&Operation::on_object(Action::GetObject, key))
             || rights.allows(&Operation::listing(Action::ListBucketVersions, key, None));
-        let newest = newest.filter(|_| may_see_history);
+        let newest = newest.filter(|_| may_see_history && !rights.hides_deletion(key));
         let reason = match (newest, version) {
             (Some(_), Some(version)) => format!("has no version {version}"),
             (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),

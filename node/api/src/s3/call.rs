@@ -300,7 +300,9 @@ impl Call {
         let find = move |state: &dyn Source, opened: Opened| {
             let bucket = &opened.bucket.name;
             let rights = &opened.rights;
-            let mut found = s3_query::find(state, bucket, &key, id)?;
+            let mut found = s3_query::find(state, bucket, &key, id)?.filter(|it| {
+                !(it.object.is_delete_marker() && rights.hides_deletion(key.as_str()))
+            });
             let mut acl = Acl::Private;
             if let Some(found) = &mut found {
                 acl = version_acl(state, bucket, &key, found)?;

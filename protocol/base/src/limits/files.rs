@@ -40,5 +40,11 @@ pub const GRANT_PAIRS_MAX: usize = 64;
 /// It covers a client's retries between the moves of two files.
 pub const FOLDER_MOVE_GAP_MS: u64 = 120_000;
 
+/// Former names that a shared file or folder can return to without its editors losing write access.
+pub const FORMER_KEYS_MAX: usize = 16;
+
+/// Versions under former names that one move examines. Any further ones count as private.
+pub const FORMER_VERSIONS_MAX: usize = 2_000;
+
 /// The trash period of a new home, in milliseconds.
 pub const HOME_TRASH_MS: u64 = 30 * 86_400_000;

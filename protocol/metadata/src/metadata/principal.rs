@@ -373,7 +373,7 @@ impl Principal {
     }
 
     /// Returns a page of the visible pins, and whether each is public. A restricted user sees only
-    /// their own.
+    /// their own. Only administrators see those of another user who has a home.
     pub fn pins(
         &self,
         source: &dyn Source,
@@ -382,11 +382,36 @@ impl Principal {
     ) -> Result<Vec<(Pin, bool)>, SourceError> {
         let pins = if self.is_restricted() {
             query::pins_by(source, &self.user.name, after.map(|(root, _)| root), limit)?
-        } else {
+        } else if self.sees_all_buckets(source)? {
             query::pins(source, after, limit)?
+        } else {
+            self.pins_outside_homes(source, after, limit.min(LIST_ROWS_MAX))?
         };
         let found = pins.iter().map(|pin| query::pin(source, &pin.root, &pin.user));
         found.filter_map(Result::transpose).collect()
+    }
+
+    /// A pin can have the CID of a file in its user's home, and the CID is enough to read the file.
+    fn pins_outside_homes(
+        &self,
+        source: &dyn Source,
+        after: Option<(&Cid, &UserName)>,
+        limit: usize,
+    ) -> Result<Vec<Pin>, SourceError> {
+        let mut pins = Vec::new();
+        let mut after = after.map(|(root, user)| (*root, user.clone()));
+        while pins.len() < limit {
+            let page = query::pins(source, after.as_ref().map(|(root, user)| (root, user)), limit)?;
+            let Some(last) = page.last() else { break };
+            after = Some((last.root, last.user.clone()));
+            for pin in page {
+                if pin.user == self.user.name || home::of(source, &pin.user)?.is_none() {
+                    pins.push(pin);
+                }
+            }
+        }
+        pins.truncate(limit);
+        Ok(pins)
     }
 
     /// Returns a page of the visible locks, sorted by name.

@@ -63,8 +63,6 @@ fn shares_follow_an_ancestor_once_its_move_is_complete() {
     drive.run(give("old/a/b", "ann", Access::Write));
     drive.script("mv old/a/b new/a/b");
     assert!(is_moving(&drive));
-    drive.pass(FOLDER_MOVE_GAP_MS + 1);
-    assert!(!is_moving(&drive));
 
     drive.script("mv old/a/ new/a/");
     drive.pass(FOLDER_MOVE_GAP_MS + 1);
@@ -77,6 +75,16 @@ fn shares_follow_an_ancestor_once_its_move_is_complete() {
     assert!(drive.cluster.run("ann", moved("old/a/", "new/a/")).is_err());
     drive.run(moved("old/a/", "new/a/"));
     assert_eq!(drive.shared(), "new/a/ new/a/b");
+    assert!(!is_moving(&drive));
+}
+
+#[test]
+fn a_folder_stops_moving_if_only_a_file_left() {
+    let mut drive = bucket_with("put a/; put a/b 1");
+    drive.run(give("a/", "ann", Access::Read));
+    drive.script("mv a/b new/b");
+    assert!(is_moving(&drive));
+    drive.pass(FOLDER_MOVE_GAP_MS + 1);
     assert!(!is_moving(&drive));
 }
 

@@ -117,3 +117,24 @@ fn removing_a_user_removes_only_an_empty_home() {
         assert!(!cluster.principal(user).may_read(&cluster.state, &home).unwrap());
     }
 }
+
+#[test]
+fn the_pins_of_a_user_with_a_home_are_hidden_from_other_users() {
+    let mut cluster = cluster();
+    let pins = |cluster: &Cluster, user: &str, limit: usize| {
+        cluster.principal(user).pins(&cluster.state, None, limit).unwrap()
+    };
+    for user in ["admin", "ann", "bob"] {
+        cluster.pin(user, "x");
+        cluster.pin(user, "y");
+    }
+    let all = pins(&cluster, "admin", 100);
+    create(&mut cluster, "bob").unwrap();
+    assert_eq!(pins(&cluster, "bob", 100), all);
+    create(&mut cluster, "ann").unwrap();
+    assert_eq!(pins(&cluster, "admin", 100), all);
+    let visible: Vec<_> = all.into_iter().filter(|(pin, _)| pin.user.as_str() != "ann").collect();
+    for limit in 1..=visible.len() {
+        assert_eq!(pins(&cluster, "bob", limit), visible[..limit]);
+    }
+}

@@ -4,6 +4,7 @@ mod following;
 mod golden;
 mod homes;
 mod lifetime;
+mod privacy;
 mod rights;
 
 use protocol_metadata::metadata::accounts::GroupOp;

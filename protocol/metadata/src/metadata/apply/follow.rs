@@ -3,12 +3,13 @@
 //! It compares the object table before and after each command, so it covers every way in which a
 //! name appears or disappears.
 
-use protocol_base::limits::{SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
+use protocol_base::limits::{FOLDER_MOVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
 
 use super::share::validate_scope;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self, Absence, LinkBinding, LinkGroup, LinkTarget};
+use crate::metadata::files::{is_within, scratch};
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
@@ -31,6 +32,7 @@ impl Step<'_> {
         let mut removed = Vec::new();
         for name in names {
             if self.draft_has(&keys::object(&name.bucket, &name.key))? {
+                self.settle_successors(&name, op)?;
                 self.settle_written(&name, op)?;
                 self.settle_written_grants(&name, op)?;
             } else {
@@ -50,7 +52,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn has_links(&self, bucket: &BucketName) -> Result<bool, Stop> {
+    pub(super) fn has_links(&self, bucket: &BucketName) -> Result<bool, Stop> {
         Ok(self.draft.get(&share_keys::bucket_count(bucket))?.is_some())
     }
 
@@ -69,6 +71,7 @@ impl Step<'_> {
             if self.is_return(&absence, &new, op) {
                 self.set(row, &target)?;
             } else {
+                self.drop_link_successor(bucket, &mut target);
                 self.delete(row);
             }
         }
@@ -79,9 +82,13 @@ impl Step<'_> {
     pub(super) fn is_return(&self, absence: &Absence, new: &ObjectVersion, op: &Op) -> bool {
         let is_restored =
             new.version != self.index || matches!(op, Op::Restore { .. } | Op::Trash(_));
+        // The rename or copy of another folder brings each file under the name that it had there.
+        let is_from_other_folder = matches!(op, Op::Move { from, to, .. } | Op::Copy { from, to, .. }
+            if scratch::is_namesake(from.key.as_str(), to.key.as_str()));
         is_restored
             || new.content.as_ref().is_some_and(|it| Some(it.root) == absence.root)
-            || self.drive_user().is_some_and(|user| absence.is_save_by(user, self.at))
+            || (!is_from_other_folder
+                && self.drive_user().is_some_and(|user| absence.is_save_by(user, self.at)))
     }
 
     /// Describes how this command removed a file, if the file existed.
@@ -151,10 +158,17 @@ impl Step<'_> {
             let row = rows::target(bucket, folder);
             let target = self.get::<LinkTarget>(&row)?.filter(|it| it.absence.is_none());
             let Some(mut target) = target else { continue };
+            if target.last_move.is_some_and(|then| !is_within(then, self.at, FOLDER_MOVE_GAP_MS)) {
+                self.drop_link_successor(bucket, &mut target);
+            }
             if let Some(successor) = new_name.and_then(|to| counterpart(folder, key, &to.key))
-                && !has_objects(self.draft.base(), bucket, successor, successor)?
+                && (target.successor.as_deref() == Some(successor)
+                    || !has_objects(self.draft.base(), bucket, successor, successor)?)
             {
+                self.drop_link_successor(bucket, &mut target);
+                self.set(rows::predecessor(bucket, successor), &folder)?;
                 target.successor = Some(successor.to_owned());
+                target.last_move = Some(self.at);
             }
             target.absence = self.folder_absence(folder, name)?;
             self.set(row, &target)?;
@@ -258,6 +272,7 @@ impl Step<'_> {
             links: 0,
             absence: (!exists).then(Absence::default),
             successor: None,
+            last_move: None,
         })
     }
 
@@ -274,7 +289,10 @@ impl Step<'_> {
                 Some(target) if target.links > 1 => {
                     self.set(row, &LinkTarget { links: target.links - 1, ..target })?;
                 }
-                Some(_) => self.delete(row),
+                Some(mut target) => {
+                    self.drop_link_successor(&share.bucket, &mut target);
+                    self.delete(row);
+                }
                 None => {}
             }
         }

@@ -42,6 +42,7 @@ mod setting;
 mod share;
 mod single_copies;
 mod step;
+mod successor;
 mod ticket;
 mod trash;
 mod upload;

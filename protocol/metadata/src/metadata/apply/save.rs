@@ -168,13 +168,17 @@ impl Step<'_> {
         self.user().is_some_and(|user| is_recent(version, user, self.at, window_ms))
     }
 
-    /// A version with an MD5 came from an S3 client, which may rely on its id.
+    /// A version with an MD5 came from an S3 client, which may rely on its id. The recipient of a
+    /// share drops only versions that they wrote.
     fn may_drop(&self, name: &ObjectName, version: &ObjectVersion) -> Result<bool, Stop> {
         let ObjectName { bucket, key } = name;
         let removal = on_object(Action::DeleteObjectVersion, name, Some(version));
         Ok(s3::query::attributes(&self.draft, bucket, key, version.version)?.md5.is_none()
             && !self.is_locked(bucket, key, version.version)?
-            && !self.rights(bucket)?.is_some_and(|rights| rights.denies(&removal)))
+            && !self.rights(bucket)?.is_some_and(|rights| {
+                rights.denies(&removal)
+                    || (self.user() != Some(&version.owner) && rights.edits_by_share(key.as_str()))
+            }))
     }
 
     /// Removes a version that is no longer current. Returns `false` if the command already has.
@@ -235,6 +239,13 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let ObjectName { bucket, key } = name;
         let Some(content) = &copy.content else { return Ok(()) };
+        // A copy in another bucket is of no use to this bucket's owner.
+        let removal = on_object(Action::DeleteObjectVersion, name, Some(copy));
+        if document.bucket != *bucket
+            && self.rights(bucket)?.is_some_and(|rights| !rights.allows(&removal))
+        {
+            return Ok(());
+        }
         let kept = self.newest(&document.bucket, &document.key, SAVE_VERSIONS_MAX)?;
         let kept = kept.iter().find(|it| it.version != copy.version && has_content(it, content));
         let Some(kept) = kept else { return Ok(()) };

@@ -17,7 +17,7 @@ use protocol_base::{Cid, ClusterId, Codec};
 use super::reset::Reset;
 use super::ring::{Mark, Position};
 use crate::metadata::policy::Rights;
-use crate::metadata::{Source, SourceError, UserName, query};
+use crate::metadata::{Source, SourceError, UserName, path_grant, query};
 
 const VERSION: u8 = 1;
 
@@ -62,7 +62,12 @@ impl Scope {
         // Read and write access show the same objects.
         let is_granted = rights.base_access().is_some();
         let mut access = format!("{policy} {is_restricting} {is_granted} {user}");
-        if !is_granted {
+        if !is_granted && rights.has_shares() {
+            // A path that is shared again has a new id, which hides the changes in between.
+            for id in path_grant::query::received_ids(source, user, &bucket.name)? {
+                access.push(' ');
+                access.push_str(&id.to_string());
+            }
             access.extend(rights.shared_paths().into_iter().flat_map(|path| ["\0", path]));
         }
         let terms = Terms {

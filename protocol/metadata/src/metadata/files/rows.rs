@@ -28,6 +28,8 @@ pub(in crate::metadata) struct LinkTarget {
     pub(in crate::metadata) absence: Option<Absence>,
     /// The last folder that a move out of this folder created. Its links can follow only there.
     pub(in crate::metadata) successor: Option<String>,
+    /// When an object last moved to the successor.
+    pub(in crate::metadata) last_move: Option<WallTime>,
 }
 
 /// How a file or folder with links disappeared.
@@ -100,4 +102,9 @@ pub(in crate::metadata) fn held_marker(marker: u64) -> Vec<u8> {
 /// The log index that created a bucket.
 pub(in crate::metadata) fn bucket_created(bucket: &BucketName) -> Vec<u8> {
     section(6).text(bucket.as_str()).end()
+}
+
+/// The prefix of the folder whose [`LinkTarget`] has this successor.
+pub(in crate::metadata) fn predecessor(bucket: &BucketName, successor: &str) -> Vec<u8> {
+    section(7).terminated(bucket.as_str()).text(successor).end()
 }

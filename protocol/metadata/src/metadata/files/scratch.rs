@@ -24,6 +24,11 @@ pub fn is_scratch_for(other: &str, document: &str) -> bool {
         && extension(document) != extension(other)
 }
 
+/// Returns whether the key `other` has the file name of `document` without being its temporary copy.
+pub(in crate::metadata) fn is_namesake(other: &str, document: &str) -> bool {
+    file_name(other) == file_name(document) && !is_scratch_for(other, document)
+}
+
 fn is_scratch(key: &str) -> bool {
     let name = file_name(key);
     let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);

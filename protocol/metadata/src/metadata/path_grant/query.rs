@@ -131,7 +131,7 @@ pub fn given(
 /// Returns the active grants that others gave to a user or their groups, sorted by name.
 pub fn received(source: &dyn Source, user: &Principal) -> Result<Vec<Received>, SourceError> {
     let mut grants = Vec::new();
-    for recipient in recipients_for(source, user)? {
+    for recipient in recipients_for(source, &user.user().name)? {
         grants.extend(of_recipient(source, &recipient)?);
     }
     grants.retain(|grant| grant.giver != user.user().name);
@@ -154,7 +154,7 @@ pub fn received_named(
     user: &Principal,
     name: &str,
 ) -> Result<Option<Received>, SourceError> {
-    let recipients = recipients_for(source, user)?;
+    let recipients = recipients_for(source, &user.user().name)?;
     let mut candidates: Vec<PathGrant> = Vec::new();
     if let Some(id) = names::id_in(name) {
         let found = grant(source, id)?.filter(|grant| names::numbered(grant) == name);
@@ -175,8 +175,21 @@ const fn seniority(grant: &PathGrant) -> (u64, u64) {
     (grant.named_at, grant.id)
 }
 
-fn recipients_for(source: &dyn Source, user: &Principal) -> Result<Vec<Recipient>, SourceError> {
-    let name = &user.user().name;
+/// Returns the ids of the grants in a bucket to a user or their groups.
+pub(in crate::metadata) fn received_ids(
+    source: &dyn Source,
+    user: &UserName,
+    bucket: &BucketName,
+) -> Result<BTreeSet<u64>, SourceError> {
+    let mut ids = BTreeSet::new();
+    for recipient in recipients_for(source, user)? {
+        let grants = of_recipient(source, &recipient)?;
+        ids.extend(grants.iter().filter(|grant| grant.bucket == *bucket).map(|grant| grant.id));
+    }
+    Ok(ids)
+}
+
+fn recipients_for(source: &dyn Source, name: &UserName) -> Result<Vec<Recipient>, SourceError> {
     let groups = groups_of(source, name)?.into_iter().map(Recipient::Group);
     Ok(groups.chain([Recipient::User(name.clone())]).collect())
 }

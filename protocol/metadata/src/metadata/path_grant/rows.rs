@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::WallTime;
 use protocol_base::limits::FOLDER_MOVE_GAP_MS;
+use protocol_base::{Cid, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{PathGrant, Recipient};
@@ -22,6 +22,17 @@ pub(in crate::metadata) struct SharedPath {
     /// Present while the file or folder is gone. Its key is then in no key set.
     pub(in crate::metadata) absence: Option<Absence>,
     pub(in crate::metadata) departure: Departure,
+    /// The keys under which the file or folder had editors before, newest first.
+    pub(in crate::metadata) former_keys: Vec<FormerKey>,
+}
+
+/// A key that a shared file or folder has left. Its editors could read the versions that stayed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::metadata) struct FormerKey {
+    /// The hash of the key, which keeps the row small.
+    pub(in crate::metadata) hash: Cid,
+    /// The log index at which the grants left. Later versions belong to other files.
+    pub(in crate::metadata) left_at: u64,
 }
 
 /// The signs that a folder is being moved or deleted, which clients do one object at a time.
@@ -33,16 +44,20 @@ pub(in crate::metadata) struct Departure {
     pub(in crate::metadata) successor: Option<String>,
     /// When an object last moved to the successor.
     pub(in crate::metadata) last_move: Option<WallTime>,
+    /// Whether the successor had versions of other files before the first object moved there.
+    pub(in crate::metadata) has_private_history: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) enum MarkerRemoval {
     Deleted,
     Moved,
+    /// The folder came back without its marker.
+    NotRestored,
 }
 
 impl Departure {
-    pub(super) fn is_moving(&self, now: WallTime) -> bool {
+    pub(in crate::metadata) fn is_moving(&self, now: WallTime) -> bool {
         self.marker == Some(MarkerRemoval::Moved)
             || self.last_move.is_some_and(|then| is_within(then, now, FOLDER_MOVE_GAP_MS))
     }
@@ -116,4 +131,9 @@ pub(in crate::metadata) fn giver_count(giver: &UserName) -> Vec<u8> {
 /// The number of a recipient's grants. Absent if there are none.
 pub(in crate::metadata) fn recipient_count(recipient: &Recipient) -> Vec<u8> {
     with_recipient(section(8), recipient).end()
+}
+
+/// The key of the folder whose [`Departure`] has this successor.
+pub(in crate::metadata) fn predecessor(bucket: &BucketName, successor: &str) -> Vec<u8> {
+    section(9).terminated(bucket.as_str()).text(successor).end()
 }

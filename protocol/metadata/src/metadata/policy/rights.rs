@@ -148,13 +148,6 @@ impl Rights {
         &self.settings
     }
 
-    /// Returns whether the requester is an administrator, or the bucket's owner or grantee.
-    #[must_use]
-    #[doc(hidden)]
-    pub const fn is_granted(&self) -> bool {
-        self.granted.is_some()
-    }
-
     /// Returns the access that does not come from a share, a policy or an ACL.
     #[must_use]
     pub fn base_access(&self) -> Option<Access> {

@@ -70,6 +70,9 @@ pub(super) fn check(world: &World) {
         assert!(distinct.insert((bucket, key, recipient)), "{grant:?}");
         assert_eq!(expected.insert(rows::named(recipient, name), encoded(id)), None, "{grant:?}");
         let path = path_of(&world.map, grant).unwrap();
+        if let Some(successor) = &path.departure.successor {
+            expected.insert(rows::predecessor(bucket, successor), encoded(&key.as_str()));
+        }
         expected.insert(rows::grant(*id), encoded(grant));
         expected.insert(rows::path(bucket, key.as_str()), encoded(&path));
         expected.insert(rows::given_by(giver).number(*id).end(), Vec::new());

@@ -1,21 +1,24 @@
 //! Makes path grants follow their files and folders, by the rules for links in `apply/follow.rs`.
 //!
-//! Two rules differ. A folder that only loses its files stays shared, so that recipients can add
+//! Three rules differ. A folder that only loses its files stays shared, so that recipients can add
 //! more. A grant does not follow a file that replaces another, whose history it would reveal.
+//! For the same reason, a grant drops to read access under the name of a deleted file or folder.
 
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::limits::PATH_RECIPIENTS_MAX;
+use protocol_base::limits::{FORMER_KEYS_MAX, FORMER_VERSIONS_MAX, PATH_RECIPIENTS_MAX};
+use protocol_base::{Cid, Codec};
 
 use super::scope_of;
+use crate::metadata::access::Access;
 use crate::metadata::apply::follow::{counterpart, folders_of, has_objects, is_file};
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
-use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
-use crate::metadata::path_grant::rows::{self, Departure, MarkerRemoval, SharedPath};
+use crate::metadata::path_grant::rows::{self, Departure, FormerKey, MarkerRemoval, SharedPath};
 use crate::metadata::path_grant::{PathGrant, PathGrantOp, query};
 use crate::metadata::policy::{Action, Operation};
+use crate::metadata::{keys, table};
 
 impl Step<'_> {
     /// Resumes or ends the grants on a name that exists again, and those on its folders.
@@ -40,7 +43,8 @@ impl Step<'_> {
                 let list = if is_back { &mut resumed } else { &mut ended };
                 list.extend(query::load(&self.draft, &path.ids)?);
                 // The folder is no longer moving, but its marker may still be gone.
-                let marker = path.departure.marker.and(Some(MarkerRemoval::Deleted));
+                let marker = path.departure.marker.and(Some(MarkerRemoval::NotRestored));
+                self.drop_grant_successor(bucket, &mut path.departure);
                 path.departure = Departure { marker, ..Departure::default() };
             } else if shared_key != key.as_str() {
                 continue;
@@ -85,7 +89,14 @@ impl Step<'_> {
             && !self.existed_before(to)?
             && self.may_lead_to(&to.bucket, &scope_of(&to.key))?
         {
-            return self.move_path_grants(grants, &to.bucket, &to.key);
+            let mut budget = FORMER_VERSIONS_MAX;
+            path.departure.has_private_history = self.has_private_history(
+                &path.former_keys,
+                &to.bucket,
+                to.key.as_str(),
+                &mut budget,
+            )?;
+            return self.move_path_grants(grants, path, &to.bucket, &to.key);
         }
         path.absence = Some(self.file_absence(name, new_name)?.unwrap_or_default());
         self.set(row, &path)?;
@@ -99,9 +110,14 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let ObjectName { bucket, key } = name;
         let mut suspended = Vec::new();
+        let mut budget = FORMER_VERSIONS_MAX;
         for folder in folders_of(key) {
             let row = rows::path(bucket, folder);
             let Some(mut path) = self.get::<SharedPath>(&row)? else { continue };
+            if path.departure.successor.is_some() && !path.departure.is_moving(self.at) {
+                self.drop_grant_successor(bucket, &mut path.departure);
+                self.set(row.clone(), &path)?;
+            }
             let departure = &mut path.departure;
             if folder == key.as_str() {
                 departure.marker = Some(match new_name {
@@ -116,7 +132,13 @@ impl Step<'_> {
                 && (departure.successor.as_deref() == Some(other)
                     || !has_objects(self.draft.base(), bucket, other, other)?)
             {
-                departure.successor = Some(other.to_owned());
+                if departure.successor.as_deref() != Some(other) {
+                    self.drop_grant_successor(bucket, departure);
+                    self.set(rows::predecessor(bucket, other), &folder)?;
+                    departure.successor = Some(other.to_owned());
+                    departure.has_private_history =
+                        self.has_private_history(&path.former_keys, bucket, other, &mut budget)?;
+                }
                 departure.last_move = Some(self.at);
                 is_leaving = true;
             }
@@ -124,12 +146,45 @@ impl Step<'_> {
                 continue;
             }
             path.absence = self.folder_absence(folder, name)?;
-            if path.absence.is_some() {
+            if let Some(absence) = &mut path.absence {
+                // No save removes a folder's marker.
+                if path.departure.marker.is_some_and(|it| it != MarkerRemoval::NotRestored)
+                    && !self.save.makes_backup
+                {
+                    absence.drive_user = None;
+                }
                 suspended.extend(query::load(&self.draft, &path.ids)?);
             }
             self.set(row, &path)?;
         }
         self.disable_path_grants(&suspended)
+    }
+
+    /// Returns whether the file or folder `key` had versions before this command, other than those
+    /// that the shared item left there. `budget` is the number of versions that may still be read.
+    fn has_private_history(
+        &self,
+        former_keys: &[FormerKey],
+        bucket: &BucketName,
+        key: &str,
+        budget: &mut usize,
+    ) -> Result<bool, Stop> {
+        let versions = keys::Key::of(keys::table::VERSION).terminated(bucket.as_str());
+        let is_folder = key.ends_with('/');
+        let prefix = if is_folder { versions.text(key) } else { versions.terminated(key) };
+        let hash = hash_of(key);
+        let left_at = former_keys.iter().find(|it| it.hash == hash).map(|it| it.left_at);
+        // A file's newest version comes first, so it decides alone.
+        let limit = if is_folder && left_at.is_some() { *budget + 1 } else { 1 };
+        let found = table::rows(self.draft.base(), &prefix.end(), None, limit)?;
+        let mut is_private = found.len() > *budget;
+        *budget = budget.saturating_sub(found.len());
+        for (row, _) in found {
+            // Keys hold the complement of the version number.
+            let version = !table::number_in(&row)?;
+            is_private |= left_at.is_none_or(|left_at| version > left_at);
+        }
+        Ok(is_private)
     }
 
     /// Applies [`PathGrantOp::Follow`]. The grants stay with a folder that still has objects.
@@ -159,7 +214,7 @@ impl Step<'_> {
             && has_objects(&self.draft, bucket, key.as_str(), key.as_str())?
             && self.may_lead_to(bucket, &scope_of(&key))?
         {
-            self.move_path_grants(grants, bucket, &key)?;
+            self.move_path_grants(grants, path, bucket, &key)?;
             Some(String::from(key))
         } else {
             self.remove_path_grants(&grants)?;
@@ -173,6 +228,7 @@ impl Step<'_> {
     fn move_path_grants(
         &mut self,
         grants: Vec<PathGrant>,
+        origin: SharedPath,
         bucket: &BucketName,
         key: &ObjectKey,
     ) -> Result<(), Stop> {
@@ -180,8 +236,18 @@ impl Step<'_> {
         let row = rows::path(bucket, key.as_str());
         let mut path = self.get::<SharedPath>(&row)?.unwrap_or_default();
         let present = query::load(&self.draft, &path.ids)?;
+        if present.is_empty() {
+            let editable = grants.iter().find(|grant| grant.access == Access::Write);
+            let left = editable
+                .map(|grant| FormerKey { hash: hash_of(grant.key.as_str()), left_at: self.index });
+            path.former_keys =
+                left.into_iter().chain(origin.former_keys).take(FORMER_KEYS_MAX).collect();
+        }
         let mut moved = Vec::new();
-        for grant in grants {
+        for mut grant in grants {
+            if origin.departure.has_private_history {
+                grant.access = Access::Read;
+            }
             if path.ids.len() < PATH_RECIPIENTS_MAX
                 && present.iter().all(|other| other.recipient != grant.recipient)
             {
@@ -194,4 +260,8 @@ impl Step<'_> {
         self.set(row, &path)?;
         self.enable_path_grants(&moved)
     }
+}
+
+fn hash_of(key: &str) -> Cid {
+    Cid::of(Codec::Raw, key.as_bytes())
 }

@@ -88,6 +88,9 @@ impl Step<'_> {
 
             let mut path = query::path_of(&self.draft, grant)?;
             path.ids.remove(id);
+            if path.ids.is_empty() {
+                self.drop_grant_successor(bucket, &mut path.departure);
+            }
             self.set_unless_empty(rows::path(bucket, key.as_str()), &path, path.ids.is_empty())?;
         }
         self.disable_path_grants(grants)

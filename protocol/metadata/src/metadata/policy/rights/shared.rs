@@ -124,6 +124,17 @@ impl Rights {
             && !self.denies(&listing)
     }
 
+    /// Returns whether a deleted key must look as if it had never existed, because the requester
+    /// reads it only through a share and may not list its versions.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn hides_deletion(&self, key: &str) -> bool {
+        self.base_access().is_none()
+            && self.is_shared(key, Access::Read)
+            && !self.is_allowed_by_policy(&Operation::on_object(Action::GetObject, key))
+            && !self.may_list_key(Action::ListBucketVersions, key)
+    }
+
     /// Returns whether the requester may edit a key through a share, but not remove its versions.
     pub(in crate::metadata) fn edits_by_share(&self, key: &str) -> bool {
         self.is_shared(key, Access::Write)

@@ -4,7 +4,7 @@
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::share::ShareOp;
-use protocol_metadata::metadata::{ObjectName, Op, UserName};
+use protocol_metadata::metadata::{Access, ObjectName, Op, UserName};
 
 use super::Change;
 use crate::scenario::storage::policy::covers;
@@ -55,10 +55,14 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
     match before.path_grants.get(&new.id) {
         None => defects.push((!is_requested(change, new) || !exists, "is not permitted")),
         Some(old) => {
-            let is_same = old.access == new.access && old.giver == new.giver;
+            let has_moved = old.key != new.key;
+            // The versions that a folder's first move found may have been purged since.
+            let may_meet_history =
+                new.is_folder() || before.all_versions().any(|(name, _)| covers(new, name));
+            let is_reduced = has_moved && may_meet_history && new.access == Access::Read;
+            let is_same = (old.access == new.access || is_reduced) && old.giver == new.giver;
             let may_change = is_requested(change, new) && is_manager(change, old);
             let is_resumed = before.missing_grants.contains(&old.id) && !is_missing;
-            let has_moved = old.key != new.key;
             let is_led = destination(change, old) == Some(new.key.as_str());
             defects.extend([
                 (old.recipient != new.recipient || old.bucket != new.bucket, "was redirected"),

@@ -108,6 +108,15 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
             Some(_) => may_stay || !change.after.is_deleted(from),
             None => may_stay && is_displaced(change, from, old),
         };
+        let is_taken =
+            change.after.version(from, number).is_none() && !is_displaced(change, from, old);
+        if leaves_share
+            && is_taken
+            && !old.object.is_delete_marker()
+            && change.before.buckets[&from.bucket].access.policy.is_empty()
+        {
+            return Err(format!("a recipient took version {number} of {from:?} from its owner"));
+        }
         let is_surplus = fill_history(change, to, change.after.versions(to).iter());
         let is_safe = has_moved || (rank > 0 && (stays || is_surplus));
         if !old.object.is_delete_marker() && !is_safe {
