@@ -209,7 +209,8 @@ impl World {
             "photo" => {
                 let bucket = self.fixture("bucket", user).await[""].clone();
                 let file = include_bytes!("../../fixtures/images/baseline.jpg").to_vec();
-                succeed(self.api(user, &format!("PUT objects/{bucket}/{key}")).body(file)).await;
+                let put = self.api(user, &format!("PUT objects/{bucket}/{key}"));
+                succeed(put.header("content-type", "image/jpeg").body(file)).await;
                 single(key)
             }
             "album" => {
