@@ -57,7 +57,11 @@ impl ShareBinding {
         let BindOptions { other_side, on_replacement, dry_run } = options;
         let record = record_path(other_side, &path).ok();
         let known = load(record.as_deref());
-        let share = match (received(endpoints).await, &known) {
+        let shares = received(endpoints).await;
+        let is_revoked = shares.as_ref().is_ok_and(|shares| {
+            known.as_ref().is_some_and(|known| !shares.iter().any(|it| is_same(it, known)))
+        });
+        let share = match (shares, &known) {
             (Ok(shares), None) => path.find(&shares)?.clone(),
             (Ok(shares), Some(known)) => choose(&shares, known, &path, on_replacement).clone(),
             // A watch may start during an outage.
@@ -70,7 +74,7 @@ impl ShareBinding {
                 format!("cannot sync: Shared/{name} is a file; use upload or download for it");
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        if share.name != *name {
+        if share.name != *name && !is_revoked {
             let new = &share.name;
             output::warning(&format!("Shared/{name} is now Shared/{new}; the sync follows it"));
         }
