@@ -138,7 +138,7 @@ pub(in crate::s3) async fn create(
                 call.configure(BucketChange::Tags(tags)).await?;
             }
         }
-        Err(refusal @ Refusal::BucketExists { .. }) => {
+        Err(refusal @ (Refusal::BucketExists { .. } | Refusal::BucketNameTaken { .. })) => {
             // Many clients create their bucket before every upload. As in S3's default region, the
             // request succeeds unless the existing bucket has different settings.
             let read = |state: &dyn Source, opened: Opened| {
