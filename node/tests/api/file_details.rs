@@ -53,7 +53,7 @@ async fn all_interfaces_store_the_same_details() {
     }
     let folder = share(json!({ "bucket": "box", "key": "" })).await;
     let page = daemon.guest(&format!("GET {folder}")).expect(200).await.body;
-    assert_eq!(page.matches("2001-09-09").count(), 5, "{page}");
+    assert_eq!(page.matches(">2001-09-09<").count(), 5, "{page}");
 }
 
 #[tokio::test]

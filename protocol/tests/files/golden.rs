@@ -14,7 +14,13 @@ fn encodings_are_unchanged() {
     drive.script("put old/a 1");
     drive.share_file("old/a");
     let op = follow(drive.share(Scope::Folder("old/".into())), "old/", Some("new/"));
-    drive.script("mv old/a new/a; mv new/a new/a~");
+    drive.script("mv old/a new/a");
+    // The next write to the new folder ends the move.
+    let folders =
+        drive.cluster.state.iter().filter(|(key, _)| key[0] == b'*' && key.ends_with(b"/"));
+    let moving: Vec<_> =
+        folders.map(|(key, value)| format!("moving {}={}", hex(key), hex(value))).collect();
+    drive.script("mv new/a new/a~");
     drive.cluster.admin(Op::CreateBucket { name: name("new") });
     let at = WallTime::from_unix_millis(300);
     let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
@@ -23,6 +29,7 @@ fn encodings_are_unchanged() {
     let mut lines = vec![format!("entry {}", hex(&entry.encode().unwrap()))];
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'*');
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(moving);
     let found = lines.join("\n") + "\n";
     assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
 }
