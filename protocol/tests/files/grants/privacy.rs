@@ -10,8 +10,9 @@ use super::{bucket_with, give, moved, withdraw};
 use crate::cluster::{name, object, root};
 use crate::files::{Drive, MODES, follow, in_box};
 
-/// Shares `old/` and links to it, lets `steps` empty it, and reports a move to `new/`.
-fn is_followed(steps: impl FnOnce(&mut Drive)) -> bool {
+/// Shares `old/` and links to it, lets `steps` empty it, and reports a move to `new/`. Returns
+/// whether the share and the link followed.
+fn is_followed(steps: impl FnOnce(&mut Drive)) -> [bool; 2] {
     let mut drive = bucket_with("put old/; put old/a 1; put old/b 2; put other/c 3");
     let share = drive.run(give("old/", "ann", Access::Read));
     let link = drive.share(Scope::Folder("old/".into()));
@@ -19,19 +20,20 @@ fn is_followed(steps: impl FnOnce(&mut Drive)) -> bool {
     drive.run(moved("old/", "new/"));
     drive.run(follow(link, "old/", Some("new/")));
     let has_followed = drive.shared() == "new/";
-    assert_eq!(drive.destination(link), if has_followed { "new/" } else { "ended" });
+    let link_has_followed = drive.destination(link) == "new/";
+    assert!(link_has_followed || drive.destination(link) == "ended");
     if has_followed {
         drive.run(withdraw(share));
     }
     drive.run(Op::Share(ShareOp::Revoke { id: link }));
     assert_eq!(drive.grant_rows() + drive.side_rows(), 0);
-    has_followed
+    [has_followed, link_has_followed]
 }
 
 const MOVES: [&str; 3] = ["mv old/a new/a", "mv old/b new/b", "mv old/ new/"];
 
 #[test]
-fn nothing_follows_to_a_folder_that_got_other_content() {
+fn other_content_makes_a_move_a_merge_unless_the_shared_marker_has_moved() {
     for write in
         ["put new/c 4", "put new/sub/c 4", "put new/a 4", "mv other/c new/c", "put new/sub/"]
     {
@@ -39,7 +41,8 @@ fn nothing_follows_to_a_folder_that_got_other_content() {
             let mut steps = MOVES.to_vec();
             steps.insert(position, write);
             let has_followed = is_followed(|drive| drive.script(&steps.join(";")));
-            assert_eq!(has_followed, write == "put new/sub/", "{steps:?}");
+            let (is_marker, is_renamed) = (write == "put new/sub/", position == MOVES.len());
+            assert_eq!(has_followed, [is_marker || is_renamed, is_marker], "{steps:?}");
         }
     }
 }
@@ -57,7 +60,7 @@ fn only_a_finished_move_is_followed_after_a_pause() {
                 });
             }
         });
-        assert_eq!(has_followed, paused == MOVES[2], "{paused}");
+        assert_eq!(has_followed, [paused == MOVES[2]; 2], "{paused}");
     }
 }
 

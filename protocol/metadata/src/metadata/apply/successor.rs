@@ -8,7 +8,7 @@ use super::step::{Step, Stop};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self as link_rows, LinkTarget};
 use crate::metadata::name::BucketName;
-use crate::metadata::path_grant::rows::{self as grant_rows, Departure, SharedPath};
+use crate::metadata::path_grant::rows::{self as grant_rows, Departure, MarkerRemoval, SharedPath};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys, table};
 
@@ -49,6 +49,8 @@ impl Step<'_> {
                 && let Some(from) = self.get::<String>(&grant_rows::predecessor(bucket, folder))?
                 && !is_harmless(&from)
                 && let Some(mut path) = self.get::<SharedPath>(&grant_rows::path(bucket, &from))?
+                // A moved marker shows a rename, so the write went to the shared folder itself.
+                && path.departure.marker != Some(MarkerRemoval::Moved)
             {
                 self.drop_grant_successor(bucket, &mut path.departure);
                 self.set(grant_rows::path(bucket, &from), &path)?;
