@@ -100,3 +100,13 @@ def test_share_read_only(fixture: Fixture) -> None:
     laptop.sync()
     assert fixture.get("file1") == b"edited"
     assert fixture.get("large") == large + b"more"
+
+
+def test_share_twice(fixture: Fixture) -> None:
+    laptop = recipient(fixture)
+    fixture.cluster.shoal("group", "create", "editors")
+    fixture.cluster.shoal("group", "add-user", "editors", fixture.bucket)
+    fixture.cluster.shoal("share", "create", f"{fixture.remote}/", "--group", "editors", "--write")
+    laptop.write({"file1": b"edited"})
+    laptop.sync()
+    assert fixture.get("file1") == b"edited"

@@ -1,6 +1,6 @@
 //! Finds the bucket and key behind a path of the form `Shared/NAME[/PATH]`, and moves shares.
 
-use protocol_api::{SHARED_FOLDER, SharedItem, SharedList};
+use protocol_api::{GrantAccess, SHARED_FOLDER, SharedItem, SharedList};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
@@ -15,8 +15,22 @@ pub(crate) async fn received(endpoints: &Endpoints) -> Result<Vec<SharedItem>, F
     match Box::pin(request.send::<SharedList>(endpoints)).await {
         // Earlier versions lack the route.
         Err(fault) if fault.kind == Kind::NotFound => Ok(Vec::new()),
-        list => Ok(list?.shared),
+        list => Ok(with_highest_access(list?.shared)),
     }
+}
+
+/// Marks a share as writable if a writable one covers it, as a group's share can.
+fn with_highest_access(mut shares: Vec<SharedItem>) -> Vec<SharedItem> {
+    let writable: Vec<_> =
+        shares.iter().filter(|it| it.access == GrantAccess::Write).cloned().collect();
+    for share in &mut shares {
+        let covers =
+            |key: &str| key == share.key || (key.ends_with('/') && share.key.starts_with(key));
+        if writable.iter().any(|other| other.bucket == share.bucket && covers(&other.key)) {
+            share.access = GrantAccess::Write;
+        }
+    }
+    shares
 }
 
 /// Makes the shares and links of a folder follow it, after all its files have been moved.
