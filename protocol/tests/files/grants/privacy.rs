@@ -33,7 +33,7 @@ fn is_followed(steps: impl FnOnce(&mut Drive)) -> [bool; 2] {
 const MOVES: [&str; 3] = ["mv old/a new/a", "mv old/b new/b", "mv old/ new/"];
 
 #[test]
-fn other_content_makes_a_move_a_merge_unless_the_shared_marker_has_moved() {
+fn other_content_makes_a_move_a_merge_unless_the_marker_has_moved() {
     for write in
         ["put new/c 4", "put new/sub/c 4", "put new/a 4", "mv other/c new/c", "put new/sub/"]
     {
@@ -42,7 +42,7 @@ fn other_content_makes_a_move_a_merge_unless_the_shared_marker_has_moved() {
             steps.insert(position, write);
             let has_followed = is_followed(|drive| drive.script(&steps.join(";")));
             let (is_marker, is_renamed) = (write == "put new/sub/", position == MOVES.len());
-            assert_eq!(has_followed, [is_marker || is_renamed, is_marker], "{steps:?}");
+            assert_eq!(has_followed, [is_marker || is_renamed; 2], "{steps:?}");
         }
     }
 }

@@ -7,7 +7,7 @@ use super::follow::{counterpart, folders_of, is_file};
 use super::step::{Step, Stop};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self as link_rows, LinkTarget};
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::path_grant::rows::{self as grant_rows, Departure, MarkerRemoval, SharedPath};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys, table};
@@ -39,6 +39,7 @@ impl Step<'_> {
             if has_links
                 && let Some(from) = self.get::<String>(&link_rows::predecessor(bucket, folder))?
                 && !is_harmless(&from)
+                && !self.has_moved_marker(bucket, &from, folder)?
                 && let Some(mut target) =
                     self.get::<LinkTarget>(&link_rows::target(bucket, &from))?
             {
@@ -57,6 +58,15 @@ impl Step<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether only `to` had a marker before this command, as after a rename of `from`.
+    fn has_moved_marker(&self, bucket: &BucketName, from: &str, to: &str) -> Result<bool, Stop> {
+        let (Ok(from), Ok(to)) = (ObjectKey::new(from), ObjectKey::new(to)) else {
+            return Ok(false);
+        };
+        let marker = |key| self.draft.base().get(&keys::object(bucket, key));
+        Ok(marker(&from)?.is_none() && marker(&to)?.is_some())
     }
 
     /// Ends the succession of a folder with links. The caller stores or deletes `target`.
