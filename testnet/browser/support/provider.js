@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 
 const encode = (part) => Buffer.from(JSON.stringify(part)).toString("base64url");
 
-/** Passes `use` the provider. Its `person` holds the claims of whoever signs in next. */
+/** Passes `use` the provider. Its `person` holds the claims for the next sign-in. */
 export async function withProvider(use) {
   const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const server = createServer().listen(0, "127.0.0.1");

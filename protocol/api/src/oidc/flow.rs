@@ -112,7 +112,7 @@ impl<'a> SignInFlow<'a> {
             ("code_challenge", URL_SAFE_NO_PAD.encode(challenge).as_str()),
             ("code_challenge_method", "S256"),
         ]);
-        // On a shared computer, somebody else may still be signed in at the provider.
+        // On a shared computer, another user may still be signed in at the provider.
         let prompt = if self.linking_session().is_some() { "&prompt=login" } else { "" };
         let endpoint = &discovery.authorization_endpoint;
         let separator = if endpoint.contains('?') { '&' } else { '?' };
