@@ -72,6 +72,27 @@ def test_share_emptied(fixture: Fixture) -> None:
     laptop.assert_files(FILES)
 
 
+def test_share_nested(fixture: Fixture) -> None:
+    """A share follows a folder that holds only a subfolder, but does not follow that subfolder."""
+    laptop = recipient(fixture)
+    for name in FILES:
+        fixture.cluster.shoal("mv", f"{fixture.remote}/{name}", f"{fixture.remote}/2024/07/")
+    nested = {f"2024/07/{name}": content for name, content in FILES.items()}
+    owner = fixture.computer("desktop")
+    owner.remote = f"shoal://{fixture.bucket}"
+    owner.sync()
+    owner.rename("shared", "renamed")
+    owner.sync()
+    laptop.sync()
+    laptop.assert_files(nested)
+    owner.write({"private/diary": b"secret"})
+    owner.rename("renamed/2024", "private/2024")
+    (owner.folder / "renamed").rmdir()
+    owner.sync()
+    laptop.sync(status=4)
+    laptop.assert_files(nested)
+
+
 def test_share_replaced(fixture: Fixture) -> None:
     laptop = recipient(fixture, "--write")
     fixture.cluster.shoal("share", "rm", give(fixture))

@@ -1,6 +1,7 @@
 //! Runs the real engine and planner on three simulated computers. `TWO_WAY_SEEDS` sets the number of
 //! histories.
 
+mod folder_moves;
 mod run;
 mod shares;
 mod sides;

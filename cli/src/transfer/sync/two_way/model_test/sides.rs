@@ -258,7 +258,8 @@ impl RemoteSide for ModelSide {
         self.send(Request::Move { from: from.to_owned(), to: to.to_owned() }).await
     }
 
-    async fn begin_folder_move(&self, _: &str, _: &str) -> Result<(), Fault> {
+    async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
+        self.world.borrow_mut().folder_moves.insert(from.to_owned(), to.to_owned());
         Ok(())
     }
 

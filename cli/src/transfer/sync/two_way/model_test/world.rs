@@ -35,6 +35,8 @@ pub(super) struct Computer {
     /// What a power cut leaves.
     pub(super) durable: Disk,
     pub(super) backup: Disk,
+    /// The identities of the directories that have one.
+    pub(super) folder_ids: BTreeMap<String, u64>,
     pub(super) ledger: Ledger,
     pub(super) rules: Arc<IgnoreRules>,
     /// The changed paths that the watch has not taken yet.
@@ -56,6 +58,8 @@ pub(super) struct World {
     pub(super) hidden_objects: Option<usize>,
     /// Whether the cluster tells the clients that such a share is unusable.
     pub(super) reports_unusable_share: bool,
+    /// The old and new path of each folder whose shares a sync has asked to follow.
+    pub(super) folder_moves: BTreeMap<String, String>,
     /// Requests that timed out and may still take effect.
     pub(super) delayed: Vec<Request>,
     /// The saved content that nobody has deliberately overwritten or deleted.
@@ -119,6 +123,7 @@ impl Computer {
     /// Removes an entry with everything in it.
     pub(super) fn take(&mut self, path: &str) -> Disk {
         self.events.extend((!path.starts_with(STAGING)).then(|| path.to_owned()));
+        self.folder_ids.retain(|other, _| !is_within(other, path));
         self.disk.extract_if(.., |other, _| is_within(other, path)).collect()
     }
 
@@ -127,8 +132,11 @@ impl Computer {
         let entry =
             self.disk.get(from).filter(|_| !self.disk.contains_key(to) && !is_within(to, from));
         self.put(to, *entry.ok_or_else(|| changed(from))?)?;
+        let ids = self.folder_ids.clone();
         for (path, entry) in self.take(from) {
-            self.disk.insert(format!("{to}{}", &path[from.len()..]), entry);
+            let new_path = format!("{to}{}", &path[from.len()..]);
+            self.folder_ids.extend(ids.get(&path).map(|id| (new_path.clone(), *id)));
+            self.disk.insert(new_path, entry);
         }
         Ok(())
     }
@@ -144,6 +152,7 @@ impl World {
             recoveries: 0,
             hidden_objects: None,
             reports_unusable_share: true,
+            folder_moves: BTreeMap::new(),
             delayed: Vec::new(),
             wanted: BTreeSet::new(),
             uploaded: BTreeSet::new(),
@@ -200,11 +209,11 @@ impl World {
         }
     }
 
-    fn new_content(&mut self) -> Cid {
+    pub(super) fn new_content(&mut self) -> Cid {
         Cid::of(Codec::Raw, &self.next_number().to_le_bytes())
     }
 
-    fn any_path(&mut self) -> String {
+    pub(super) fn any_path(&mut self) -> String {
         let depth = [1, 1, 2, 2, 3][self.random.index(5).unwrap()];
         (0..depth)
             .map(|_| ["a", "b", "c", "d"][self.random.index(4).unwrap()])
