@@ -86,7 +86,8 @@ impl Bucket<'_> {
     async fn finish_folder_moves(&self) {
         let Side { endpoints, folder } = self.side;
         let moves = self.folder_moves.borrow().clone();
-        for (from, to) in moves.iter().filter(|(from, _)| !self.has_objects(from)) {
+        // Subfolders go first, because a folder's move ends the shares of those that went elsewhere.
+        for (from, to) in moves.iter().rev().filter(|(from, _)| !self.has_objects(from)) {
             let old = folder.listed_name(from);
             let old = BucketPrefix { bucket: old.bucket, prefix: old.key };
             let new = folder.listed_name(to).key;

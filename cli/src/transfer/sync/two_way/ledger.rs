@@ -95,6 +95,8 @@ pub(super) enum Record {
     LocalIntent(String, Option<LocalIntent>),
     Deletions(DeletionCount),
     FolderIntent(String, FolderIntent),
+    /// Sets the identity of a synced folder's directory.
+    FolderId(String, u64),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -106,6 +108,7 @@ pub(super) struct Ledger {
     pub(super) cursor: String,
     pub(super) files: BTreeMap<String, Box<Base>>,
     pub(super) folders: BTreeSet<String>,
+    pub(super) folder_ids: BTreeMap<String, u64>,
     pub(super) remote_intents: BTreeMap<String, Vec<RemoteIntent>>,
     pub(super) local_intents: BTreeMap<String, LocalIntent>,
     pub(super) folder_intents: BTreeMap<String, FolderIntent>,
@@ -142,11 +145,14 @@ impl Ledger {
             }
             Record::Folder(path, exists) => {
                 self.folder_intents.remove(&path);
-                match exists {
-                    true => self.folders.insert(path),
-                    false => self.folders.remove(&path),
-                };
+                if exists {
+                    self.folders.insert(path);
+                } else {
+                    self.folders.remove(&path);
+                    self.folder_ids.remove(&path);
+                }
             }
+            Record::FolderId(path, id) => drop(self.folder_ids.insert(path, id)),
             Record::FolderIntent(path, intent) => drop(self.folder_intents.insert(path, intent)),
             Record::RemoteIntent(path, intent) => {
                 let intents = self.remote_intents.entry(path).or_default();
@@ -173,6 +179,7 @@ impl Ledger {
         ];
         let files = self.files.iter().map(|(path, base)| Record::File(path.clone(), Some(**base)));
         let folders = self.folders.iter().map(|path| Record::Folder(path.clone(), true));
+        let ids = self.folder_ids.iter().map(|(path, id)| Record::FolderId(path.clone(), *id));
         let remote = self.remote_intents.iter().flat_map(|(path, intents)| {
             intents.iter().map(|intent| Record::RemoteIntent(path.clone(), intent.clone()))
         });
@@ -184,7 +191,7 @@ impl Ledger {
             self.folder_intents.iter().map(|(path, it)| Record::FolderIntent(path.clone(), *it));
         let intents = remote.chain(local).chain(of_folders);
         let revision = [Record::Revision(self.revision.clone())];
-        header.into_iter().chain(files).chain(folders).chain(intents).chain(revision)
+        header.into_iter().chain(files).chain(folders).chain(ids).chain(intents).chain(revision)
     }
 }
 

@@ -68,3 +68,14 @@ fn a_torn_or_corrupt_commit_is_dropped_whole() {
         }
     }
 }
+
+#[test]
+fn a_folder_keeps_its_identity_until_its_base_is_removed() {
+    let id = Record::FolderId("a".into(), 1);
+    let bytes = frame(&[Record::Folder("a".into(), true), id.clone()]).unwrap();
+    assert!(bytes.ends_with(&[9, 1, b'a', 1]), "{bytes:?}");
+    let mut ledger = replay(&bytes[..]).unwrap().ledger;
+    assert!(ledger.snapshot().any(|record| record == id));
+    ledger.apply(Record::Folder("a".into(), false));
+    assert!(ledger.folder_ids.is_empty());
+}

@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirEntry, Metadata};
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -42,6 +42,15 @@ fn digest(numbers: &[i64]) -> u64 {
     u64::from_le_bytes(std::array::from_fn(|at| cid.digest()[at]))
 }
 
+/// Identifies a file or directory across renames, if the file system can.
+fn identity(metadata: &Metadata) -> Option<u64> {
+    let inode = FileFacts::of(metadata).inode.cast_signed();
+    // Inode numbers are reused, so only a precise creation time makes one an identity.
+    let precise_birth =
+        birth(metadata).filter(|time| inode != 0 && time % (NANOS_PER_SECOND / 100) != 0);
+    precise_birth.map(|birth| digest(&[inode, birth]))
+}
+
 /// Describes a file. Call it before reading the content.
 #[expect(clippy::disallowed_methods, reason = "file times come from the system clock")]
 pub(super) fn local_file(metadata: &Metadata, has_modes: bool) -> LocalFile {
@@ -49,13 +58,11 @@ pub(super) fn local_file(metadata: &Metadata, has_modes: bool) -> LocalFile {
     let inode = facts.inode.cast_signed();
     let modified = to_nanos(facts.modified);
     let birth = birth(metadata);
-    // Inode numbers are reused, so only a precise creation time makes one an identity.
-    let precise_birth = birth.filter(|time| inode != 0 && time % (NANOS_PER_SECOND / 100) != 0);
     LocalFile {
         size: metadata.len(),
         modified,
         executable: facts.mode.filter(|_| has_modes).map(|mode| mode & 0o100 != 0),
-        id: precise_birth.map(|birth| digest(&[inode, birth])),
+        id: identity(metadata),
         stamp: digest(&[
             inode,
             metadata.len().cast_signed(),
@@ -82,15 +89,17 @@ impl Scanner {
             LocalListing { folding: self.abilities.folding, ..LocalListing::default() };
         let mut folders = Vec::new();
         let failed = |error: io::Error| io_fault("cannot list", &self.root, &error);
-        let device = |path: &Path| path.metadata().map(|found| FileFacts::of(&found).device);
-        let own_device = device(&self.root).map_err(failed)?;
+        let own_device = FileFacts::of(&self.root.metadata().map_err(failed)?).device;
         let mounts = platform::mounts_below(&self.root);
         self.list("", &mut listing, &mut folders).map_err(failed)?;
         while let Some(folder) = folders.pop() {
-            let path = self.root.join(&folder);
+            let metadata = self.root.join(&folder).metadata().ok();
+            if let Some(id) = metadata.as_ref().and_then(identity) {
+                listing.folder_ids.insert(folder.clone(), id);
+            }
             // Its files could not be renamed into place, and would look deleted once it is unmounted.
-            let is_mount =
-                mounts.contains(&folder) || device(&path).is_ok_and(|it| it != own_device);
+            let is_mount = mounts.contains(&folder)
+                || metadata.is_some_and(|it| FileFacts::of(&it).device != own_device);
             let entry = match is_mount {
                 true => Ok(LocalEntry::Skipped(
                     "it is another file system; sync it as a folder of its own",

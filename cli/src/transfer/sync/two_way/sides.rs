@@ -32,6 +32,8 @@ pub(super) enum LocalEntry {
 pub(super) struct LocalListing {
     /// The entries in the scope and above it.
     pub(super) entries: BTreeMap<String, LocalEntry>,
+    /// What identifies each listed directory across renames, if the file system can.
+    pub(super) folder_ids: BTreeMap<String, u64>,
     pub(super) folding: Folding,
     /// Every path in the listed directories, if the file system folds names.
     pub(super) spellings: Vec<String>,

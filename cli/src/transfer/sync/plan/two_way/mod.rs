@@ -5,6 +5,7 @@
 //! for the next round, which looks at both sides again.
 
 pub(crate) mod base;
+mod folder_moves;
 mod path;
 mod read_only;
 mod renames;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::fault_injection::Bugs;
 
 use self::base::DeletionCount;
+use self::folder_moves::FolderMove;
 pub(crate) use self::path::{FileAction, FileState, FolderAction, FolderState, Target};
 use crate::platform::names::Folding;
 use crate::transfer::parents;
@@ -73,6 +75,10 @@ pub(crate) struct RoundPlan {
     pub(crate) files: Vec<FileTask>,
     /// Parents come before their children.
     pub(crate) folders: Vec<(String, FolderAction)>,
+    /// The folders that were renamed locally, in the order of their new paths.
+    pub(crate) folder_moves: Vec<FolderMove>,
+    /// The directory identities to record after the round.
+    pub(crate) folder_ids: Vec<(String, u64)>,
     /// The actions that must wait for another one.
     pub(crate) deferred: Vec<FileTask>,
     /// The paths that depend on each other, which the next round must look at together.
@@ -116,6 +122,8 @@ pub(crate) fn plan(view: &View) -> TwoWayStep {
     draft.plan.remote_losses = draft.losses(Target::Remote);
     draft.delay_deletions(Target::Local);
     draft.delay_deletions(Target::Remote);
+    draft.plan.folder_moves = draft.folder_moves();
+    draft.plan.folder_ids = draft.new_folder_ids();
     TwoWayStep::Act(draft.finish())
 }
 

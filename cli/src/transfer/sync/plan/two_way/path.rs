@@ -70,6 +70,10 @@ pub(crate) struct FolderState {
     /// The version of the marker, an empty object whose key ends in a slash.
     pub(crate) marker: Option<u64>,
     pub(crate) has_base: bool,
+    /// Identifies the local directory across renames, if the file system can.
+    pub(crate) id: Option<u64>,
+    /// The identity of the directory that was last synced at this path.
+    pub(crate) base_id: Option<u64>,
     /// Whether the folder holds something that the sync may not remove.
     pub(crate) is_pinned: bool,
     pub(crate) is_paused: bool,

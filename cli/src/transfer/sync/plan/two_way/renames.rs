@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use protocol_base::Cid;
 use protocol_base::limits::CHUNK_BYTES;
 
-use super::{Draft, FileAction, FileState, FileTask, FolderAction, RoundPlan, Target};
+use super::{Draft, FileAction, FileState, FileTask, Target};
 
 /// Something that an old name and a new name have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,31 +45,6 @@ fn of_deletion<'a>(path: &'a str, state: &FileState, target: Target) -> Likeness
 fn of_copy<'a>(path: &'a str, state: &FileState, target: Target) -> Likenesses<'a> {
     let id = state.local.and_then(|local| local.id);
     likenesses(path, id, state.cid_towards(target), state.size_towards(target))
-}
-
-impl RoundPlan {
-    /// Returns the old and new path of each folder that has a marker and was renamed locally.
-    ///
-    /// A share must not follow files that were only moved into a new folder. Moving a file sets its
-    /// change time, and renaming its folder does not, so an unchanged stamp proves the rename.
-    pub(crate) fn renamed_folders(&self) -> BTreeMap<&str, &str> {
-        let removals = self
-            .folders
-            .iter()
-            .filter(|(_, action)| matches!(action, FolderAction::RemoveMarker { .. }));
-        let removed: BTreeSet<&str> = removals.map(|(path, _)| path.as_str()).collect();
-        let renames = self.files.iter().filter_map(|task| {
-            let FileAction::Move { target: Target::Remote, from, base } = &task.action else {
-                return None;
-            };
-            let (old, _) = from.rsplit_once('/')?;
-            let (new, _) = task.path.rsplit_once('/')?;
-            // A file system without an executable bit has no reliable change time either.
-            let local = task.state.local.filter(|file| file.executable.is_some())?;
-            (local.stamp == base.local.stamp && removed.contains(old)).then_some((old, new))
-        });
-        renames.collect()
-    }
 }
 
 impl<'a> Draft<'a> {

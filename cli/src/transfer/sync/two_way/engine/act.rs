@@ -59,10 +59,18 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         plan: RoundPlan,
         bytes_max: Option<u64>,
     ) -> Result<Round, Fault> {
-        for (from, to) in plan.renamed_folders() {
-            Box::pin(self.remote.begin_folder_move(from, to)).await?;
+        let RoundPlan { mut files, folders, folder_moves, mut folder_ids, .. } = plan;
+        for folder in folder_moves {
+            // If the marker is refused, the files must still move.
+            if folder.needs_marker
+                && let Err(fault) =
+                    Box::pin(self.remote.create_marker(&format!("{}/", folder.from))).await
+                && is_transient(&fault)
+            {
+                return Err(fault);
+            }
+            Box::pin(self.remote.begin_folder_move(&folder.from, &folder.to)).await?;
         }
-        let RoundPlan { mut files, folders, .. } = plan;
         let mut has_acted = files.iter().any(|task| task.action != FileAction::Record);
         self.find_similar(&mut files);
         files.sort_by_cached_key(|task| (phase(task), task.transfer_bytes()));
@@ -78,6 +86,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         removals.reverse();
         has_acted |= self.change_folders(&removals).await?;
+        folder_ids.retain(|(path, _)| self.ledger.borrow().folders.contains(path));
+        self.commit(folder_ids.into_iter().map(|(path, id)| Record::FolderId(path, id)).collect())?;
         Ok(if has_acted { Round::Acted } else { Round::Quiet })
     }
 

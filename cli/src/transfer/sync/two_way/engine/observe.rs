@@ -129,7 +129,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let mut agenda = self.agenda.borrow_mut();
         agenda.omissions.retain(|path, _| scope.is_some_and(|scope| !scope.touches(path)));
         agenda.unchanged = 0;
-        let LocalListing { entries, folding, spellings } = local;
+        let LocalListing { entries, folder_ids, folding, spellings } = local;
         let mut files: BTreeSet<&str> = keys_within(&ledger.files, scope).collect();
         let known_folders = ledger.folders.iter().map(String::as_str);
         let mut folders: BTreeSet<&str> =
@@ -192,6 +192,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 is_remote: self.has_remote_folder(path),
                 marker: remote.get(&key).filter(|it| it.size == 0).map(|it| it.version),
                 has_base,
+                id: folder_ids.get(path).copied(),
+                base_id: ledger.folder_ids.get(path).copied(),
                 is_pinned: pinned.contains(path),
                 is_paused: false,
             };

@@ -97,6 +97,7 @@ impl LocalSide for ModelSide {
                     LocalEntry::Folder { is_empty: others.all(|other| rules.ignores_key(other)) }
                 }
             };
+            listing.folder_ids.extend(computer.folder_ids.get(path).map(|id| (path.clone(), *id)));
             listing.entries.insert(path.clone(), entry);
         }
         Ok(listing)
