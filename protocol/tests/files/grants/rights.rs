@@ -110,6 +110,19 @@ fn the_owner_keeps_the_history_of_what_a_recipient_moves() {
 }
 
 #[test]
+fn a_recipients_writes_do_not_apply_the_version_limit() {
+    let mut drive = bucket_with("put a/b 1; put a/b 2");
+    drive.keep_versions(Some(2));
+    drive.run(give("a/", "ann", Access::Write));
+    drive.user = "ann";
+    drive.script("put a/b 3; put a/c 4; mv a/c a/b");
+    assert_eq!(drive.history("a/b"), contents(&["4", "3", "2", "1"]));
+    drive.user = "bob";
+    drive.script("put a/b 5");
+    assert_eq!(drive.history("a/b"), contents(&["5", "4"]));
+}
+
+#[test]
 fn the_owner_pays_and_their_usage_stays_hidden() {
     let mut drive = bucket_with("put a/b 1");
     drive.run(give("a/", "ann", Access::Write));
