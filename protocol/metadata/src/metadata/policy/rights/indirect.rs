@@ -58,11 +58,12 @@ impl Rights {
         self.check(&Operation::on_object(Action::GetObject, key).with_existing_tags(tags))
     }
 
-    /// Returns whether a Deny might forbid the requester to remove some version of `key`. Their
-    /// writes then do not apply the bucket's version limit.
+    /// Returns whether a Deny might forbid the requester to remove some version of `key`, or they
+    /// edit it only through a share. Their writes then do not apply the bucket's version limit.
     pub(in crate::metadata) fn must_keep_versions(&self, key: &str) -> bool {
         let remove = Operation::on_object(Action::DeleteObjectVersion, key);
         self.level >= FeatureLevel::FILES
-            && self.denies(&Operation { existing_tags: Fact::Unknown, ..remove })
+            && (self.edits_by_share(key)
+                || self.denies(&Operation { existing_tags: Fact::Unknown, ..remove }))
     }
 }
