@@ -90,3 +90,30 @@ async fn an_editor_saves_a_shared_file_through_drafts_in_the_home() {
     let refused = drive.put("Shared/plan.txt", &"x".repeat(50_000)).expect(507).await;
     assert!(!refused.text("detail").contains("4321"), "{}", refused.body);
 }
+
+#[tokio::test]
+async fn a_folder_does_not_take_over_the_shares_of_one_that_it_replaces() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let giver = Drive { daemon: &daemon, user: "ann", secret: &ann.token };
+    let drive = Drive { daemon: &daemon, user: "bob", secret: &bob.token };
+    share(&ann, "box/all/trip/", "bob", "read").await;
+    for folder in ["box/diary", "box/linked", "box/link"] {
+        giver.request(&format!("MKCOL {folder}")).expect(201).await;
+    }
+    giver.put("box/diary/monday", "secret").expect(201).await;
+    let link = json!({ "bucket": "box", "key": "linked/" });
+    ann.request("POST shares").json(&link).expect(201).await;
+    for line in ["MOVE box/diary", "COPY box/diary"] {
+        for target in ["box/all/trip", "box/all", "box/linked"] {
+            giver.transfer(line, target).expect(409).await;
+        }
+    }
+    assert_eq!(drive.list("Shared/trip").await, ["Shared/trip/a.txt"]);
+    giver.transfer("COPY box/diary", "box/link").expect(204).await;
+
+    giver.request("DELETE box/all/trip").expect(204).await;
+    giver.transfer("MOVE box/diary", "box/all/trip").expect(201).await;
+    drive.request("GET Shared/trip/monday").expect(404).await;
+}
