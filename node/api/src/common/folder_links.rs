@@ -6,11 +6,11 @@
 use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::path_grant::{self, PathGrantOp};
-use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::share::query::{self, Index};
-use protocol_metadata::metadata::{BucketName, Op, Source};
+use protocol_metadata::metadata::share::{Scope, ShareOp};
+use protocol_metadata::metadata::{BucketName, Op, Source, SourceError};
 
 use super::Api;
 use super::auth::Caller;
@@ -57,6 +57,35 @@ pub(crate) async fn follow(
             return Ok(());
         }
         after = page.last().map(|share| share.id);
+    }
+}
+
+/// Returns whether a share or a download link is at or below `prefix`.
+pub(crate) fn has_readers(
+    state: &dyn Source,
+    bucket: &BucketName,
+    prefix: &str,
+    now: WallTime,
+) -> Result<bool, SourceError> {
+    if !path_grant::query::below(state, bucket, prefix)?.is_empty() {
+        return Ok(true);
+    }
+    let mut after = None;
+    loop {
+        let page = query::shares(state, Index::Bucket(bucket), after, LIST_ROWS_MAX)?;
+        for link in &page {
+            if link.scope.key().starts_with(prefix)
+                && !matches!(link.scope, Scope::DropBox { .. })
+                && link.expires.is_none_or(|expires| now < expires)
+                && !link.has_ended(state)?
+            {
+                return Ok(true);
+            }
+        }
+        if page.len() < LIST_ROWS_MAX {
+            return Ok(false);
+        }
+        after = page.last().map(|link| link.id);
     }
 }
 

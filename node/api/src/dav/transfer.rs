@@ -131,6 +131,9 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
             format!("{target} exists and Overwrite is F"),
         ));
     }
+    if is_folder && replaced.as_ref().is_some_and(|old| old.path.is_folder()) {
+        check_unshared(view, &target)?;
+    }
     let work = match (is_folder, request.depth()?) {
         (false, _) => {
             let to_precondition = match !may_overwrite || request.if_header.tests_etag() {
@@ -175,6 +178,22 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
         removal,
         implicit_parent,
     })
+}
+
+/// Refuses to replace a folder whose shares or links would reveal its replacement. The caller may
+/// lack the right to revoke them.
+fn check_unshared(view: &DavView<'_>, folder: &DavPath) -> Result<()> {
+    let bucket = folder.object()?.bucket;
+    if query::level(view.state)? >= FeatureLevel::FILES
+        && folder_links::has_readers(view.state, &bucket, folder.key(), view.request.received)?
+    {
+        let detail = format!(
+            "cannot replace {folder}, because it or something in it is shared; \
+             rename or delete it first, or revoke its shares and links"
+        );
+        return Err(DavError::new(Kind::Conflict, detail));
+    }
+    Ok(())
 }
 
 /// Parses `Destination` and `Overwrite`.
