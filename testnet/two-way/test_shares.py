@@ -131,3 +131,16 @@ def test_share_twice(fixture: Fixture) -> None:
     laptop.write({"file1": b"edited"})
     laptop.sync()
     assert fixture.get("file1") == b"edited"
+
+
+def test_share_handed_over(fixture: Fixture) -> None:
+    """A group's share takes the place of the user's own between two syncs."""
+    laptop = recipient(fixture)
+    fixture.cluster.shoal("group", "create", "family")
+    fixture.cluster.shoal("group", "add-user", "family", fixture.bucket)
+    fixture.cluster.shoal("share", "create", f"{fixture.remote}/", "--group", "family", "--write")
+    fixture.cluster.shoal("share", "rm", give(fixture))
+    laptop.write({"file1": b"edited"})
+    laptop.sync()
+    laptop.assert_files({**FILES, "file1": b"edited"})
+    assert fixture.get("file1") == b"edited"

@@ -64,3 +64,14 @@ fn ls_follows_pages_and_rm_revokes() {
     f.peer.script("DELETE /api/v1/shares/7", &[(200, "")]);
     assert_eq!(text(&f.run("share rm 7")), "revoked link 7\n");
 }
+
+#[test]
+fn ls_mentions_people_on_standard_error() {
+    let f = Fixture::new();
+    let page = json!({ "shares": [link("7", None)], "next": null });
+    f.peer.script("GET /api/v1/shares", &[(200, &page.to_string())]);
+    let output = f.run("share ls");
+    assert_exit(&output, 0, "--people");
+    assert_eq!(text(&output).lines().count(), 2);
+    assert!(f.run("share ls --json").stderr.is_empty());
+}

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::fake::refused;
 use crate::folders::Fixture;
 use crate::{assert_exit, json as json_of, text};
 
@@ -128,4 +129,59 @@ fn home_prints_only_the_name() {
     assert_exit(&f.run("home"), 3, "--create");
     f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":"home-ann"}"#)]);
     assert_eq!(text(&f.run("home --create")), "home-ann\n");
+}
+
+#[test]
+fn a_sync_continues_through_another_share_of_its_folder() {
+    let f = trip();
+    assert_eq!(f.counts(PULL, 0), [2, 0, 0, 0, 0]);
+    let mut remaining = share("9", "Trip", "p/");
+    remaining["origin"] = "7".into();
+    remaining["group"] = "crew".into();
+    receive(&f, &[remaining]);
+    assert_eq!(f.counts(PULL, 0), [0, 2, 0, 0, 0]);
+    assert_exit(&f.run("rm -r Shared/Trip"), 5, "your group crew");
+}
+
+#[test]
+fn a_misspelled_folder_creates_no_bucket() {
+    let f = trip();
+    f.local(&["one"]);
+    f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-bob"}"#)]);
+    for (bucket, hint) in [("shared", "in Shared/"), ("home", "in home-bob/")] {
+        for command in ["sync in", "sync --two-way in", "upload in/one --to"] {
+            assert_exit(&f.run(&format!("{command} shoal://{bucket}/x/")), 3, hint);
+        }
+    }
+    assert_exit(&f.run("ls Home"), 2, "`shoal home`");
+    assert!(f.peer.recorded("PUT").is_empty());
+}
+
+#[test]
+fn buckets_named_shared_and_home_stay_usable() {
+    for name in ["shared", "home"] {
+        let f = Fixture::new();
+        f.local(&["one"]);
+        let upload = format!("upload in/one --to {name}/x/");
+        // This user has neither a home nor shares, so the upload may create the bucket.
+        assert_exit(&f.run(&upload), 0, "");
+
+        receive(&f, &[share("7", "Trip", "p/")]);
+        f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-bob"}"#)]);
+        let bucket = json!({
+            "name": name, "owner": "bob", "created": "2026", "objects": 0, "versions": 0, "bytes": 0,
+        });
+        f.peer.script("GET /api/v1/buckets/", &[(200, &bucket.to_string())]);
+        assert_exit(&f.run(&upload), 0, "");
+        assert_eq!(f.peer.requests_with(&format!("PUT /api/v1/objects/{name}/x/one")), 2);
+    }
+}
+
+#[test]
+fn hints_name_options_that_any_user_can_use() {
+    let f = trip();
+    assert_exit(&f.run("restore Shared/Trip/one"), 2, "-r restores a deleted file");
+    let (status, body) = refused(404, "not_found", "user crew does not exist");
+    f.peer.script("POST /api/v1/file-grants", &[(status, &body)]);
+    assert_exit(&f.run("share create b/p/ --user crew"), 3, "for a group, use --group");
 }

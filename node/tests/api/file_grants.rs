@@ -59,6 +59,9 @@ async fn a_share_is_changed_moved_and_revoked() {
         ann.request("POST file-grants").json(&body).expect(status).await;
     }
     assert_eq!(get(&ann, "buckets/box").await["objects"], 4);
+    let typo = json!({ "bucket": "box", "key": "plan.txt", "user": "Bob", "access": "read" });
+    let refusal = ann.request("POST file-grants").json(&typo).expect(404).await.body;
+    assert!(refusal.contains("user Bob does not exist; check the spelling"), "{refusal}");
 
     let id = share(&ann, "box/all/trip/", "bob", "read").await;
     assert_eq!(share(&ann, "box/all/trip/", "bob", "write").await, id);

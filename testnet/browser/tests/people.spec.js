@@ -79,3 +79,22 @@ test("a recipient opens a shared file and leaves the share", async ({ ui, page, 
   await expect(page.getByText("Nothing is shared with you")).toBeVisible();
   expect(await cluster.keys("minutes")).toEqual(["2024/may.txt"]);
 });
+
+test("a folder shared twice is listed once, and a group's share cannot be left", async ({
+  ui,
+  cluster,
+}) => {
+  await cluster.put("choir", "Scores/alto.txt", "la");
+  const token = await createUser(cluster, "ines");
+  await cluster.api("POST", "groups", { name: "singers" });
+  await cluster.api("PUT", "groups/singers/members/ines");
+  const folder = { bucket: "choir", key: "Scores/" };
+  await cluster.api("POST", "file-grants", { ...folder, group: "singers", access: "read" });
+  await cluster.api("POST", "file-grants", { ...folder, user: "ines", access: "write" });
+  await ui.signIn("shared", {}, token);
+  await expect(ui.row("Scores")).toHaveText([/Can edit/]);
+  await ui.click("Leave Scores");
+  await ui.complete("Leave");
+  await expect(ui.row("Scores")).toHaveText([/Can view/]);
+  await expect(ui.button("Leave Scores")).toBeHidden();
+});

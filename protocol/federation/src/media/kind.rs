@@ -60,4 +60,23 @@ mod tests {
         }
         assert_eq!(MediaKind::of("a.jpg", "image/jpeg", 0), None);
     }
+
+    #[test]
+    fn camcorder_clips_are_videos_and_typescript_is_not() {
+        for content_type in ["video/mp2t", "application/octet-stream"] {
+            for (key, size, is_video) in [
+                ("STREAM/00001.MTS", 1000, true),
+                ("clip.m2ts", 1000, true),
+                ("clip.M2TS", 1000, true),
+                ("clip.mts", 192 * 10_000, true),
+                ("clip.mts", 188 * 10_000, true),
+                ("main.mts", 192, false),
+                ("generated.mts", 2_000_001, false),
+                ("index.d.mts", 192 * 10_000, false),
+            ] {
+                let expected = is_video.then_some(MediaKind::Video);
+                assert_eq!(MediaKind::of(key, content_type, size), expected, "{key}");
+            }
+        }
+    }
 }

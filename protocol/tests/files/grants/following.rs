@@ -111,3 +111,36 @@ fn names_are_unique_and_a_rename_takes_none_over() {
     let admin = drive.cluster.principal("admin");
     assert_eq!(query::received_named(&drive.cluster.state, &admin, &numbered(newest)), Ok(None));
 }
+
+#[test]
+fn a_folder_that_is_shared_twice_is_one_entry_under_one_name() {
+    let entry = |drive: &Drive| {
+        let all = query::received(&drive.cluster.state, &drive.cluster.principal("ann")).unwrap();
+        let share = all.into_iter().find(|it| it.grant.key.as_str() == "a/x/").unwrap();
+        (share.name, share.grant.access)
+    };
+    for (first, second) in [("team", "ann"), ("ann", "team")] {
+        for name_holder in [None, Some("ann"), Some("team")] {
+            let mut drive = bucket_with("put a/x/; put b/x/");
+            drive.create_team();
+            if let Some(recipient) = name_holder {
+                drive.run(give("b/x/", recipient, Access::Read));
+            }
+            let reader = drive.run(give("a/x/", first, Access::Read));
+            let names = drive.names();
+            let (shown, _) = entry(&drive);
+            let check = |drive: &Drive, access: Access| {
+                assert_eq!(drive.names(), names, "{first} {name_holder:?}");
+                assert_eq!(entry(drive), (shown.clone(), access));
+            };
+            let editor = drive.run(give("a/x/", second, Access::Write));
+            check(&drive, Access::Write);
+            drive.run(withdraw(reader));
+            check(&drive, Access::Write);
+            drive.run(give("a/x/", first, Access::Read));
+            check(&drive, Access::Write);
+            drive.run(withdraw(editor));
+            check(&drive, Access::Read);
+        }
+    }
+}
