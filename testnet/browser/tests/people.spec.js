@@ -85,12 +85,12 @@ test("a folder shared twice is listed once, and a group's share cannot be left",
   cluster,
 }) => {
   await cluster.put("choir", "Scores/alto.txt", "la");
-  const token = await createUser(cluster, "ines");
+  const token = await createUser(cluster, "solveig");
   await cluster.api("POST", "groups", { name: "singers" });
-  await cluster.api("PUT", "groups/singers/members/ines");
+  await cluster.api("PUT", "groups/singers/members/solveig");
   const folder = { bucket: "choir", key: "Scores/" };
   await cluster.api("POST", "file-grants", { ...folder, group: "singers", access: "read" });
-  await cluster.api("POST", "file-grants", { ...folder, user: "ines", access: "write" });
+  await cluster.api("POST", "file-grants", { ...folder, user: "solveig", access: "write" });
   await ui.signIn("shared", {}, token);
   await expect(ui.row("Scores")).toHaveText([/Can edit/]);
   await ui.click("Leave Scores");
