@@ -1,11 +1,17 @@
 //! Decides from an object's metadata whether it is a photo or a video.
 
+use crate::text::TYPESCRIPT_BYTES_MAX;
+
 /// The extensions and `image/` subtypes of photos.
 const PHOTOS: &[&str] =
     &["avif", "gif", "heic", "heif", "hif", "jpeg", "jpg", "png", "tif", "tiff", "webp"];
 
 /// The extensions and `video/` subtypes of videos.
-const VIDEOS: &[&str] = &["3gp", "3gpp", "avi", "m4v", "mkv", "mov", "mp4", "quicktime", "webm"];
+const VIDEOS: &[&str] =
+    &["3gp", "3gpp", "avi", "m2ts", "m4v", "mkv", "mov", "mp4", "quicktime", "webm"];
+
+/// The packet sizes of an MPEG transport stream, without and with timestamps.
+const PACKET_BYTES: [u64; 2] = [188, 192];
 
 /// The kinds of file that have a date taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +28,9 @@ impl MediaKind {
         if size == 0 || key.split('/').any(|part| part.starts_with('.')) {
             return None;
         }
+        if is_mts_video(key, size) {
+            return Some(Self::Video);
+        }
         key.rsplit_once('.').and_then(|(_, extension)| Self::of_format(extension)).or_else(|| {
             let (main, subtype) = content_type.split(';').next()?.trim().split_once('/')?;
             Self::of_format(subtype).filter(|_| is_among(main, &["image", "video"]))
@@ -34,6 +43,21 @@ impl MediaKind {
         } else {
             is_among(name, VIDEOS).then_some(Self::Video)
         }
+    }
+}
+
+/// TypeScript modules also end in `.mts`, and clients give both the same content type. Camcorders
+/// write the extension in capitals, which TypeScript does not accept.
+fn is_mts_video(key: &str, size: u64) -> bool {
+    match key.rsplit_once('.') {
+        Some((_, "MTS")) => true,
+        Some((stem, "mts")) => {
+            let is_declaration = matches!(stem.rsplit_once('.'), Some((_, "d")));
+            !is_declaration
+                && size > TYPESCRIPT_BYTES_MAX
+                && PACKET_BYTES.iter().any(|packet| size.is_multiple_of(*packet))
+        }
+        _ => false,
     }
 }
 

@@ -28,7 +28,7 @@ const BINARIES: &[&str] = &[
 ];
 
 /// A larger `.ts` file is taken for an MPEG transport stream.
-const TYPESCRIPT_BYTES_MAX: u64 = 256 << 10;
+pub(crate) const TYPESCRIPT_BYTES_MAX: u64 = 256 << 10;
 
 /// What an object's name, content type and size say about its text. The parser is chosen from the
 /// bytes, so a file of an unknown type counts as a document.

@@ -11,6 +11,7 @@ mod stored;
 mod window;
 
 pub use candidate::Candidate;
+pub(crate) use candidate::TYPESCRIPT_BYTES_MAX;
 pub use extraction::{
     EXTRACTOR_VERSION, Extraction, PAGE_BREAK, SkipReason, Text, TextState, Tools,
 };
