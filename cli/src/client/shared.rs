@@ -19,7 +19,7 @@ pub(crate) async fn received(endpoints: &Endpoints) -> Result<Vec<SharedItem>, F
     }
 }
 
-/// Marks a share as writable if a writable one covers it, as a group's share can.
+/// Marks a share as writable if it is inside a writable one.
 fn with_highest_access(mut shares: Vec<SharedItem>) -> Vec<SharedItem> {
     let writable: Vec<_> =
         shares.iter().filter(|it| it.access == GrantAccess::Write).cloned().collect();

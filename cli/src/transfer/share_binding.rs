@@ -104,7 +104,7 @@ impl ShareBinding {
 
     /// Returns a name for the synced folder that a rename of the share does not change.
     pub(super) fn identity(&self) -> String {
-        format!("{SHARED_FOLDER}/#{}/{}", self.share.id, self.path.relative)
+        format!("{SHARED_FOLDER}/#{}/{}", origin(&self.share), self.path.relative)
     }
 
     pub(super) fn is_read_only(&self) -> bool {
@@ -164,9 +164,14 @@ impl fmt::Display for ShareBinding {
     }
 }
 
+/// Returns the id that a folder keeps while shares of it are added and revoked.
+fn origin(share: &SharedItem) -> &str {
+    share.origin.as_deref().unwrap_or(&share.id)
+}
+
 /// Ids are unique only within a cluster, so this also compares the buckets.
 fn is_same(first: &SharedItem, second: &SharedItem) -> bool {
-    first.id == second.id && first.bucket == second.bucket
+    origin(first) == origin(second) && first.bucket == second.bucket
 }
 
 /// Returns the share for a sync that last used `known`.

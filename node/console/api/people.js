@@ -13,7 +13,7 @@ import { apiUrl, request } from "./client.js";
  * @property {"read" | "write"} access
  */
 
-/** @typedef {SharedEntry & { name: string, owner: string }} ReceivedShare */
+/** @typedef {SharedEntry & { name: string, owner: string, group?: string }} ReceivedShare */
 /** @typedef {SharedEntry & Recipient & { creator: string, state: string }} GivenShare */
 
 /**

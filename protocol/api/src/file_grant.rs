@@ -74,8 +74,15 @@ pub struct FileGrantList {
 /// A file or folder that was shared with the caller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SharedItem {
-    /// The id of the share, which a rename does not change.
+    /// The id of the caller's own share, or else of a group's. A rename does not change it.
     pub id: String,
+    /// The id of the share that began the sharing of this item; absent if that is `id`. It
+    /// identifies the item while shares of it are added and revoked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
+    /// The group that received share `id`; absent if the caller did, and so can leave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// Its name in the caller's `Shared` folder. It is unique there, and has no slash.
     pub name: String,
     /// Bucket name.

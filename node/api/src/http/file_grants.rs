@@ -174,8 +174,11 @@ async fn received(
 fn item(share: Received, now: WallTime) -> api::SharedItem {
     let moving = share.is_moving(now);
     let Received { name, grant, .. } = share;
+    let is_group = matches!(grant.recipient, Recipient::Group(_));
     api::SharedItem {
         id: grant.id.to_string(),
+        origin: (grant.origin() != grant.id).then(|| grant.origin().to_string()),
+        group: is_group.then(|| grant.recipient.name().to_owned()),
         name,
         bucket: grant.bucket.to_string(),
         key: grant.key.to_string(),

@@ -51,7 +51,7 @@ function receivedView(signal) {
       body: () =>
         html`<p>
           Give up your access to <b>${userText(name)}</b>? No files are deleted, and
-          ${userText(owner)} can share it with you again.
+          ${userText(owner)} can share it with you again. You keep any access through a group.
         </p>`,
       submit: () => revokeAccess(id),
     }).then(shares.reload);
@@ -64,7 +64,8 @@ function receivedView(signal) {
     {
       title: "Actions",
       kind: "controls",
-      cell: (share) => iconButton("close", `Leave ${share.name}`, () => leave(share)),
+      cell: (share) =>
+        share.group ? nothing : iconButton("close", `Leave ${share.name}`, () => leave(share)),
     },
   ];
 

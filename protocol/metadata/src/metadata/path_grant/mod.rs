@@ -76,9 +76,19 @@ pub struct PathGrant {
     pub(super) name: String,
     /// The log index that set `name`. Among a user's groups, the earliest holder keeps a name.
     pub(super) named_at: u64,
+    /// The origin of the grants that the path already had. It is stored in [`rows::origin`].
+    #[serde(skip)]
+    pub(super) inherited_origin: Option<u64>,
 }
 
 impl PathGrant {
+    /// Returns the id of the grant that began the sharing of this file or folder. Later grants
+    /// inherit it, so it identifies the item until its last grant is removed.
+    #[must_use]
+    pub fn origin(&self) -> u64 {
+        self.inherited_origin.unwrap_or(self.id)
+    }
+
     #[must_use]
     pub fn is_folder(&self) -> bool {
         self.key.as_str().ends_with('/')
@@ -113,12 +123,13 @@ impl GrantState {
     }
 }
 
-/// An active path grant as one user sees it.
+/// A shared file or folder as one user sees it, through one or more active grants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
     /// A file name that none of the user's other shares has.
     pub name: String,
-    /// The grant, with no more access than its giver has now.
+    /// The user's own grant, or else their groups' oldest. It has the highest access that any of
+    /// the grants gives now.
     pub grant: PathGrant,
     departure: rows::Departure,
 }

@@ -1,7 +1,7 @@
 //! The names under which a recipient sees shared files and folders side by side.
 //!
 //! A grant is named after the last component of its key. If that name is taken, it gets a *numbered*
-//! name, which contains its id.
+//! name, which contains its [origin](PathGrant::origin).
 
 use super::PathGrant;
 
@@ -18,16 +18,17 @@ pub(in crate::metadata) fn plain(key: &str) -> Option<&str> {
     (!matches!(name, "" | "." | "..") && !name.contains(NUMBER_PREFIX)).then_some(name)
 }
 
-/// Returns a name that no other grant has. A file keeps its extension.
+/// Returns a name that no other file or folder has. A file keeps its extension.
 pub(in crate::metadata) fn numbered(grant: &PathGrant) -> String {
     let name = last_component(grant.key.as_str());
     let dot = name.rfind('.').filter(|dot| *dot > 0 && !name[*dot..].contains(' '));
     let (stem, extension) = name.split_at(dot.filter(|_| !grant.is_folder()).unwrap_or(name.len()));
-    format!("{stem}{NUMBER_PREFIX}{}){extension}", grant.id)
+    format!("{stem}{NUMBER_PREFIX}{}){extension}", grant.origin())
 }
 
-/// Returns the id in a numbered name.
-pub(super) fn id_in(name: &str) -> Option<u64> {
-    let (_, rest) = name.rsplit_once(NUMBER_PREFIX)?;
-    rest.split_once(')')?.0.parse().ok()
+/// Returns the last component from which a numbered name was made.
+pub(super) fn without_number(name: &str) -> Option<String> {
+    let (stem, rest) = name.rsplit_once(NUMBER_PREFIX)?;
+    let (_, extension) = rest.split_once(')')?;
+    Some(format!("{stem}{extension}"))
 }

@@ -1,7 +1,7 @@
 //! Reads of the path grant table. Every function fails only if the state cannot be read.
 #![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::limits::{
     BUCKET_PATH_GRANTS_MAX, GIVEN_PATH_GRANTS_MAX, RECEIVED_PATH_GRANTS_MAX,
@@ -52,9 +52,10 @@ pub(in crate::metadata) fn path_of(
     Ok(table::get(source, &row)?.ok_or_else(|| table::missing(&row))?)
 }
 
-/// Returns a grant, without a permission check. Cost: one read.
+/// Returns a grant, without a permission check. Cost: two reads.
 pub fn grant(source: &dyn Source, id: u64) -> Result<Option<PathGrant>, SourceError> {
-    Ok(table::get(source, &rows::grant(id))?)
+    let Some(grant) = table::get::<PathGrant>(source, &rows::grant(id))? else { return Ok(None) };
+    Ok(Some(PathGrant { inherited_origin: table::get(source, &rows::origin(id))?, ..grant }))
 }
 
 /// Loads the grants that an index refers to.
@@ -128,7 +129,7 @@ pub fn given(
     Ok(shown)
 }
 
-/// Returns the active grants that others gave to a user or their groups, sorted by name.
+/// Returns each file or folder that others share with a user or their groups, sorted by name.
 pub fn received(source: &dyn Source, user: &Principal) -> Result<Vec<Received>, SourceError> {
     let mut grants = Vec::new();
     for recipient in recipients_for(source, &user.user().name)? {
@@ -137,10 +138,13 @@ pub fn received(source: &dyn Source, user: &Principal) -> Result<Vec<Received>, 
     grants.retain(|grant| grant.giver != user.user().name);
     grants.sort_by_key(seniority);
     let mut taken = BTreeSet::new();
+    let mut name_by_origin = BTreeMap::new();
     for grant in &mut grants {
         if !taken.insert(grant.name.clone()) {
             grant.name = names::numbered(grant);
         }
+        let name = name_by_origin.entry(grant.origin()).or_insert_with(|| grant.name.clone());
+        grant.name.clone_from(name);
     }
     let mut shown = active(source, user, grants)?;
     shown.sort_by(|left, right| left.name.cmp(&right.name));
@@ -148,26 +152,33 @@ pub fn received(source: &dyn Source, user: &Principal) -> Result<Vec<Received>, 
 }
 
 /// Returns the entry of [`received`] with this name. A numbered name stays valid after the plain
-/// one has become free. Cost: a few reads, and one for each of the user's groups.
+/// one has become free. Cost: a few reads, and two for each of the user's groups.
 pub fn received_named(
     source: &dyn Source,
     user: &Principal,
     name: &str,
 ) -> Result<Option<Received>, SourceError> {
     let recipients = recipients_for(source, &user.user().name)?;
-    let mut candidates: Vec<PathGrant> = Vec::new();
-    if let Some(id) = names::id_in(name) {
-        let found = grant(source, id)?.filter(|grant| names::numbered(grant) == name);
-        candidates.extend(found.filter(|grant| recipients.contains(&grant.recipient)));
-    } else {
+    let stored_as = |name: &str| -> Result<Vec<PathGrant>, SourceError> {
+        let mut grants = Vec::new();
         for recipient in &recipients {
             let id: Option<u64> = table::get(source, &rows::named(recipient, name))?;
-            candidates.extend(load(source, id.iter())?);
+            grants.extend(load(source, id.iter())?);
         }
+        grants.retain(|grant| grant.giver != user.user().name);
+        Ok(grants)
+    };
+    // Each grant of the item is stored under either its plain or its numbered name.
+    let mut grants = stored_as(name)?;
+    if let Some(plain) = names::without_number(name) {
+        grants.extend(stored_as(&plain)?);
+        grants.retain(|grant| names::numbered(grant) == name);
+    } else if let Some(first) = grants.iter().min_by_key(|grant| seniority(grant)).cloned() {
+        grants.extend(stored_as(&names::numbered(&first))?);
+        grants.retain(|grant| grant.origin() == first.origin());
     }
-    candidates.retain(|grant| grant.giver != user.user().name);
-    let Some(first) = candidates.into_iter().min_by_key(seniority) else { return Ok(None) };
-    Ok(active(source, user, vec![PathGrant { name: name.to_owned(), ..first }])?.pop())
+    let named = grants.into_iter().map(|grant| PathGrant { name: name.to_owned(), ..grant });
+    Ok(active(source, user, named.collect())?.pop())
 }
 
 /// Orders the grants that have one name, so that a rename cannot take the name of another share.
@@ -194,6 +205,7 @@ fn recipients_for(source: &dyn Source, name: &UserName) -> Result<Vec<Recipient>
     Ok(groups.chain([Recipient::User(name.clone())]).collect())
 }
 
+/// Returns one entry for the active grants of each origin.
 fn active(
     source: &dyn Source,
     user: &Principal,
@@ -211,6 +223,14 @@ fn active(
         }
         Ok(())
     })?;
+    shown.sort_by_key(|it| (it.grant.origin(), it.grant.recipient.user().is_none(), it.grant.id));
+    shown.dedup_by(|other, kept| {
+        let is_same = other.grant.origin() == kept.grant.origin();
+        if is_same {
+            kept.grant.access = kept.grant.access.max(other.grant.access);
+        }
+        is_same
+    });
     Ok(shown)
 }
 

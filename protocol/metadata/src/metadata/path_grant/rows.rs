@@ -137,3 +137,8 @@ pub(in crate::metadata) fn recipient_count(recipient: &Recipient) -> Vec<u8> {
 pub(in crate::metadata) fn predecessor(bucket: &BucketName, successor: &str) -> Vec<u8> {
     section(9).terminated(bucket.as_str()).text(successor).end()
 }
+
+/// The [`PathGrant::origin`] of the grant with this id. Absent if it equals the id.
+pub(in crate::metadata) fn origin(id: u64) -> Vec<u8> {
+    section(10).number(id).end()
+}

@@ -63,6 +63,7 @@ pub(super) fn check(world: &World) {
     let mut counts: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     let mut pairs: BTreeMap<Vec<u8>, PairCounts> = BTreeMap::new();
     let mut sets: BTreeMap<Vec<u8>, BTreeMap<&str, Access>> = BTreeMap::new();
+    let mut path_by_origin = BTreeMap::new();
     let mut distinct = BTreeSet::new();
     for grant in &grants {
         let PathGrant { id, bucket, key, recipient, giver, name, .. } = grant;
@@ -74,6 +75,8 @@ pub(super) fn check(world: &World) {
             expected.insert(rows::predecessor(bucket, successor), encoded(&key.as_str()));
         }
         expected.insert(rows::grant(*id), encoded(grant));
+        expected.extend(grant.inherited_origin.map(|origin| (rows::origin(*id), encoded(&origin))));
+        assert_eq!(*path_by_origin.entry(grant.origin()).or_insert((bucket, key)), (bucket, key));
         expected.insert(rows::path(bucket, key.as_str()), encoded(&path));
         expected.insert(rows::given_by(giver).number(*id).end(), Vec::new());
         for row in

@@ -62,6 +62,9 @@ impl Step<'_> {
         self.set(row, &pairs)?;
         self.set(rows::named(recipient, name), id)?;
         self.set_flag(rows::given_by(giver).number(*id).end());
+        if let Some(origin) = &grant.inherited_origin {
+            self.set(rows::origin(*id), origin)?;
+        }
         Ok(self.set(rows::grant(*id), grant)?)
     }
 
@@ -73,6 +76,9 @@ impl Step<'_> {
         for grant in grants {
             let PathGrant { id, bucket, key, recipient, giver, name, .. } = grant;
             self.delete(rows::grant(*id));
+            if grant.inherited_origin.is_some() {
+                self.delete(rows::origin(*id));
+            }
             self.delete(rows::named(recipient, name));
             self.delete(rows::given_by(giver).number(*id).end());
             self.decrement(rows::bucket_count(bucket))?;

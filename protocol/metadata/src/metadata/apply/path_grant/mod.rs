@@ -51,6 +51,7 @@ impl Step<'_> {
         let row = rows::path(bucket, key.as_str());
         let mut path = self.get::<SharedPath>(&row)?.unwrap_or_default();
         let existing = query::load(&self.draft, &path.ids)?;
+        let inherited_origin = existing.first().map(PathGrant::origin);
         let grant = if let Some(old) = existing.into_iter().find(|it| it.recipient == *recipient) {
             if !self.manages_path_grant(&old)? {
                 return Err(ShareRefusal::GivenByOther(old.giver).into());
@@ -70,6 +71,7 @@ impl Step<'_> {
                 created: self.at,
                 name: String::new(),
                 named_at: self.index,
+                inherited_origin,
             })?
         };
         path.ids.insert(grant.id);

@@ -66,6 +66,7 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
             let is_led = destination(change, old) == Some(new.key.as_str());
             defects.extend([
                 (old.recipient != new.recipient || old.bucket != new.bucket, "was redirected"),
+                (old.origin() != new.origin(), "changed its origin"),
                 (!is_same && !may_change, "changed without permission"),
                 (has_moved && !is_led, "moved without its files"),
                 (!has_moved && must_follow(change, old), "did not follow its file"),
