@@ -109,9 +109,15 @@ pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
         _ => None,
     };
     let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
+    let lacks_version = error.kind() == ErrorKind::MissingRequiredArgument
+        && problem.ends_with(": <V>")
+        && argv.iter().any(|word| word == "restore");
     match (suggestion, tip) {
         (Some(command), _) => format!("{problem} (did you mean `{command}`?); see --help"),
         (None, Some(tip)) => format!("{problem} ({tip}); see --help"),
+        (None, None) if lacks_version => format!(
+            "{problem} (-r restores a deleted file, and `shoal versions` lists versions); see --help"
+        ),
         (None, None) => format!("{problem}; see --help"),
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod changes;
 pub(crate) mod discovery;
 pub(crate) mod endpoint;
 pub(crate) mod error;
+pub(crate) mod home;
 pub(crate) mod listing;
 pub(crate) mod metadata;
 pub(crate) mod origin;

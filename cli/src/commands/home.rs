@@ -2,10 +2,9 @@
 
 use protocol_api::Home;
 use protocol_base::{Fault, Kind};
-use reqwest::Method;
 
 use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
+use crate::client::home::fetch;
 use crate::failure::Failure;
 use crate::output;
 
@@ -30,16 +29,4 @@ pub(super) async fn print_hint(endpoints: &Endpoints) -> Result<(), Failure> {
         output::line(&output::plain(&hint))?;
     }
     Ok(())
-}
-
-async fn fetch(endpoints: &Endpoints, create: bool) -> Result<Home, Fault> {
-    let request = match create {
-        true => ApiRequest::write(Method::POST, "home", "create your home"),
-        false => ApiRequest::get("home", "find your home"),
-    };
-    match Box::pin(request.send::<Home>(endpoints)).await {
-        // Earlier versions lack the route.
-        Err(fault) if fault.kind == Kind::NotFound => Ok(Home::default()),
-        home => home,
-    }
 }

@@ -11,6 +11,7 @@ use protocol_base::{Fault, Kind};
 use crate::args::target::{BucketPrefix, Name};
 use crate::args::{List, Versions};
 use crate::client::endpoint::Endpoints;
+use crate::client::home::check_spelling;
 use crate::client::listing::{Pages, list_request, public_versions};
 use crate::client::request::ApiRequest;
 use crate::client::shared::{SharedPath, is_folder, received};
@@ -23,6 +24,9 @@ use crate::output::{self, JsonRows, visibility};
 /// # Errors
 /// The most specific error from the endpoints. Earlier pages have already been printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
+    if let Some(place) = &args.place {
+        Box::pin(check_spelling(endpoints, &place.bucket)).await?;
+    }
     let Some(path) = args.place.as_ref().and_then(SharedPath::of) else {
         return list(endpoints, args, args.place.as_ref(), None, json).await;
     };

@@ -132,9 +132,7 @@ async fn list(
     let headings =
         ["ID", "KIND", "STATE", "EXPIRES", "PASSWORD", "USED", "CREATOR", "URL", "TARGET", "LABEL"];
     output::table(headings, &rows)?;
-    if output::is_terminal() {
-        output::line("--people lists shares with users and groups, and --received those with you")?;
-    }
+    output::warning("--people lists shares with users and groups, and --received those with you");
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use protocol_api::{
     CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SharedItem,
     SharedList,
 };
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
@@ -40,7 +41,8 @@ pub(super) async fn create(
         access: if args.write { GrantAccess::Write } else { GrantAccess::Read },
     };
     let request = ApiRequest::write(Method::POST, "file-grants", format!("share {}", args.target));
-    let grant: FileGrantInfo = request.json(&body).send(endpoints).await?;
+    let grant: FileGrantInfo =
+        request.json(&body).send(endpoints).await.map_err(|fault| with_group_hint(fault, args))?;
     if json {
         return output::json(&grant);
     }
@@ -48,6 +50,17 @@ pub(super) async fn create(
     let access = access_text(grant.access);
     let line = format!("gave {} {access} access to {bucket}/{key} (share {id})", recipient(&grant));
     output::line(&output::plain(&line))
+}
+
+/// Suggests `--group` if no user has the name that was given to `--user`.
+fn with_group_hint(fault: Fault, args: &NewShare) -> Fault {
+    let Some(user) = &args.user else { return fault };
+    if fault.kind != Kind::NotFound
+        || !fault.detail.contains(&format!("user {user} does not exist"))
+    {
+        return fault;
+    }
+    Fault { detail: format!("{}; for a group, use --group", fault.detail), ..fault }
 }
 
 /// Lists the shares that the user gave or manages.

@@ -11,6 +11,7 @@ use protocol_base::{Fault, Kind};
 use crate::args::target::BucketPrefix;
 use crate::args::{CarCommand, Command, Copy};
 use crate::client::endpoint::Endpoints;
+use crate::client::home::check_spelling;
 use crate::client::shared::{SharedPath, is_folder, received};
 
 /// An argument that may name a remote file or folder.
@@ -25,8 +26,16 @@ impl<T: Display + FromStr<Err: Display>> PathArgument for T {
     }
 }
 
-/// Makes no request unless an argument is in `Shared`.
+/// Makes no request unless an argument is in `Shared`, or may be a misspelling of it or the home.
 pub(super) async fn resolve(endpoints: &Endpoints, command: &mut Command) -> Result<(), Fault> {
+    // A removal creates no bucket, and has its own rules for missing targets.
+    if !matches!(command, Command::Rm(_)) {
+        let locations: Vec<BucketPrefix> =
+            arguments(command).iter().filter_map(|it| it.to_string().parse().ok()).collect();
+        for location in &locations {
+            Box::pin(check_spelling(endpoints, &location.bucket)).await?;
+        }
+    }
     if arguments(command).iter().all(|argument| shared_path(argument).is_none()) {
         return Ok(());
     }
@@ -83,10 +92,12 @@ fn check_removable(target: &str, shares: &[SharedItem]) -> Result<(), Fault> {
     let Some(path) = shared_path(&target).filter(|path| path.relative.is_empty()) else {
         return Ok(());
     };
-    let SharedItem { id, owner, .. } = path.find(shares)?;
-    let detail = format!(
-        "cannot move or remove {target}: it belongs to {owner}; `shoal share rm {id}` gives up your access"
-    );
+    let SharedItem { id, owner, group, .. } = path.find(shares)?;
+    let hint = match group {
+        Some(group) => format!("it is shared with your group {group}"),
+        None => format!("`shoal share rm {id}` leaves the share"),
+    };
+    let detail = format!("cannot move or remove {target}: it belongs to {owner}; {hint}");
     Err(Fault::new(Kind::Denied, detail))
 }
 

@@ -15,6 +15,7 @@ use super::share_binding::{BindOptions, ShareBinding};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 use crate::args::target::{BucketPrefix, Name};
 use crate::client::endpoint::Endpoints;
+use crate::client::home::check_spelling;
 use crate::client::listing::{Pages, list_request};
 use crate::client::metadata::{cid_of, read_bucket};
 use crate::client::origin::Origin;
@@ -77,6 +78,7 @@ impl Folder {
         endpoints: &Endpoints,
         options: BindOptions<'_>,
     ) -> Result<Self, Fault> {
+        Box::pin(check_spelling(endpoints, &self.location.bucket)).await?;
         let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
         let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
         Ok(Self { location: share.location(), share: Some(Box::new(share)) })

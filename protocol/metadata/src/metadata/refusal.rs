@@ -120,7 +120,7 @@ pub enum Refusal {
         user: UserName,
     },
     /// No such user.
-    #[error("user {user} does not exist; list users with `shoal user ls`")]
+    #[error("user {user} does not exist; check the spelling, including capitals")]
     NoUser {
         /// The user.
         user: UserName,
