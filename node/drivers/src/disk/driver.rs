@@ -75,11 +75,10 @@ struct Running {
     threads: Vec<JoinHandle<()>>,
 }
 
-#[derive(Clone)]
 struct Senders {
     blocks: DatabaseHandle,
     metadata: DatabaseHandle,
-    volumes: Arc<[VolumeThreads]>,
+    volumes: Vec<VolumeThreads>,
     views: Arc<Semaphore>,
 }
 
@@ -87,7 +86,7 @@ struct Senders {
 #[derive(Clone)]
 struct DatabaseHandle {
     index: Arc<Index>,
-    dir: PathBuf,
+    dir: Arc<Path>,
     writes: mpsc::Sender<Write>,
     doorbell: async_channel::Sender<()>,
     queued: Queued,
@@ -95,10 +94,10 @@ struct DatabaseHandle {
 }
 
 impl Senders {
-    fn database(self, database: Database) -> DatabaseHandle {
+    const fn database(&self, database: Database) -> &DatabaseHandle {
         match database {
-            Database::Blocks => self.blocks,
-            Database::Metadata => self.metadata,
+            Database::Blocks => &self.blocks,
+            Database::Metadata => &self.metadata,
         }
     }
 }
@@ -136,7 +135,7 @@ impl DatabaseHandle {
             let thread = thread::Builder::new().name(name).spawn(move || shared.run());
             threads.push(thread.map_err(|error| health.write_error("start a thread", &error))?);
         }
-        Ok(Self { index, dir, writes, doorbell, queued: Queued::default(), reads })
+        Ok(Self { index, dir: dir.into(), writes, doorbell, queued: Queued::default(), reads })
     }
 }
 
@@ -207,7 +206,7 @@ impl RealDisk {
         let views = Arc::new(Semaphore::new(DISK_VIEWS_MAX));
         let cut_records = Counter::default();
         cut_records.inc_by(blocks.index.cut_records());
-        let senders = Senders { blocks, metadata, volumes: pools.into(), views };
+        let senders = Senders { blocks, metadata, volumes: pools, views };
         let running = RwLock::new(Some(Running { senders, cache: resources.cache, threads }));
         let cipher = options.cipher.clone();
         let inner = Inner { volumes, separate_data_dir, health, cipher, cut_records, running };
@@ -226,7 +225,7 @@ impl RealDisk {
     /// Returns why the block index needs a rebuild, once a read or write has found it corrupt.
     #[doc(hidden)]
     pub fn index_corruption(&self) -> Option<String> {
-        self.opened.senders().ok()?.blocks.index.corruption().cloned()
+        self.opened.index(Database::Blocks).ok()?.corruption().cloned()
     }
 
     /// Finishes the queued calls and closes the databases. Later calls fail with
@@ -252,7 +251,7 @@ impl DiskThreads {
         &self,
         call: impl FnOnce(&VolumeDir) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let pool = self.senders()?.volumes[self.volume].writes.clone();
+        let pool = self.pick(|senders| senders.volumes[self.volume].writes.clone())?;
         self.inner.volumes[self.volume].run(&pool, call).await
     }
 
@@ -261,7 +260,7 @@ impl DiskThreads {
         &self,
         call: impl FnOnce(&VolumeDir) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let pool = self.senders()?.volumes[self.volume].reads.clone();
+        let pool = self.pick(|senders| senders.volumes[self.volume].reads.clone())?;
         self.inner.volumes[self.volume].run(&pool, call).await
     }
 
@@ -272,19 +271,28 @@ impl DiskThreads {
         call: impl FnOnce(&Index) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let health = self.inner.health.clone();
-        let DatabaseHandle { index, reads, .. } = self.senders()?.database(database);
+        let DatabaseHandle { index, reads, .. } = self.database(database)?;
         reads.run(move || health.check().and_then(|()| call(&index))).await
     }
 
     /// Reads a few keys on the caller's thread if they are in memory, which saves a thread handoff.
     fn cached(&self, map: Map, keys: &[Bytes]) -> Result<Option<Vec<Option<Bytes>>>, DiskError> {
-        self.senders()?.database(map.database()).index.get_cached(map, keys)
+        self.index(map.database())?.get_cached(map, keys)
     }
 
-    fn senders(&self) -> Result<Senders, DiskError> {
+    fn index(&self, database: Database) -> Result<Arc<Index>, DiskError> {
+        self.pick(|senders| Arc::clone(&senders.database(database).index))
+    }
+
+    fn database(&self, database: Database) -> Result<DatabaseHandle, DiskError> {
+        self.pick(|senders| senders.database(database).clone())
+    }
+
+    /// Clones the handles that one call needs, unless the disk has failed or is closed.
+    fn pick<T>(&self, clone: impl FnOnce(&Senders) -> T) -> Result<T, DiskError> {
         self.inner.health.check()?;
         let running = self.inner.running.read().unwrap_or_else(PoisonError::into_inner);
-        running.as_ref().map(|running| running.senders.clone()).ok_or(DiskError::Closed)
+        running.as_ref().map(|running| clone(&running.senders)).ok_or(DiskError::Closed)
     }
 }
 
@@ -363,13 +371,11 @@ impl Disk for RealDisk {
         database: Database,
         query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let DatabaseHandle { index, reads, .. } = self.opened.senders()?.database(database);
         // Most queries hit memory, where reading is faster than waking a thread.
-        if let Some(result) = index.try_in_memory(&query) {
+        if let Some(result) = self.opened.index(database)?.try_in_memory(&query) {
             return result;
         }
-        let health = self.opened.inner.health.clone();
-        reads.run(move || health.check().and_then(|()| query(&index.freeze()))).await
+        self.opened.with_index(database, move |index| query(&index.freeze())).await
     }
 
     async fn transact<T: Send + 'static>(
@@ -378,7 +384,7 @@ impl Disk for RealDisk {
         change: impl Fn(&dyn MapReader) -> Result<(Batch, T), DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let DatabaseHandle { index, dir, queued, reads, .. } =
-            self.opened.senders()?.database(database);
+            self.opened.database(database)?;
         let health = self.opened.inner.health.clone();
         let changed = reads.run(move || {
             health.check()?;
@@ -398,16 +404,15 @@ impl Disk for RealDisk {
     }
 
     async fn freeze(&self, database: Database) -> Result<RealView, DiskError> {
-        let senders = self.opened.senders()?;
-        let permit = Arc::clone(&senders.views).acquire_owned().await;
+        let permit = self.opened.pick(|senders| Arc::clone(&senders.views))?.acquire_owned().await;
         let permit = permit.map_err(|_| DiskError::Closed)?;
-        RealView::open(senders.database(database).index, permit).await
+        RealView::open(self.opened.index(database)?, permit).await
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
         let (reply, written) = oneshot::channel();
         let DatabaseHandle { writes, doorbell, queued, .. } =
-            self.opened.senders()?.database(batch.database()?);
+            self.opened.database(batch.database()?)?;
         let sent = writes.send(Write { batch, durability, reply, queued: queued.enter() }).await;
         sent.map_err(|_| DiskError::Closed)?;
         // If the channel is full, a thread is already due to check the queue.
