@@ -123,15 +123,15 @@ impl Storage {
         memory_bytes: usize,
         kind: &IndexKind,
     ) -> tantivy::Result<IndexWriter> {
-        if !kind.is_contents() {
-            return self.index.writer_with_num_threads(1, memory_bytes);
-        }
         // Running one merge at a time bounds their memory.
         let options = IndexWriterOptions::builder()
             .memory_budget_per_thread(memory_bytes)
             .num_merge_threads(1)
             .build();
         let writer: IndexWriter = self.index.writer_with_options(options)?;
+        if !kind.is_contents() {
+            return Ok(writer);
+        }
         // A writer that failed on a full disk has left partial files, which would keep it full.
         writer.garbage_collect_files().wait()?;
         // A new writer's first operation has the number of the last commit, so a merge would apply
