@@ -157,6 +157,23 @@ fn short_uploads_leave_a_limited_gateway_once() {
 }
 
 #[test]
+fn a_small_write_overtakes_queued_blocks() {
+    on_sites(&["home"; 3], false, async |cluster| {
+        let gateway = cluster.hosts()[0].node().expect("the peer is running");
+        let clock = cluster.world.clock();
+        let small_write = async {
+            clock.sleep(Duration::from_secs(1)).await;
+            let started = clock.nanos();
+            Box::pin(store(&gateway, 1 << 10)).await;
+            clock.nanos() - started
+        };
+        let (_, nanos) = futures::join!(upload_files(cluster), small_write);
+        let bytes_ahead = nanos * UPLINK_RATE / 1_000_000_000;
+        assert!(bytes_ahead < 1 << 20, "the write waited for {bytes_ahead} bytes");
+    });
+}
+
+#[test]
 fn a_commit_does_not_resend_replicas_that_are_being_forwarded() {
     on_sites(&["home"; 3], false, async |cluster| {
         let node = cluster.hosts()[0].node().expect("the peer is running");

@@ -383,8 +383,7 @@ impl Disk for RealDisk {
         database: Database,
         change: impl Fn(&dyn MapReader) -> Result<(Batch, T), DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
-        let DatabaseHandle { index, dir, queued, reads, .. } =
-            self.opened.database(database)?;
+        let DatabaseHandle { index, dir, queued, reads, .. } = self.opened.database(database)?;
         let health = self.opened.inner.health.clone();
         let changed = reads.run(move || {
             health.check()?;

@@ -13,12 +13,15 @@ use node_services::sessions::Sessions;
 use node_services::store::Store;
 use node_services::work::Work;
 use protocol_base::fault_injection::Bugs;
-use protocol_base::limits::{HANDOFFS_MAX, TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX};
+use protocol_base::limits::{
+    HANDOFFS_MAX, REQUESTS_IN_FLIGHT_MAX, TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX,
+};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, Uplink, window_bytes_within};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{query, session_of};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::coded::{CodingMetrics, DirectState};
 use super::degraded::DegradedCount;
@@ -32,6 +35,9 @@ use super::{LockWaits, ObjectMetrics};
 
 /// Poll interval while waiting for the current topology.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(10);
+
+/// Small requests that may overtake queued blocks at once. They share a peer's control slots with Raft.
+const OVERTAKING_MAX: usize = REQUESTS_IN_FLIGHT_MAX / 4;
 
 /// Service handles for the data path. Clones share the same services.
 #[derive(Clone, Debug)]
@@ -92,6 +98,7 @@ pub(crate) struct TransferState {
     pub(super) late: Arc<Semaphore>,
     /// Slots for repair jobs that wait for an earlier job of the same block.
     pub(super) handoffs: Arc<Semaphore>,
+    overtaking: Semaphore,
     pub(super) in_flight: InFlight,
     pub(super) lag: ReplicaLag,
     pub(super) degraded: DegradedCount,
@@ -120,6 +127,7 @@ impl TransferState {
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
             handoffs: Arc::new(Semaphore::new(HANDOFFS_MAX)),
+            overtaking: Semaphore::new(OVERTAKING_MAX),
             in_flight: InFlight::default(),
             lag: ReplicaLag::default(),
             degraded: DegradedCount::default(),
@@ -187,6 +195,18 @@ impl<E: Env> ObjectContext<E> {
     /// Returns whether this peer's link limits its uploads.
     pub(super) fn is_link_limited(&self) -> bool {
         self.uplink().is_limited(self.env.now())
+    }
+
+    /// Returns the class for a small request of an upload, and a slot to hold until its response. On a
+    /// full link, each step of a commit would otherwise wait behind the leaves of other uploads.
+    pub(super) fn overtake(&self, class: Class) -> (Class, Option<SemaphorePermit<'_>>) {
+        if class == Class::Bulk
+            && self.is_link_limited()
+            && let Ok(slot) = self.state.overtaking.try_acquire()
+        {
+            return (Class::Control, Some(slot));
+        }
+        (class, None)
     }
 
     /// Returns whether `peer` stores blocks much more slowly than the others, and cannot keep up.

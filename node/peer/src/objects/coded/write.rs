@@ -195,6 +195,7 @@ impl<E: Env> FragmentWrite<E> {
     async fn reference_on(&self, peer: PeerId, measures: bool) -> Result<Option<u32>, Fault> {
         let context = &self.context;
         let class = if context.is_slow_peer(peer) { Class::Control } else { Class::Bulk };
+        let (class, _slot) = context.overtake(class);
         if !measures {
             let lacking = claim(context, peer, self.owner, vec![self.key], class).await?;
             return if lacking.is_empty() { Ok(None) } else { Err(self.not_held()) };

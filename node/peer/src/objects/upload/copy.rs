@@ -20,6 +20,9 @@ const CLAIM_BYTES_MIN: usize = 64 << 10;
 /// numerous enough to crowd out other control requests.
 const CONTROL_CLAIM_BYTES_MIN: usize = 512 << 10;
 
+/// Largest block that overtakes queued blocks. A file's root of this size links about 80 leaves.
+const OVERTAKING_BYTES_MAX: usize = 4 << 10;
+
 /// The result of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClaimOutcome {
@@ -103,7 +106,12 @@ impl<E: Env> ReplicaWrite<E> {
         let measured =
             (*class == Class::Bulk).then(|| MeasuredWrite::begin(context, peer, None, bytes_len));
         let put = Request::PutBlock { cid: *cid, owner: *owner, root: false, bytes };
-        let reply = context.rpc.call(peer, *class, put, BLOCK_REQUEST_TIMEOUT).await?;
+        let (class, _slot) = if bytes_len <= OVERTAKING_BYTES_MAX {
+            context.overtake(*class)
+        } else {
+            (*class, None)
+        };
+        let reply = context.rpc.call(peer, class, put, BLOCK_REQUEST_TIMEOUT).await?;
         let Reply::Put(outcome) = reply else { return Err(unexpected_reply(peer)) };
         if let Some(measured) = measured {
             measured.stored();
@@ -131,6 +139,7 @@ impl<E: Env> ReplicaWrite<E> {
         let overtakes = context.rpc.timeouts() == TimeoutPreset::Wan
             || self.bytes.as_ref().is_some_and(|bytes| bytes.len() >= CONTROL_CLAIM_BYTES_MIN);
         let class = if overtakes && *class == Class::Bulk { Class::Control } else { *class };
+        let (class, _slot) = context.overtake(class);
         let started = context.env.now();
         let reply = context.rpc.call(peer, class, claim, BLOCK_REQUEST_TIMEOUT).await?;
         context.uplink().round_trip(peer, context.env.now().since(started));
