@@ -5,7 +5,7 @@ use protocol_metadata::metadata::path_grant::query;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, Op};
 
-use super::{bucket_with, give, moved};
+use super::{bucket_with, give, moved, withdraw};
 use crate::files::{Drive, MODES, in_box};
 
 fn is_moving(drive: &Drive) -> bool {
