@@ -1,6 +1,7 @@
 //! `shoal upload` and `shoal update`: store files, directories or standard input, and replace an
 //! object's content.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,7 @@ use crate::commands::object::UPDATE_ATTEMPTS_MAX;
 use crate::failure::{Failure, io_fault};
 use crate::output::{self, ObjectRow, Progress};
 use crate::transfer::filter::Filter;
+use crate::transfer::ordered::in_order;
 use crate::transfer::preserve;
 use crate::transfer::report::Report;
 use crate::transfer::scan::{Scan, VANISHED};
@@ -134,19 +136,22 @@ impl UploadCommand<'_> {
         };
         let progress = &report.start_progress(&label, plan.iter().map(|file| file.bytes).sum());
         let uploader = Uploader { endpoints, storage: args.storage, progress };
+        let is_stopped = Cell::new(report.is_stopped());
         let upload = async |file: &PlannedFile| {
             let put = async |source: &Source| {
                 uploader.put(source, &file.name, &args.labels, &args.conditions).await
             };
-            if file.is_in_tree {
-                return with_live_file(&file.path, put).await;
-            }
-            put(&Source::open(&file.path).await?).await.map(Some)
+            let outcome = if file.is_in_tree {
+                with_live_file(&file.path, put).await
+            } else {
+                async { put(&Source::open(&file.path).await?).await.map(Some) }.await
+            };
+            outcome.inspect_err(|_| is_stopped.set(!args.keep_going))
         };
         // After a failure no upload starts, but those in progress finish and are printed.
-        let files = stream::iter(plan.iter().take_while(|_| !report.is_stopped()));
-        let outcomes = files.map(upload).buffered(JOBS_DEFAULT.into());
-        let mut outcomes = stream::iter(&plan).zip(outcomes);
+        let files = plan.iter().take_while(|_| !is_stopped.get());
+        let outcomes = in_order(files.map(|file| Box::pin(upload(file))), JOBS_DEFAULT.into());
+        let mut outcomes = stream::iter(&plan).zip(outcomes.boxed_local());
         while let Some((file, outcome)) = outcomes.next().await {
             match (outcome, &mut self.rows) {
                 (Ok(Some((root, object))), Some(rows)) => rows.push(ObjectRow {

@@ -5,6 +5,7 @@ pub(crate) mod dag;
 pub(crate) mod download;
 pub(crate) mod filter;
 mod ledger;
+pub(crate) mod ordered;
 pub(crate) mod preserve;
 pub(crate) mod remote;
 mod renames;
