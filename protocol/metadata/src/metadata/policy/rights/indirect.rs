@@ -62,8 +62,8 @@ impl Rights {
     /// edit it only through a share. Their writes then do not apply the bucket's version limit.
     pub(in crate::metadata) fn must_keep_versions(&self, key: &str) -> bool {
         let remove = Operation::on_object(Action::DeleteObjectVersion, key);
-        self.level >= FeatureLevel::FILES
-            && (self.edits_by_share(key)
-                || self.denies(&Operation { existing_tags: Fact::Unknown, ..remove }))
+        self.edits_by_share(key)
+            || (self.level >= FeatureLevel::FILES
+                && self.denies(&Operation { existing_tags: Fact::Unknown, ..remove }))
     }
 }
