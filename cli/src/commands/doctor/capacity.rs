@@ -19,13 +19,17 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
     };
     let remedy =
         format!("{grow}, or delete data. Deleted data keeps its space for the grace period.");
+    // A peer that reports no free space counts at its nominal capacity, which makes the others look small.
+    let is_measured = status.peers.iter().all(|member| member.stats.is_some());
     if capacity.state == CapacityState::Full {
         check.report(Failure, &capacity.summary, &remedy);
     } else if capacity.state != CapacityState::Available
         || usable.saturating_sub(free) * 100 >= usable * USED_PERCENT_MAX
     {
         check.report(Warning, &capacity.summary, &remedy);
-    } else if 2 * usable * u128::from(capacity.replicas) < u128::from(capacity.raw_bytes) {
+    } else if is_measured
+        && 2 * usable * u128::from(capacity.replicas) < u128::from(capacity.raw_bytes)
+    {
         let raw = bytes(capacity.raw_bytes);
         let message = format!("{} Most of the peers' {raw} cannot be used.", capacity.summary);
         check.report(Warning, message, &format!("{grow}, or lower the replication factor, which deletes copies of all existing data."));

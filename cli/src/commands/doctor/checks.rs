@@ -143,7 +143,7 @@ fn replication(status: &Status) -> Vec<Finding> {
     }
     if status.health.lost_objects > 0 {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
-        let remedy = "First reconnect any missing disk. List them with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
+        let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. List them with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
         check.report(Failure, message, remedy);
     }
     if repair.copies_given_up > 0 {

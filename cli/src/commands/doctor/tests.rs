@@ -158,6 +158,11 @@ fn usable_space() {
     }
     assert!(problems(|s| resize(s, [(200, 10), (100, 10), (100, 10)])).is_empty());
     assert_finding(|s| resize(s, [(4000, 0), (100, 0), (30, 0)]), Warning, "limited by c");
+    let with_silent_peer = problems(|s| {
+        s.peers[0].stats = None;
+        resize(s, [(4000, 0), (100, 0), (100, 0)]);
+    });
+    assert!(!with_silent_peer.iter().any(|one| one.message.contains("cannot be used")));
     assert_finding(|s| resize(s, [(100, 90); 3]), Warning, "Usable space");
     assert_finding(|s| resize(s, [(4000, 50), (100, 50), (30, 30)]), Warning, "fewer replicas");
     assert_finding(
