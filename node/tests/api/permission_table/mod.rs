@@ -108,6 +108,10 @@ async fn check_columns(world: &mut World, rows: &[Row], columns: Range<usize>) -
     // Reads and denied requests share their fixtures, because they must change nothing.
     let before = world.state().await;
     for cell in inert {
+        // The daemon may have started another attempt since the cell was prepared.
+        if cell.row.to_string().contains("(failed jobs)") {
+            world.wait_for_failed_jobs().await;
+        }
         differences.extend(cell.difference().await);
     }
     let after = world.state().await;
