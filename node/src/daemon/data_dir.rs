@@ -22,7 +22,7 @@ const LOCK_TRIES: u32 = 20;
 pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 /// The file of the peer's private key.
 pub(super) const PEER_KEY: &str = "key";
-/// Holds the key file's change time, on file systems whose inode numbers do not last.
+/// Holds the key file's change time and path, on file systems whose inode numbers do not last.
 const PLACE_TIME: &str = "place-time";
 /// Takes the place of a column family's name when a file is encrypted.
 const FILE_TABLE: &str = "file";
@@ -136,7 +136,8 @@ impl DataDir {
 
     /// Checks that this directory is not a copy, by comparing the key file's inode and creation
     /// time with those recorded on first use. Where a remount can change the inode number, an equal
-    /// change time suffices, because a copy cannot preserve that.
+    /// change time suffices, because a copy cannot preserve that. A copy can also get the same number
+    /// there, so a new change time under a new path counts as one.
     ///
     /// Two peers with one identity would both vote under it, and an old copy would have forgotten
     /// its later votes. Either can lose acknowledged writes. `is_moved` means that the operator has
@@ -152,11 +153,16 @@ impl DataDir {
         let here = format!("{} {born_nanos}\n", seen.ino());
         let changed = format!("{} {}\n", seen.ctime(), seen.ctime_nsec());
         let renumbers = file_system::renumbers_inodes(&self.path);
-        let is_unchanged = renumbers
-            && fs::read_to_string(self.path.join(PLACE_TIME)).is_ok_and(|known| known == changed);
+        let location = key.canonicalize().unwrap_or(key).display().to_string();
+        let record = fs::read_to_string(self.path.join(PLACE_TIME)).ok().filter(|_| renumbers);
+        let record = record.unwrap_or_default();
+        let is_unchanged = record.starts_with(&changed);
+        let is_elsewhere = record
+            .split_once('\n')
+            .is_some_and(|(_, known)| !known.is_empty() && known != location);
         let path = self.path.join("place");
         match fs::read_to_string(&path) {
-            Ok(known) if known == here => Ok(()),
+            Ok(known) if known == here && !is_elsewhere => Ok(()),
             Ok(_) if !is_moved && !is_unchanged => bail!(
                 "the data directory {} is a copy of another one or was restored from a backup. A duplicate or \
                  outdated peer can lose acknowledged writes. If this is the only copy and it is up to date, start once \
@@ -169,8 +175,9 @@ impl DataDir {
             }
             Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
         }?;
-        if renumbers && !is_unchanged {
-            self.write_new(PLACE_TIME, changed.as_bytes())?;
+        let current = changed + &location;
+        if renumbers && record != current {
+            self.write_new(PLACE_TIME, current.as_bytes())?;
         }
         Ok(())
     }

@@ -76,6 +76,8 @@ pub(in crate::chaos) async fn mergerfs(ctx: &Ctx) -> anyhow::Result<()> {
     let merged = Mergerfs::mount(disk.path()).await?;
     let copy = merged.path.join("copy");
     output_of(Command::new("cp").arg("-a").args([&peer.data_dir, &copy]))?;
+    // mergerfs numbers inodes in the order of their lookups, so a copy can get the recorded number.
+    fs::write(copy.join("place"), format!("{} 0\n", copy.join("key").metadata()?.ino()))?;
     peer.data_dir = copy;
     peer.launch(&[])?;
     peer.wait_for_exit().await?;
