@@ -43,8 +43,8 @@ struct Shared {
     network: Network,
     /// When any peer first wrote each index of a Raft log.
     appends: Mutex<BTreeMap<u64, Duration>>,
-    /// The start and end of each skipped interval.
-    skips: Mutex<Vec<(Duration, Duration)>>,
+    /// The start and end of each interval that can delay a log write: skipped time, or a refusal by a full disk.
+    append_delays: Mutex<Vec<(Duration, Duration)>>,
     skipped_nanos: AtomicU64,
     on_skip: Notify,
     webhooks: OnceLock<Arc<dyn WebhookClient>>,
@@ -63,7 +63,7 @@ impl World {
                 failures: Mutex::default(),
                 network,
                 appends: Mutex::default(),
-                skips: Mutex::default(),
+                append_delays: Mutex::default(),
                 skipped_nanos: AtomicU64::new(0),
                 on_skip: Notify::new(),
                 webhooks: OnceLock::new(),
@@ -88,11 +88,17 @@ impl World {
         lock(&self.shared.appends).entry(index).or_insert(self.elapsed());
     }
 
+    /// Notes that a full disk refused a write to a Raft log. Later entries queue behind its retries.
+    pub(crate) fn note_refused_append(&self) {
+        let now = self.elapsed();
+        lock(&self.shared.append_delays).push((now, now));
+    }
+
     /// Returns the earliest time at which a leader can have proposed the log entry with this index.
     pub(crate) fn proposed(&self, index: u64) -> Duration {
         let appended = lock(&self.shared.appends).get(&index).copied().unwrap_or_default();
         let mut earliest = appended.saturating_sub(APPEND_DELAY_MAX);
-        for (start, end) in lock(&self.shared.skips).iter().rev() {
+        for (start, end) in lock(&self.shared.append_delays).iter().rev() {
             if *start <= appended && earliest <= *end {
                 earliest = start.saturating_sub(APPEND_DELAY_MAX);
             }
@@ -105,7 +111,7 @@ impl World {
     pub(crate) fn skip(&self, duration: Duration) {
         let now = self.elapsed();
         self.record(format_args!("skip {duration:?}"), &[]);
-        lock(&self.shared.skips).push((now, now + duration));
+        lock(&self.shared.append_delays).push((now, now + duration));
         self.shared.skipped_nanos.fetch_add(nanos(duration), Ordering::Relaxed);
         self.shared.on_skip.notify_waiters();
     }

@@ -212,11 +212,13 @@ impl Disk for SimDisk {
     async fn write(&self, mut batch: Batch, durability: Durability) -> Result<(), DiskError> {
         self.check()?;
         let which = batch.database()?;
+        let mut is_append = false;
         for change in &batch.changes {
             if let Change::Put { map: Map::RaftLog, key, .. } = change
                 && let Ok(index) = key[..].try_into()
             {
                 self.process.world().note_append(u64::from_be_bytes(index));
+                is_append = true;
             }
         }
         seal_batch(&self.values, &mut batch);
@@ -228,6 +230,9 @@ impl Disk for SimDisk {
             let waiting: u64 = database.queue.iter().map(|queued| batch_bytes(&queued.batch)).sum();
             let bytes = batch_bytes(&batch);
             if bytes > 0 && waiting + bytes > free_bytes {
+                if is_append {
+                    self.process.world().note_refused_append();
+                }
                 return Err(DiskError::Full);
             }
             database.queue.push(QueuedBatch { batch, durability, reply });
