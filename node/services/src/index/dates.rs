@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use protocol_base::{Fault, WallTime};
 use protocol_federation::media::{MediaKind, Taken};
-use tantivy::schema::{FAST, Field, IndexRecordOption, STRING, SchemaBuilder};
+use tantivy::schema::{FAST, Field, IndexRecordOption, SchemaBuilder};
 use tantivy::{DocSet, SegmentReader, TERMINATED, TantivyDocument, Term};
 
-use super::document::{Document, Id};
+use super::document::{Document, Id, keyword};
 use super::handle::{Index, failed, live_ids};
 use super::removal::Removal;
 
@@ -71,8 +71,8 @@ impl DateFields {
             taken: schema.add_u64_field(TAKEN, FAST),
             is_pending: schema.add_u64_field(IS_PENDING, FAST),
             id_hash: schema.add_u64_field(ID_HASH, FAST),
-            pending_id: schema.add_text_field("date_pending_id", STRING),
-            read_content: schema.add_text_field("date_read_content", STRING),
+            pending_id: schema.add_text_field("date_pending_id", keyword()),
+            read_content: schema.add_text_field("date_read_content", keyword()),
         }
     }
 

@@ -8,8 +8,8 @@ use protocol_federation::search::part_term;
 use serde::{Deserialize, Serialize};
 use tantivy::TantivyDocument;
 use tantivy::schema::{
-    FAST, Field, INDEXED, IndexRecordOption, STORED, STRING, Schema, SchemaBuilder,
-    TextFieldIndexing, TextOptions, Value,
+    FAST, Field, INDEXED, IndexRecordOption, STORED, Schema, SchemaBuilder, TextFieldIndexing,
+    TextOptions, Value,
 };
 
 use super::dates::DateFields;
@@ -181,6 +181,13 @@ pub(super) const UNDATED_LAYOUT: u32 = 7;
 /// The layout without word parts and metadata checksums. It stores documents in the same JSON.
 pub(super) const PREVIOUS_LAYOUT: u32 = 6;
 
+/// Returns the options of a field that is only matched whole. Such a field does not affect ranking,
+/// so it has no length norm, which would cost a byte for every document.
+pub(super) fn keyword() -> TextOptions {
+    let indexing = TextFieldIndexing::default().set_tokenizer("raw").set_fieldnorms(false);
+    TextOptions::default().set_indexing_options(indexing)
+}
+
 fn add_text(doc: &mut TantivyDocument, whole: Field, parts: Field, text: &str) {
     doc.add_text(whole, text);
     if has_compound(text) {
@@ -228,9 +235,9 @@ impl Fields {
             words: schema.add_text_field(&format!("{of}words"), text.clone()),
             name_parts: schema.add_text_field(&format!("{of}name_parts"), parts.clone()),
             word_parts: schema.add_text_field(&format!("{of}word_parts"), parts.clone()),
-            tag: schema.add_text_field(&format!("{of}tag"), STRING),
-            content_type: schema.add_text_field(&format!("{of}content_type"), STRING),
-            bucket: schema.add_text_field(&format!("{of}bucket"), STRING),
+            tag: schema.add_text_field(&format!("{of}tag"), keyword()),
+            content_type: schema.add_text_field(&format!("{of}content_type"), keyword()),
+            bucket: schema.add_text_field(&format!("{of}bucket"), keyword()),
             size: schema.add_u64_field(&format!("{of}size"), INDEXED | FAST),
         };
         let all = searched("");
@@ -238,10 +245,10 @@ impl Fields {
         Self {
             all,
             published,
-            id: schema.add_text_field("id", STRING),
-            owner: schema.add_text_field("owner", STRING),
-            cluster: schema.add_text_field("cluster", STRING),
-            cid: schema.add_text_field("cid", STRING),
+            id: schema.add_text_field("id", keyword()),
+            owner: schema.add_text_field("owner", keyword()),
+            cluster: schema.add_text_field("cluster", keyword()),
+            cid: schema.add_text_field("cid", keyword()),
             public: schema.add_bool_field("public", INDEXED),
             modified: schema.add_u64_field(MODIFIED, FAST),
             version: schema.add_u64_field(VERSION, FAST),

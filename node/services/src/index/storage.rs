@@ -16,8 +16,10 @@ use tantivy::directory::{Directory, META_LOCK};
 use tantivy::fastfield::AliveBitSet;
 use tantivy::index::SegmentComponent;
 use tantivy::indexer::IndexWriterOptions;
-use tantivy::store::StoreReader;
-use tantivy::{IndexReader, IndexWriter, ReloadPolicy, TantivyDocument, TantivyError};
+use tantivy::store::{Compressor, StoreReader, ZstdCompressor};
+use tantivy::{
+    IndexReader, IndexSettings, IndexWriter, ReloadPolicy, TantivyDocument, TantivyError,
+};
 use tracing::{info, warn};
 
 use super::dates::MediaDate;
@@ -43,6 +45,16 @@ pub(super) enum IndexKind {
 impl IndexKind {
     pub(super) fn is_contents(&self) -> bool {
         matches!(self, Self::Contents(_))
+    }
+
+    fn settings(&self) -> IndexSettings {
+        // Stored documents are the largest part of a name index. They are mostly CIDs and numbers in
+        // text form, which LZ4 cannot shorten because it has no entropy coding.
+        let docstore_compression = match self {
+            Self::Names => Compressor::Zstd(ZstdCompressor { compression_level: Some(1) }),
+            Self::Contents(_) => Compressor::Lz4,
+        };
+        IndexSettings { docstore_compression, ..IndexSettings::default() }
     }
 }
 
@@ -97,7 +109,8 @@ impl Storage {
         };
         // The previous process may have renamed its last commit into place without syncing that.
         directory.sync_directory()?;
-        let index = tantivy::Index::open_or_create(directory.clone(), fields.schema.clone())?;
+        let builder = tantivy::Index::builder().schema(fields.schema.clone());
+        let index = builder.settings(kind.settings()).open_or_create(directory.clone())?;
         verify(&index, &directory)?;
         Self::new(index, Some(directory), kind)
     }
@@ -108,13 +121,13 @@ impl Storage {
         kind: &IndexKind,
     ) -> tantivy::Result<Self> {
         words::register(index.tokenizers());
-        let mut builder = index.reader_builder().reload_policy(ReloadPolicy::Manual);
         if kind.is_contents() {
             contents::register_tokenizer(index.tokenizers());
-            // Each segment has its own cache, and this index has many segments.
-            builder = builder.doc_store_cache_num_blocks(1);
         }
-        let reader = builder.try_into()?;
+        // Each segment has its own cache, and the number of segments grows with the index.
+        let cached_blocks = if kind.is_contents() { 1 } else { 4 };
+        let builder = index.reader_builder().reload_policy(ReloadPolicy::Manual);
+        let reader = builder.doc_store_cache_num_blocks(cached_blocks).try_into()?;
         Ok(Self { index, reader, directory })
     }
 
