@@ -28,6 +28,7 @@ mod paired;
 mod parsers;
 mod permissions;
 mod policy;
+mod quiet;
 mod raft_commands;
 mod raw;
 mod readers;

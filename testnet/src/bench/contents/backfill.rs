@@ -15,10 +15,10 @@ use super::workload::{self, BUCKET};
 use super::{Part, Testbed, freshness};
 use crate::bench::dataset;
 use crate::bench::growth::allocated;
+use crate::bench::quiet::until_quiet;
 use crate::bench::report::progress;
 use crate::chaos::contents::api;
 use crate::chaos::wait::{Stopwatch, pause, until};
-use crate::process;
 
 const UPLOAD_CONCURRENCY: usize = 64;
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -29,9 +29,6 @@ const POLL_INTERVAL_PER_OBJECT: Duration = Duration::from_micros(30);
 
 /// How long the peers may make no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// The peers count as quiet once they use less than this share of a core on average.
-const QUIET_CORES: f64 = 0.1;
 
 /// Stores the documents, and waits until every peer has indexed their names.
 pub(super) async fn upload(testbed: &Testbed<'_>) -> anyhow::Result<()> {
@@ -139,18 +136,8 @@ pub(super) async fn wait_until_indexed(
     }
 }
 
-/// Waits for replication, compactions and merges, which would distort the next measurement.
 pub(super) async fn wait_until_quiet(testbed: &Testbed<'_>) -> anyhow::Result<()> {
-    let watch = Stopwatch::start();
-    while watch.elapsed() < STALL_TIMEOUT {
-        let before = testbed.sum_cpu_s(process::cpu_s)?;
-        pause(Duration::from_secs(1)).await;
-        if testbed.sum_cpu_s(process::cpu_s)? - before < QUIET_CORES * testbed.urls.len() as f64 {
-            return Ok(());
-        }
-    }
-    progress("the peers are still busy, which affects the next figures");
-    Ok(())
+    until_quiet(testbed.net, STALL_TIMEOUT).await
 }
 
 /// Returns the bytes that all peers have sent to each other, in every traffic class.

@@ -1,7 +1,7 @@
 //! Adds the objects between two sizes as fast as the leader accepts them.
 //!
 //! The first objects are uploads with distinct contents. The rest are server-side copies of those,
-//! which are several times faster. A copy has its own metadata and search entry, but shares its
+//! which are faster. A copy has its own metadata and search entry, but shares its
 //! source's block and upload record.
 
 use std::ops::Range;
@@ -23,7 +23,9 @@ use crate::http::Http;
 const BUCKET: &str = "bench";
 
 /// Objects between two progress lines and checks of the free space. Each batch has fresh signatures.
-const BATCH: usize = 20_000;
+const UPLOAD_BATCH: usize = 20_000;
+/// Copies are sorted within a batch, so a larger one is faster.
+const COPY_BATCH: usize = 500_000;
 
 /// The space that a fill leaves for the measurements: a backup, its restored copy, the daemons'
 /// snapshots and compactions.
@@ -62,7 +64,7 @@ pub(super) async fn fill(
         if start > 0 && free_bytes(peers.dir)? < spare_bytes {
             break;
         }
-        let end = objects.min(start + BATCH);
+        let end = objects.min(start + if start < uploads_max { UPLOAD_BATCH } else { COPY_BATCH });
         let (leader, endpoint) = peers.leader().await?;
         let batch = Stopwatch::start();
         let method = if start < uploads_max {
@@ -89,7 +91,8 @@ async fn copy_all(
     numbers: Range<usize>,
     uploads: usize,
 ) -> anyhow::Result<usize> {
-    let copies: Vec<_> = numbers.map(|number| copy(http, url, number, uploads)).collect();
+    let sources = numbers.clone().map(|position| keys::copy_source(position, uploads).key());
+    let copies = sources.zip(keys::sorted(numbers)).map(|(from, to)| copy(http, url, from, to));
     let mut copies = stream::iter(copies).buffer_unordered(FILL_CLIENTS.into());
     let mut retries = 0;
     while let Some(retried) = copies.next().await {
@@ -99,10 +102,9 @@ async fn copy_all(
 }
 
 /// Returns the number of retries.
-async fn copy(http: &Http, url: &str, number: usize, uploads: usize) -> anyhow::Result<usize> {
-    let url = format!("{url}/api/v1/objects/{BUCKET}/{}", keys::object(number).key());
-    let key = keys::copy_source(number, uploads).key();
-    let from = Source { bucket: BUCKET.into(), key, version: None };
+async fn copy(http: &Http, url: &str, from: String, to: String) -> anyhow::Result<usize> {
+    let url = format!("{url}/api/v1/objects/{BUCKET}/{to}");
+    let from = Source { bucket: BUCKET.into(), key: from, version: None };
     let op = ObjectOp::Copy { from, tags: None, content_type: None };
     for retries in 0..RETRIES_MAX {
         if post(http, &url, &op).await.is_ok() {

@@ -1,5 +1,7 @@
 //! Chooses the objects that the growth benchmark writes, reads and lists.
 
+use std::ops::Range;
+
 use protocol_base::Prng;
 
 use crate::bench::cache::{Popularity, rank};
@@ -15,10 +17,18 @@ pub(super) const fn object(number: usize) -> Object {
     Object { size: OBJECT_BYTES, id: number * SCATTER % (1 << 32) }
 }
 
-/// Returns which of the first `uploads` the object at this position is a copy of. Consecutive copies
-/// share a source, which is then cached, and their keys are far apart.
+/// Returns which of the first `uploads` is the source of the copy that is made at this position.
+/// Consecutive copies share a source, which is then cached.
 pub(super) const fn copy_source(number: usize, uploads: usize) -> Object {
-    object(number / 8 % uploads)
+    object(number / 64 % uploads)
+}
+
+/// Returns the keys of these objects in ascending order, in which a peer adds them with the fewest
+/// cache misses. They are still spread among all other keys.
+pub(super) fn sorted(numbers: Range<usize>) -> Vec<String> {
+    let mut keys: Vec<String> = numbers.map(|number| object(number).key()).collect();
+    keys.sort_unstable();
+    keys
 }
 
 /// Draws one of the first `objects`. A fifth of them, of all ages, get four fifths of the draws.

@@ -7,6 +7,7 @@ mod footprint;
 mod keys;
 mod load;
 mod peers;
+mod rates;
 mod results;
 
 use std::path::{Path, PathBuf};
@@ -30,6 +31,7 @@ pub(super) use footprint::allocated;
 use footprint::{Footprint, free_bytes};
 use load::Load;
 use peers::Peers;
+use rates::Reference;
 pub(super) use results::Growth;
 use results::Row;
 
@@ -63,6 +65,23 @@ pub(super) struct GrowthArgs {
     keep: Option<PathBuf>,
 }
 
+/// What all steps share.
+struct Plan<'a> {
+    args: &'a GrowthArgs,
+    scratch: &'a Path,
+    options: UpOptions,
+}
+
+impl Plan<'_> {
+    fn first_size(&self) -> anyhow::Result<usize> {
+        Ok((*self.args.growth_sizes.iter().min().context("no size was given")?).try_into()?)
+    }
+
+    fn reference_dir(&self) -> PathBuf {
+        self.scratch.join("reference")
+    }
+}
+
 /// `flags` go to every daemon.
 pub(super) async fn run(
     scratch: &Scratch,
@@ -75,7 +94,12 @@ pub(super) async fn run(
         UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
     let dir = args.keep.clone().unwrap_or_else(|| scratch.path().join("net"));
     let mut net = Testnet::up(&dir, &options).await?;
-    let measured = interrupts.guard(Box::pin(grow(&mut net, &dir, scratch.path(), args))).await;
+    let plan = Plan { args, scratch: scratch.path(), options };
+    let measured = interrupts.guard(Box::pin(grow(&mut net, &dir, &plan))).await;
+    // A step that ended early may have left its reference cluster running.
+    if let Ok(reference) = Testnet::load(&plan.reference_dir()) {
+        reference.down()?;
+    }
     if args.keep.is_some() {
         for node in net.state().clusters.iter().flat_map(|cluster| &cluster.nodes) {
             net.stop(&node.name)?;
@@ -87,17 +111,17 @@ pub(super) async fn run(
     measured?
 }
 
-async fn grow(
-    net: &mut Testnet,
-    dir: &Path,
-    scratch: &Path,
-    args: &GrowthArgs,
-) -> anyhow::Result<Growth> {
+async fn create_bucket(net: &mut Testnet) -> anyhow::Result<Target> {
     let (credentials, endpoints) = s3::enable(net).await?;
     let target = Target { credentials, endpoints, payloads: Payloads::new() };
     target.create_bucket().await?;
+    Ok(target)
+}
+
+async fn grow(net: &mut Testnet, dir: &Path, plan: &Plan<'_>) -> anyhow::Result<Growth> {
+    let target = create_bucket(net).await?;
     let mut peers = Peers { net, dir, http: Http::new()?, target: &target };
-    let mut sizes = args.growth_sizes.clone();
+    let mut sizes = plan.args.growth_sizes.clone();
     sizes.sort_unstable();
     sizes.dedup();
     let mut growth = Growth::default();
@@ -107,10 +131,10 @@ async fn grow(
         let objects = usize::try_from(size)?.max(stored.objects + 1_000);
         let row = tokio::select! {
             biased; // a finished measurement is kept
-            row = Box::pin(step(&mut peers, scratch, args, &mut stored, objects)) => {
+            row = Box::pin(step(&mut peers, plan, &mut stored, objects)) => {
                 Some(row.with_context(|| format!("at {objects} objects"))?)
             }
-            full = until_nearly_full([dir, scratch]) => full.map(|()| None)?,
+            full = until_nearly_full([dir, plan.scratch]) => full.map(|()| None)?,
         };
         let is_reached = row.as_ref().is_some_and(|row| row.objects == objects);
         if let Some(row) = row {
@@ -135,33 +159,23 @@ async fn until_nearly_full(dirs: [&Path; 2]) -> anyhow::Result<()> {
 /// Grows the cluster to `wanted` objects, or as far as the disk allows, and measures it.
 async fn step(
     peers: &mut Peers<'_>,
-    scratch: &Path,
-    args: &GrowthArgs,
+    plan: &Plan<'_>,
     stored: &mut Population,
     wanted: usize,
 ) -> anyhow::Result<Row> {
+    let Plan { scratch, args, .. } = *plan;
     let uploads_max = usize::try_from(args.growth_uploads)?;
-    let timed_puts = ((wanted - stored.objects) / 2).min(TIMED_PUTS_MAX);
+    let timed_puts = ((wanted - stored.objects).min(plan.first_size()?) / 2).min(TIMED_PUTS_MAX);
     let mut load = Load::new(peers.target);
     let filling = Box::pin(fill(peers, &mut load, stored, wanted - timed_puts, uploads_max));
     let (fill_per_s, fill_peak_bytes) = with_peak(peers.dir, filling).await?;
-    peers.settle(*stored).await?;
-    let put = load.put(stored.objects..stored.objects + timed_puts).await?;
-    stored.add_uploads(timed_puts);
+    let rates = Box::pin(time_requests(peers, plan, &mut load, stored, timed_puts)).await?;
     let Population { objects, uploads } = *stored;
     let report = |figures: String| progress(&format!("{objects} objects: {figures}"));
-    report(format!("PUT {put}"));
-    peers.settle(*stored).await?;
-
-    let duration = Duration::from_secs(args.growth_seconds.into());
-    let read_objects = objects.min(uploads_max);
-    load.get(read_objects, duration).await?;
-    let before = peers.cache_lookups().await?;
-    let get = load.get(read_objects, duration).await?;
-    let after = peers.cache_lookups().await?;
-    let (hits, misses) = (after.0 - before.0, after.1 - before.1);
-    let list_ms = load.list_ms().await?;
-    report(format!("GET {get}; listing page {list_ms:.1} ms"));
+    report(format!("the fill peaked at {} MiB", fill_peak_bytes >> 20));
+    report(format!("PUT {}, ratio {:.2}", rates.put, rates.put_ratio));
+    report(format!("GET {}, ratio {:.2}", rates.get, rates.get_ratio));
+    report(format!("listing page {:.1} ms", rates.list_ms));
     let footprint = Footprint::largest(peers.net)?;
     report(format!("{footprint:?}"));
 
@@ -185,15 +199,8 @@ async fn step(
     Ok(Row {
         objects,
         uploads,
-        read_objects,
         fill_per_s,
         fill_peak_bytes,
-        put,
-        get,
-        put_ratio: 1.0,
-        get_ratio: 1.0,
-        cache_hit_ratio: hits as f64 / (hits + misses).max(1) as f64,
-        list_ms,
         footprint,
         backup_bytes,
         overhead_bytes_per_object: footprint.overhead_bytes(uploads, backup_bytes) as f64
@@ -204,5 +211,46 @@ async fn step(
         join,
         fill_retries: load.fill_retries,
         failed_requests: load.failed_requests,
+        ..rates
+    })
+}
+
+/// Adds `timed_puts` objects, and returns a row that has only the figures of requests.
+async fn time_requests(
+    peers: &Peers<'_>,
+    plan: &Plan<'_>,
+    load: &mut Load<'_>,
+    stored: &mut Population,
+    timed_puts: usize,
+) -> anyhow::Result<Row> {
+    let dir = plan.reference_dir();
+    let mut net = Testnet::up(&dir, &plan.options).await?;
+    let target = create_bucket(&mut net).await?;
+    let small = Peers { net: &mut net, dir: &dir, http: Http::new()?, target: &target };
+    let mut reference = Reference::filled(small, plan.first_size()? - timed_puts).await?;
+
+    peers.settle(*stored).await?;
+    let put = reference.compare_puts(load, stored.objects..stored.objects + timed_puts).await?;
+    stored.add_uploads(timed_puts);
+    peers.settle(*stored).await?;
+
+    let duration = Duration::from_secs(plan.args.growth_seconds.into());
+    let read_objects = stored.objects.min(plan.args.growth_uploads.try_into()?);
+    reference.compare_gets(load, read_objects, duration).await?;
+    let before = peers.cache_lookups().await?;
+    let get = reference.compare_gets(load, read_objects, duration).await?;
+    let after = peers.cache_lookups().await?;
+    let (hits, misses) = (after.0 - before.0, after.1 - before.1);
+    load.failed_requests += reference.failed_requests();
+    net.down()?;
+    Ok(Row {
+        read_objects,
+        put: put.rate,
+        get: get.rate,
+        put_ratio: put.ratio,
+        get_ratio: get.ratio,
+        cache_hit_ratio: hits as f64 / (hits + misses).max(1) as f64,
+        list_ms: load.list_ms().await?,
+        ..Row::default()
     })
 }

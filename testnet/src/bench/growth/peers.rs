@@ -14,6 +14,7 @@ use super::keys;
 use super::load::Load;
 use super::results::{Join, Startup};
 use crate::bench::dataset;
+use crate::bench::quiet::until_quiet;
 use crate::bench::report::progress;
 use crate::bench::s3::{Request, Target};
 use crate::bench::sampler::with_peak;
@@ -22,6 +23,7 @@ use crate::harness::{NodeState, Testnet};
 use crate::http::Http;
 
 const TIMEOUT: Duration = Duration::from_secs(3_600);
+const QUIET_TIMEOUT: Duration = Duration::from_secs(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_secs(1);
@@ -70,14 +72,14 @@ impl<'a> Peers<'a> {
         Ok((hits, dataset::sum(&self.http, &urls, "shoal_cache_misses_total").await?))
     }
 
-    /// Waits until every peer has stored and indexed all objects.
+    /// Waits until every peer has stored and indexed all objects, and is quiet.
     pub(super) async fn settle(&self, stored: Population) -> anyhow::Result<()> {
         for (node, _) in self.nodes() {
             let probe = self.probe(&node.name, stored)?;
             probe.blocks().await?;
             probe.search().await?;
         }
-        Ok(())
+        until_quiet(self.net, QUIET_TIMEOUT).await
     }
 
     /// Stops a peer gracefully, and times it from its next start.

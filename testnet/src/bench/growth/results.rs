@@ -61,7 +61,7 @@ pub(super) struct Row {
     pub(super) fill_peak_bytes: u64,
     pub(super) put: Rate,
     pub(super) get: Rate,
-    /// Throughput divided by that at the first size.
+    /// Throughput divided by that of a cluster of the first size, at the same time.
     pub(super) put_ratio: f64,
     pub(super) get_ratio: f64,
     pub(super) cache_hit_ratio: f64,
@@ -134,11 +134,7 @@ pub(in crate::bench) struct Growth {
 }
 
 impl Growth {
-    /// Adds the next size and sets its ratios.
-    pub(super) fn push(&mut self, mut row: Row) {
-        let (put, get) = self.sizes.first().map_or((row.put, row.get), |one| (one.put, one.get));
-        row.put_ratio = row.put.ops_per_s / put.ops_per_s;
-        row.get_ratio = row.get.ops_per_s / get.ops_per_s;
+    pub(super) fn push(&mut self, row: Row) {
         self.sizes.push(row);
     }
 
@@ -158,6 +154,7 @@ impl Growth {
             });
             table.row([label.to_owned()].into_iter().chain(cells));
         }
+        table.remark("ratios are medians of turns with a second cluster, which has the first size");
         table.remark("memory and disk are those of the largest daemon");
         table.remark(
             "GiB per million objects: without content, with three snapshots of a backup's size",
@@ -178,11 +175,12 @@ mod tests {
     use super::{Growth, Rate, Row};
 
     #[test]
-    fn ratios_are_to_the_first_size() {
+    fn the_table_has_a_column_for_each_size() {
         let mut growth = Growth::default();
         for (objects, put, get) in [(10, 400.0, 100.0), (20, 300.0, 90.0), (30, 200.0, 80.0)] {
+            let (put_ratio, get_ratio) = (put / 400.0, get / 100.0);
             let [put, get] = [put, get].map(|ops_per_s| Rate { ops_per_s, p99_ms: 1.0 });
-            growth.push(Row { objects, put, get, ..Row::default() });
+            growth.push(Row { objects, put, get, put_ratio, get_ratio, ..Row::default() });
         }
         let text = growth.table().to_string().split_whitespace().collect::<Vec<_>>().join(" ");
         for expected in [
