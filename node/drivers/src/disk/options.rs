@@ -66,7 +66,8 @@ pub(super) struct Resources {
 impl Resources {
     pub(super) fn new(options: &DiskOptions) -> Self {
         Self {
-            cache: Cache::new_lru_cache(options.memory.database_cache_bytes),
+            // A hit in this cache takes no lock. An entry size of 0 lets its table grow as needed.
+            cache: Cache::new_hyper_clock_cache(options.memory.database_cache_bytes, 0),
             table_files: options.table_files,
             values: ValueCipher::new(options.cipher.clone()),
             device_bytes: u64::MAX,

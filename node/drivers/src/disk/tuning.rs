@@ -52,6 +52,10 @@ pub(super) fn index_options(database: Database, resources: &Resources) -> Option
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_max_open_files(i32::try_from(table_files).unwrap_or(i32::MAX));
     options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
+    // Callers already batch their writes. On a machine with few cores, a writer that spins or wakes
+    // the others to insert in parallel only takes time from them.
+    options.set_allow_concurrent_memtable_write(false);
+    options.set_enable_write_thread_adaptive_yield(false);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
     options.set_log_level(LogLevel::Warn);
