@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf, is_separator};
 use bytes::Bytes;
 use protocol_api::{FileAttributes, Object};
 use protocol_base::dag::{ByteRange, Content};
-use protocol_base::limits::DOWNLOAD_WINDOW_BYTES;
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::target::{BucketPrefix, Target};
@@ -291,8 +290,7 @@ fn fetch<'a>(
     range: ByteRange,
     progress: &'a Progress,
 ) -> Fetch<'a> {
-    let window_bytes = DOWNLOAD_WINDOW_BYTES.into();
-    Fetch { endpoints, origin, cid, root, ancestors: &[], range, window_bytes, progress }
+    Fetch { endpoints, origin, cid, root, ancestors: &[], range, progress }
 }
 
 /// Converts `--range` and clamps its end to the file size, as HTTP does.

@@ -9,6 +9,7 @@ use std::process::Child;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use protocol_base::{Cid, Codec};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -344,4 +345,19 @@ fn rejects_wrong_arguments() {
         protocol_base::Kind::NotFound.exit_status().into(),
         "cannot list missing",
     );
+}
+
+#[test]
+fn a_lone_download_fills_its_window_behind_a_late_block() {
+    const LEAF_GET: &str = "GET /api/v1/blocks/bafk";
+    let f = Fixture::new();
+    let bytes = bytes_of(1, 40 * MIB);
+    f.objects(&[("large", &bytes)]);
+    let first = Cid::of(Codec::Raw, &bytes[..MIB]);
+    f.peer.script(&format!("GET /api/v1/blocks/{first}"), &[(SILENT, "")]);
+    fs::create_dir(f.path("in")).unwrap();
+    let watch = Watch::start(&f, PULL);
+    watch.until(|| f.peer.requests_with(LEAF_GET) >= 32);
+    drop(watch);
+    assert_eq!(f.peer.requests_with(LEAF_GET), 32);
 }

@@ -5,6 +5,7 @@ mod bandwidth;
 mod blocks;
 mod failover;
 mod root;
+mod window;
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,6 +18,7 @@ use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::Semaphore;
 
 use self::bandwidth::Bandwidth;
+use self::window::DownloadWindow;
 use crate::client::error::EndpointError;
 use crate::client::response::{root_cause, send_request};
 use crate::client::token::Token;
@@ -78,6 +80,7 @@ pub(crate) struct Endpoints {
     /// The index of the endpoint that last succeeded.
     last: AtomicUsize,
     block_requests: Semaphore,
+    pub(crate) download_window: DownloadWindow,
     bandwidth: Bandwidth,
     token: Token,
     trust: Trust,
@@ -130,6 +133,7 @@ impl Endpoints {
             next_start,
             last,
             block_requests,
+            download_window: DownloadWindow::default(),
             bandwidth: Bandwidth::default(),
             token: token.clone(),
             trust: trust.clone(),

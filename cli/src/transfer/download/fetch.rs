@@ -55,8 +55,6 @@ pub(crate) struct Fetch<'a> {
     /// single file.
     pub(crate) ancestors: &'a [Cid],
     pub(crate) range: ByteRange,
-    /// The limit on bytes that are in flight or waiting to be written in order.
-    pub(crate) window_bytes: u64,
     pub(crate) progress: &'a Progress,
 }
 
@@ -209,6 +207,7 @@ impl Fetch<'_> {
         let mut requests = FuturesUnordered::new();
         let mut requested = BTreeSet::new();
         let mut bytes_in_flight = 0;
+        let window = self.endpoints.download_window.share();
         loop {
             while let Some(bytes) = reader.next_bytes() {
                 self.progress.add(bytes.len() as u64);
@@ -220,8 +219,7 @@ impl Fetch<'_> {
                 return Ok(());
             }
             while requests.len() < BLOCK_REQUESTS_MAX
-                && (requests.is_empty()
-                    || bytes_in_flight + reader.bytes_ready() < self.window_bytes)
+                && (requests.is_empty() || bytes_in_flight + reader.bytes_ready() < window.bytes())
             {
                 let Some(needed) = first.take().or_else(|| reader.next_wanted()) else { break };
                 let local = seed.as_mut().and_then(|seed| seed.advance(needed));

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol_base::dag::directory::{Entry, Listing};
 use protocol_base::dag::{BlockPaths, ByteRange, Content, symlink};
-use protocol_base::limits::BLOCK_BYTES_MAX;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::fetch::{Fetch, FetchError};
@@ -25,10 +24,6 @@ use crate::output::Progress;
 use crate::platform;
 use crate::transfer::dag::{dag_fault, links_of};
 use crate::transfer::upload::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
-
-/// The most bytes in flight for each file. The windows of all concurrent files add up to the window
-/// of a single-file download.
-const WINDOW_BYTES: u64 = BLOCK_BYTES_MAX as u64;
 
 /// An entry that has yet to be fetched.
 #[derive(Debug)]
@@ -150,17 +145,8 @@ impl TreeDownload<'_> {
         let failed = |error| io_fault("cannot write", &task.path, &error);
         let output = File::create_new(&task.path).map_err(failed)?;
         let (endpoints, progress, range) = (self.endpoints, self.progress, ByteRange::default());
-        let (cid, ancestors, window_bytes) = (task.cid, &task.ancestors[..], WINDOW_BYTES);
-        let fetch = Fetch {
-            endpoints,
-            origin: self.origin,
-            cid,
-            root,
-            ancestors,
-            range,
-            window_bytes,
-            progress,
-        };
+        let (cid, ancestors) = (task.cid, &task.ancestors[..]);
+        let fetch = Fetch { endpoints, origin: self.origin, cid, root, ancestors, range, progress };
         match fetch.run(output, 0).await {
             Ok(written) => Ok(written.bytes),
             Err(FetchError::Write(error)) => Err(failed(error)),

@@ -37,10 +37,6 @@ use crate::transfer::scan::{EntryKind, Scan};
 use crate::transfer::trash::{STATE_DIRECTORY, Trash, is_state_path};
 use crate::transfer::{blocking, parents, preserve};
 
-/// Bytes in flight per file. With less, a lone file leaves the link idle while the gateway fetches
-/// blocks from other peers.
-const WINDOW_BYTES: u64 = 8 << 20;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PullMode {
     /// `sync`, which keeps a copy of local edits.
@@ -398,7 +394,6 @@ impl Puller<'_> {
             root: endpoints.block(origin, remote.cid).await?,
             ancestors: &[],
             range: ByteRange::default(),
-            window_bytes: WINDOW_BYTES,
             progress: self.progress,
         };
         let similar =

@@ -37,8 +37,6 @@ use crate::transfer::upload::source::Source;
 use crate::transfer::upload::store::{Basis, Uploader};
 use crate::transfer::{blocking, is_transient, parents, preserve};
 
-/// Bytes in flight per download.
-const WINDOW_BYTES: u64 = 8 << 20;
 const DEFAULT_MODE: u32 = 0o644;
 
 #[derive(Debug)]
@@ -134,7 +132,6 @@ impl Bucket<'_> {
             root,
             ancestors: &[],
             range: ByteRange::default(),
-            window_bytes: WINDOW_BYTES,
             progress: &self.progress,
         };
         Box::pin(fetch.run_reusing(file, leftover, seed.as_deref())).await.map(drop)
