@@ -76,11 +76,17 @@ impl<'a> Cell<'a> {
     }
 }
 
+fn needs_failed_job(row: &Row) -> bool {
+    let template = requests::of(row);
+    [template.line.as_str(), template.shows].iter().any(|text| text.contains("{failed_job"))
+}
+
 /// Checks the rows that apply to the bucket mode `mode`. If `mode` is `None`, checks the rows that
 /// involve no bucket.
 async fn check(mode: Option<&'static str>) {
     let mut rows = table::rows();
     rows.retain(|row| mode.map_or(row.modes.is_empty(), |mode| row.modes.contains(&mode)));
+    rows.retain(|row| !needs_failed_job(row));
     let mut world = World::start(mode).await;
     let mut differences = check_columns(&mut world, &rows, 0..FIRST_POLICY_COLUMN).await;
     if mode.is_some() {
@@ -108,10 +114,6 @@ async fn check_columns(world: &mut World, rows: &[Row], columns: Range<usize>) -
     // Reads and denied requests share their fixtures, because they must change nothing.
     let before = world.state().await;
     for cell in inert {
-        // The daemon may have started another attempt since the cell was prepared.
-        if cell.row.to_string().contains("(failed jobs)") {
-            world.wait_for_failed_jobs().await;
-        }
         differences.extend(cell.difference().await);
     }
     let after = world.state().await;
@@ -155,6 +157,18 @@ async fn locked_buckets() {
 #[tokio::test]
 async fn routes_without_a_bucket() {
     check(None).await;
+}
+
+/// These rows have a daemon to themselves. A daemon retries its failed jobs whenever the members
+/// change, and other rows add, drain and remove peers.
+#[tokio::test]
+async fn routes_of_failed_jobs() {
+    let mut rows = table::rows();
+    rows.retain(needs_failed_job);
+    assert!(!rows.is_empty() && rows.iter().all(|row| row.modes.is_empty()), "{rows:?}");
+    let mut world = World::start(None).await;
+    let differences = check_columns(&mut world, &rows, 0..FIRST_POLICY_COLUMN).await;
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
 #[tokio::test]

@@ -470,27 +470,22 @@ impl World {
     /// Returns a job that failed permanently. The first call makes two, by corrupting the only
     /// replica of two blocks.
     pub(super) async fn failed_job(&self) -> Fixture {
-        if self.failed_jobs().await.is_empty() {
+        assert!(self.others.is_empty(), "other peers would repair the blocks or cause retries");
+        let failed = async || -> Vec<Value> {
+            let queue = succeed(self.api("admin", "GET queue")).await.json();
+            queue["dead_letters"].as_array().unwrap().clone()
+        };
+        if failed().await.is_empty() {
             for word in ["first victim", "second victim"] {
                 succeed(self.api("admin", "POST content").body(word.repeat(10_000))).await;
                 self.corrupt(word);
             }
             succeed(self.api("admin", "POST repair/scrub")).await;
-            self.wait_for_failed_jobs().await;
+            eventually("failed jobs", async || (failed().await.len() == 2).then_some(())).await;
         }
-        let job = self.failed_jobs().await.remove(0);
+        let job = failed().await.remove(0);
         let text = |field: &str| job[field].to_string().replace('"', "");
         [("", text("number")), ("cid", text("subject"))].into()
-    }
-
-    async fn failed_jobs(&self) -> Vec<Value> {
-        let queue = succeed(self.api("admin", "GET queue")).await.json();
-        queue["dead_letters"].as_array().unwrap().clone()
-    }
-
-    pub(super) async fn wait_for_failed_jobs(&self) {
-        eventually("failed jobs", async || (self.failed_jobs().await.len() == 2).then_some(()))
-            .await;
     }
 
     /// Corrupts the stored block that consists of repetitions of `word`, by overwriting a byte on
