@@ -31,7 +31,7 @@ def test_rolling(fixture):
         print("SHOAL_RELEASED is not set: starting on this build without TLS, so no older version is tested")
     # The command is refused until the leader has heard from the restarted peer.
     eventually(lambda: cluster.shoal("cluster", "upgrade"))
-    assert cluster.query("cluster", "config")["feature_level"] >= 4
+    assert cluster.query("cluster", "config")["feature_level"] >= 5
     restart_in_turn(cluster, "--tls=auto")
     eventually(cluster.assert_certificates_are_healthy)
 

@@ -51,7 +51,7 @@ fn a_directory_of_format_1_opens_and_upgrades() {
 
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.retry("PUT /api/v1/cluster/gc", pause);
-    daemon.wait_until("the new format", || format() == "4\n");
+    daemon.wait_until("the new format", || format() == "5\n");
     drop(daemon);
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
@@ -89,7 +89,7 @@ fn a_directory_of_format_2_opens_and_upgrades() {
     assert_has_the_s3_fixture(&daemon);
     assert_eq!(format(), "2\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "4\n");
+    daemon.wait_until("the new format", || format() == "5\n");
     drop(daemon);
     assert_has_the_s3_fixture(&Daemon::start(dir.path(), "true", &flags));
 }
@@ -126,7 +126,7 @@ fn a_directory_of_format_3_opens_and_upgrades() {
     assert_has_the_level_3_fixture(&daemon);
     assert_eq!(format(), "3\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "4\n");
+    daemon.wait_until("the new format", || format() == "5\n");
     drop(daemon);
     assert_has_the_level_3_fixture(&Daemon::start(dir.path(), "true", &[]));
 }

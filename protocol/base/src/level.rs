@@ -23,8 +23,10 @@ impl FeatureLevel {
     pub const DATA_SAFETY: Self = Self(3);
     /// Adds bounds on the work of a command, and history and links that follow a file.
     pub const FILES: Self = Self(4);
+    /// Adds the settings and formats that protect files from failing disks and lost sites.
+    pub const RESILIENCE: Self = Self(5);
     /// The highest level that this build supports.
-    pub const LATEST: Self = Self::FILES;
+    pub const LATEST: Self = Self::RESILIENCE;
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

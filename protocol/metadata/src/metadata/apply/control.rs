@@ -51,10 +51,13 @@ impl Step<'_> {
 
     fn raise_level(&mut self, level: FeatureLevel) -> Result<(), Stop> {
         level.check_supported().map_err(ApplyError::Unsupported)?;
-        if level > self.level()? {
+        let previous = self.level()?;
+        if level > previous {
             self.set(keys::LEVEL.to_vec(), &level)?;
             self.start_history()?;
-            self.start_binding_links()?;
+            if previous < FeatureLevel::FILES {
+                self.start_binding_links()?;
+            }
         }
         Ok(())
     }
