@@ -5,6 +5,7 @@
 //! never takes an unmounted disk for lost data and never writes to another peer's segments.
 //! `disks` extends this to several directories.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use rustix::fs::Access;
 use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};
 use super::disk_list::{self, ID_DIGITS, Record};
 use super::disks::{self, Found};
+use super::file_system::{is_missing, may_exist};
 use super::leftovers::{self, ADDING};
 
 /// In a data directory or a blocks directory: the directory of the segment files.
@@ -60,8 +62,8 @@ pub(crate) struct BlocksDir {
     segments: Option<PathBuf>,
     /// Its blocks directories, if it has several or one that is read-only.
     volumes: Vec<VolumeOptions>,
-    /// The locked markers. They also keep the disks from being unmounted.
-    _locks: Vec<File>,
+    /// The locked marker of each directory that is not missing.
+    locks: Vec<File>,
 }
 
 impl BlocksDir {
@@ -75,7 +77,7 @@ impl BlocksDir {
             ([path], Some(record)) if write_problem(path).is_some() => {
                 let found = vec![Found::Present(record.clone())];
                 let (volumes, locks) = disks::take(config, records, found)?;
-                Self { segments: None, volumes, _locks: locks }
+                Self { segments: None, volumes, locks }
             }
             ([path], record) => {
                 let absolute = std::path::absolute(path)?;
@@ -87,16 +89,23 @@ impl BlocksDir {
                     Some(_) => {}
                 }
                 let segments = Some(path.join(SEGMENTS));
-                Self { segments, volumes: Vec::new(), _locks: vec![lock(path)?] }
+                Self { segments, volumes: Vec::new(), locks: vec![lock(path)?] }
             }
             _ => {
                 let (volumes, locks) = disks::take(config, records, found)?;
-                Self { segments: None, volumes, _locks: locks }
+                Self { segments: None, volumes, locks }
             }
         };
         place_guard(data_dir)?;
         leftovers::clean_up(data_dir, &config.blocks_dirs)?;
         Ok(taken)
+    }
+
+    /// Returns the locks by the index of their volume.
+    pub(crate) fn into_locks(self) -> BTreeMap<usize, File> {
+        let is_present =
+            |index: &usize| self.volumes.get(*index).is_none_or(|it| it.volume.missing.is_none());
+        (0..).filter(is_present).zip(self.locks).collect()
     }
 
     /// Returns the options that open the disk with these segments.
@@ -148,14 +157,18 @@ fn verify(config: &Config) -> anyhow::Result<(Vec<Record>, Vec<Found>)> {
 
 /// Whether a daemon has stored anything in a data directory.
 pub(super) fn holds_a_peer(data_dir: &Path) -> bool {
-    ["index", "metadata", SEGMENTS]
-        .iter()
-        .any(|name| data_dir.join(name).symlink_metadata().is_ok())
+    ["index", "metadata", SEGMENTS].iter().any(|name| may_exist(&data_dir.join(name)))
 }
 
 /// Says why `path` is not the blocks directory that `record` describes, or returns `None` if it is.
 pub(super) fn problem(record: &Record, path: &Path) -> Option<String> {
     let problem = match read_id(path) {
+        Ok(Some(id)) if id != record.id && !is_id(&id) => {
+            return Some(format!(
+                "has a damaged file {MARKER} (if this is the right disk, write the line {} to it)",
+                record.id
+            ));
+        }
         Ok(Some(id)) if id != record.id => {
             "belongs to another peer, or this peer has moved out of it"
         }
@@ -282,7 +295,7 @@ pub(super) fn write_problem(path: &Path) -> Option<String> {
 /// Puts a file where `segments/` would be. Versions without `blocks-dir` then fail to start, instead
 /// of creating that directory and treating every segment as lost.
 pub(super) fn place_guard(data_dir: &Path) -> anyhow::Result<()> {
-    if data_dir.join(SEGMENTS).symlink_metadata().is_ok() {
+    if may_exist(&data_dir.join(SEGMENTS)) {
         return Ok(());
     }
     write_atomically(data_dir, SEGMENTS, GUARD_TEXT.as_bytes())
@@ -299,8 +312,8 @@ pub(super) fn read_id(path: &Path) -> anyhow::Result<Option<String>> {
     }
 }
 
-fn is_missing(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+fn is_id(text: &str) -> bool {
+    text.len() == ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn unwritable(path: &Path) -> String {

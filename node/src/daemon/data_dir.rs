@@ -88,7 +88,7 @@ impl DataDir {
     /// The file cannot be read or written, or is damaged.
     pub(crate) fn key(&self, cipher: Option<&Cipher>) -> anyhow::Result<SecretKey> {
         let (path, name) = (self.path.join(PEER_KEY), PEER_KEY.as_bytes());
-        if let Some(cipher) = cipher.filter(|_| path.exists()) {
+        if let Some(cipher) = cipher.filter(|_| file_system::may_exist(&path)) {
             let stored =
                 fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
             let opened = cipher.open_value(FILE_TABLE, name, stored.into());
@@ -161,8 +161,13 @@ impl DataDir {
             .split_once('\n')
             .is_some_and(|(_, known)| !known.is_empty() && known != location);
         let path = self.path.join("place");
-        match fs::read_to_string(&path) {
+        match fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()) {
             Ok(known) if known == here && !is_elsewhere => Ok(()),
+            Ok(known) if !is_moved && !is_unchanged && !is_place(&known) => bail!(
+                "the file {} is damaged. It only serves to detect a copied data directory. If this directory is \
+                 the original, start once with --moved, which writes the file again",
+                path.display()
+            ),
             Ok(_) if !is_moved && !is_unchanged => bail!(
                 "the data directory {} is a copy of another one or was restored from a backup. A duplicate or \
                  outdated peer can lose acknowledged writes. If this is the only copy and it is up to date, start once \
@@ -185,6 +190,12 @@ impl DataDir {
     fn write_new(&self, name: &str, bytes: &[u8]) -> anyhow::Result<()> {
         write_atomically(&self.path, name, bytes)
     }
+}
+
+/// Returns whether `text` has the form of the file `place`: one line with two numbers.
+fn is_place(text: &str) -> bool {
+    let fields = text.strip_suffix('\n').and_then(|line| line.split_once(' '));
+    fields.is_some_and(|(inode, born)| inode.parse::<u64>().is_ok() && born.parse::<u128>().is_ok())
 }
 
 /// Replaces a private file in `dir` atomically and durably.

@@ -18,6 +18,7 @@ use tracing::warn;
 
 use super::blocks_dir::{RECORD, SEGMENTS};
 use super::data_dir::{ADMIN_TOKEN, DataDir, PEER_KEY, warn_if_accessible, write_atomically};
+use super::file_system::{is_missing, may_exist};
 use super::{format, random};
 
 const COPIES: [&str; 2] = ["data-key", "data-key.copy"];
@@ -153,7 +154,7 @@ impl Encryption {
 }
 
 pub(super) fn is_encrypted(dir: &Path) -> bool {
-    COPIES.iter().any(|name| dir.join(name).symlink_metadata().is_ok())
+    COPIES.iter().any(|name| may_exist(&dir.join(name)))
 }
 
 /// Durably makes both copies of the data key equal to `wrapped`, one after the other.
@@ -167,10 +168,12 @@ fn holds(dir: &Path, name: &str, wrapped: &[u8]) -> bool {
 
 /// Whether a peer has written to the directory. An empty mount point in it does not count.
 fn is_used(dir: &Path) -> bool {
-    let has_files = |name: &&str| {
-        let mut entries = fs::read_dir(dir.join(name)).into_iter().flatten().flatten();
-        entries.any(|entry| entry.file_name() != "lost+found")
+    let has_files = |name: &&str| match fs::read_dir(dir.join(name)) {
+        Ok(mut entries) => {
+            entries.any(|entry| !entry.is_ok_and(|it| it.file_name() == "lost+found"))
+        }
+        Err(error) => !is_missing(&error),
     };
-    [PEER_KEY, RECORD].iter().any(|name| dir.join(name).exists())
+    [PEER_KEY, RECORD].iter().any(|name| may_exist(&dir.join(name)))
         || ["index", "metadata", "snapshots", SEGMENTS].iter().any(has_files)
 }

@@ -1,6 +1,11 @@
-//! Recognises the file systems that give weaker guarantees than a peer relies on.
+//! Recognises the file systems that give weaker guarantees than a peer relies on, and tells a missing
+//! file from an unreadable one.
 
+use std::fs::File;
+use std::io;
 use std::path::Path;
+
+use rustix::fs::Advice;
 
 // The type numbers that statfs(2) reports.
 const TMPFS: u32 = 0x0102_1994;
@@ -41,4 +46,19 @@ pub(super) fn warn_if_unsuitable(path: &Path) {
         reason,
         "this file system can lose acknowledged writes; use ext4, xfs or btrfs"
     );
+}
+
+/// Returns whether an error proves that a file does not exist.
+pub(super) fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+}
+
+/// Unlike [`Path::exists`], this does not take an I/O error for absence.
+pub(super) fn may_exist(path: &Path) -> bool {
+    !path.symlink_metadata().is_err_and(|error| is_missing(&error))
+}
+
+/// Drops a synced file from the page cache, so that the next reads show what the device holds.
+pub(super) fn evict(file: &File) -> io::Result<()> {
+    Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?)
 }

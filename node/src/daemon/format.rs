@@ -5,9 +5,9 @@
 //! `cluster-id` outlives the loss of the metadata, and keeps the blocks from being taken into another
 //! cluster, which would free them.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, io};
 
 use anyhow::{Context, bail};
 use node_drivers::env::real::RealEnv;
@@ -18,6 +18,7 @@ use protocol_metadata::metadata::{Effect, FeatureLevel, query};
 use tracing::warn;
 
 use super::data_dir::write_atomically;
+use super::file_system::is_missing;
 
 const FORMAT: &str = "format";
 const CLUSTER_ID: &str = "cluster-id";
@@ -29,11 +30,7 @@ fn read(dir: &Path, name: &str) -> anyhow::Result<Option<String>> {
     let path = dir.join(name);
     match fs::read(&path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())),
-        Err(error)
-            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
-        {
-            Ok(None)
-        }
+        Err(error) if is_missing(&error) => Ok(None),
         Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
     }
 }
@@ -66,6 +63,10 @@ pub(super) fn has_cluster_id(dir: &Path) -> anyhow::Result<bool> {
 /// Refuses a ticket or backup (`source`) of another cluster than the directory's.
 pub(crate) fn check_cluster(dir: &Path, source: &str, cluster: ClusterId) -> anyhow::Result<()> {
     match read(dir, CLUSTER_ID)? {
+        Some(own) if own.parse::<ClusterId>().is_err() => bail!(
+            "the file {} is damaged; if the {source} is for this peer's cluster, delete the file",
+            dir.join(CLUSTER_ID).display()
+        ),
         Some(own) if own != cluster.to_string() => bail!(
             "the {source} is for cluster {cluster}, but this data directory belongs to cluster {}; use an empty directory",
             own.escape_debug()

@@ -14,6 +14,7 @@ use tracing::warn;
 use super::blocks_dir::{self, MARKER, SEGMENTS};
 use super::data_dir::write_atomically;
 use super::disk_list::{self, Record};
+use super::file_system::{is_missing, may_exist};
 
 /// In the data directory: the note of the directory that is being added.
 pub(super) const ADDING: &str = "blocks-adding";
@@ -45,7 +46,7 @@ fn list(data_dir: &Path) -> anyhow::Result<Vec<Record>> {
 fn is_at(leftover: &Record, path: &Path) -> bool {
     let Ok(Some(id)) = blocks_dir::read_id(path) else { return false };
     // A power cut can leave a new marker empty or zeroed.
-    id == leftover.id || (id.bytes().all(|byte| byte == 0) && !path.join(SEGMENTS).exists())
+    id == leftover.id || (id.bytes().all(|byte| byte == 0) && !may_exist(&path.join(SEGMENTS)))
 }
 
 /// Returns whether `path` is a leftover of this peer.
@@ -57,14 +58,13 @@ pub(super) fn contains(data_dir: &Path, path: &Path) -> anyhow::Result<bool> {
 /// whether there were any. The data directory must be locked.
 pub(super) fn clean_up(data_dir: &Path, paths: &[PathBuf]) -> anyhow::Result<bool> {
     let notes = [ADDING, REMOVING].map(|name| data_dir.join(name));
-    if !notes.iter().any(|note| note.exists()) {
+    if !notes.iter().any(|note| may_exist(note)) {
         return Ok(false);
     }
     let records = blocks_dir::read_records(data_dir)?;
-    let has_all_segments = match records.as_slice() {
-        [] => data_dir.join(SEGMENTS).is_dir(),
-        records => records.iter().all(|record| blocks_dir::locate(record, paths).is_some()),
-    };
+    let located = records.iter().filter_map(|record| blocks_dir::locate(record, paths));
+    let mut in_use: Vec<&Path> = located.map(PathBuf::as_path).collect();
+    in_use.extend(records.is_empty().then_some(data_dir));
     for leftover in list(data_dir)? {
         let found = paths.iter().chain([&leftover.path]).find(|path| is_at(&leftover, path));
         let path = match found {
@@ -72,7 +72,7 @@ pub(super) fn clean_up(data_dir: &Path, paths: &[PathBuf]) -> anyhow::Result<boo
             Some(path) => path,
             None => continue,
         };
-        if let Err(err) = empty(path, has_all_segments) {
+        if let Err(err) = empty(path, &in_use) {
             warn!(path = %path.display(), %err, "cannot delete segments that are no longer used");
         }
     }
@@ -86,19 +86,28 @@ pub(super) fn clean_up(data_dir: &Path, paths: &[PathBuf]) -> anyhow::Result<boo
     Ok(true)
 }
 
-/// Durably deletes a directory's segments, and then the marker that identifies it. Unless the peer
-/// `has_all_segments` elsewhere, these may be the last copies, and a directory with any is kept.
-fn empty(path: &Path, has_all_segments: bool) -> io::Result<()> {
+/// Durably deletes a directory's segments, and then the marker that identifies it. A segment may be the
+/// last copy unless a directory `in_use` has it at its full length. It is then kept, with the marker.
+fn empty(path: &Path, in_use: &[&Path]) -> io::Result<()> {
     let segments = path.join(SEGMENTS);
-    if segments.is_dir() {
-        for entry in fs::read_dir(&segments)? {
-            let entry = entry?;
-            if has_all_segments && entry.file_type()?.is_file() {
-                fs::remove_file(entry.path())?;
+    match fs::read_dir(&segments) {
+        Ok(entries) => {
+            for entry in entries {
+                let entry = entry?;
+                let own = entry.metadata()?;
+                let has_copy = |dir: &&Path| {
+                    let copy = dir.join(SEGMENTS).join(entry.file_name()).metadata();
+                    copy.is_ok_and(|copy| copy.len() >= own.len())
+                };
+                if own.is_file() && in_use.iter().any(has_copy) {
+                    fs::remove_file(entry.path())?;
+                }
             }
+            fs::remove_dir(&segments)?;
+            File::open(path)?.sync_all()?;
         }
-        fs::remove_dir(&segments)?;
-        File::open(path)?.sync_all()?;
+        Err(error) if is_missing(&error) => {}
+        Err(error) => return Err(error),
     }
     remove_if_present(&path.join(MARKER))?;
     File::open(path)?.sync_all()

@@ -1,12 +1,12 @@
 //! `shoald move-blocks`: moves a stopped peer's segments to another directory.
 //!
-//! The segments are copied and synced first. Replacing the record in the data directory then commits
+//! The segments are copied, synced and compared first. Replacing the record in the data directory then commits
 //! the move, and the originals are deleted last. A crash at any point leaves one complete set in use.
 //! The next start or move deletes the other.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,10 @@ use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
 use super::disk_list::Record;
 use super::leftovers::{self, ADDING, REMOVING};
-use super::{format, print_line};
+use super::{file_system, format, print_line};
+
+/// Bytes of a file and its copy that are compared at a time.
+const COMPARE_BYTES: u64 = 1 << 20;
 
 /// The arguments of the command.
 #[derive(Debug)]
@@ -168,10 +171,31 @@ fn copy_files(from: &Path, to: &Path, names: &[OsString]) -> anyhow::Result<()> 
     for name in names {
         let (original, copy) = (from.join(name), to.join(name));
         fs::hard_link(&original, &copy)
-            .or_else(|_| fs::copy(&original, &copy).map(drop))
+            .or_else(|_| copy_verified(&original, &copy))
             .and_then(|()| File::open(&copy)?.sync_all())
             .with_context(|| format!("cannot copy {} to {}", original.display(), to.display()))?;
     }
     let synced = File::open(to).and_then(|directory| directory.sync_all());
     synced.with_context(|| format!("cannot sync {}", to.display()))
+}
+
+/// Copies a file, and reads both from their devices again. A bad cable can alter a read or a write
+/// without an error, and the original is about to be deleted.
+fn copy_verified(original: &Path, copy: &Path) -> io::Result<()> {
+    fs::copy(original, copy)?;
+    let (original, copy) = (File::open(original)?, File::open(copy)?);
+    file_system::evict(&original)?;
+    copy.sync_all()?;
+    file_system::evict(&copy)?;
+    loop {
+        let (mut expected, mut found) = (Vec::new(), Vec::new());
+        (&original).take(COMPARE_BYTES).read_to_end(&mut expected)?;
+        (&copy).take(COMPARE_BYTES).read_to_end(&mut found)?;
+        if found != expected {
+            return Err(io::Error::other("the copy differs; check both disks and their cables"));
+        }
+        if found.is_empty() {
+            return Ok(());
+        }
+    }
 }

@@ -9,6 +9,7 @@ use protocol_base::invite::{Ticket, secret_hash};
 use tracing::info;
 
 use super::data_dir::write_atomically;
+use super::file_system::is_missing;
 
 const METADATA: &str = "metadata";
 
@@ -43,8 +44,13 @@ pub(crate) fn move_metadata_aside(data_dir: &Path) -> anyhow::Result<Option<Path
 /// Prepares the directory for rejoining, once per ticket.
 pub(crate) fn prepare(data_dir: &Path, ticket: &Ticket) -> anyhow::Result<Option<SetAside>> {
     let hash = secret_hash(&ticket.secret);
-    if fs::read(data_dir.join(USED_TICKET)).is_ok_and(|used| used == hash) {
-        return Ok(None);
+    let used_ticket = data_dir.join(USED_TICKET);
+    match fs::read(&used_ticket) {
+        Ok(used) if used == hash => return Ok(None),
+        Err(error) if !is_missing(&error) => {
+            return Err(error).context(format!("cannot read {}", used_ticket.display()));
+        }
+        Ok(_) | Err(_) => {}
     }
     let path = move_metadata_aside(data_dir)?;
     write_atomically(data_dir, USED_TICKET, &hash)?;

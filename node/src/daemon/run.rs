@@ -39,7 +39,8 @@ use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible
 use super::encryption::Encryption;
 use super::file_budget::FileBudget;
 use super::{
-    admin_token, extraction, file_system, format, https, local_name, ports, rejoin, snapshots,
+    admin_token, disk_locks, extraction, file_system, format, https, local_name, ports, rejoin,
+    snapshots,
 };
 
 /// Number of other clusters tracked, at about 2 KiB each.
@@ -230,6 +231,8 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     tokio::spawn(node.meta().clone().declare_encryption());
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
     tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone()));
+    let store = node.objects().store.clone();
+    tokio::spawn(disk_locks::follow(store, config.blocks_dirs.clone(), blocks_dir.into_locks()));
     if config.reset_admin_token {
         admin_token::reset(&node, data_dir.path()).await;
     }

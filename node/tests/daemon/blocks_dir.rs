@@ -224,3 +224,27 @@ fn the_copies_of_an_interrupted_move_are_kept_if_the_source_is_lost() {
     offline(dir.path(), &["move-blocks", "--to=empty", "--source-lost"]).unwrap_err();
     assert!(dir.path().join("empty/segments/0000000001.segment").is_file());
 }
+
+#[test]
+fn the_copies_of_an_interrupted_move_are_kept_if_the_source_lacks_them() {
+    let dir = peer_with_interrupted_move();
+    stop(Daemon::start(dir.path(), "rm hdd/segments/*", ON_HDD));
+    assert!(dir.path().join("empty/segments/0000000001.segment").is_file());
+}
+
+#[test]
+fn a_damaged_file_is_named_with_its_remedy() {
+    let dir = peer_with_objects(ON_HDD);
+    let dir = dir.path();
+    let id = fs::read_to_string(dir.join("hdd/blocks-id")).unwrap();
+    fs::write(dir.join("hdd/blocks-id"), &id[..9]).unwrap();
+    assert_start_refused(dir, ON_HDD, &format!("write the line {}", id.trim()));
+    fs::write(dir.join("hdd/blocks-id"), id).unwrap();
+
+    let place = fs::read(dir.join("data/place")).unwrap();
+    for damaged in [&[][..], &place[..place.len() - 3], &[0xFF; 20]] {
+        fs::write(dir.join("data/place"), damaged).unwrap();
+        assert_start_refused(dir, ON_HDD, "data/place is damaged");
+    }
+    assert_serves_objects(dir, &[ON_HDD, &["--moved"]].concat());
+}

@@ -133,3 +133,16 @@ fn a_start_that_fails_while_adding_a_disk_can_be_repeated() {
     fs::remove_dir(dir.join("data/blocks-dir.new")).unwrap();
     assert_serves_objects(dir, BOTH);
 }
+
+#[test]
+fn a_failed_disk_is_unlocked() {
+    let dir = peer_with_objects(BOTH);
+    let dir = dir.path();
+    let daemon = Daemon::start(dir, "true", BOTH);
+    let is_locked =
+        |name: &str| fs::File::open(dir.join(name).join("blocks-id")).unwrap().try_lock().is_err();
+    assert!(is_locked("empty"));
+    fs::rename(dir.join("empty"), dir.join("failed")).unwrap();
+    daemon.wait_until("the release of the lock", || !is_locked("failed"));
+    assert!(is_locked("hdd"));
+}
