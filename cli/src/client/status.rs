@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol_api::{
-    ClassStatus, Cluster, DetailedStatus, Health, PeerDetails, PeerStatus, RepairStatus, Safety,
-    Status, StatusReport,
+    ClassStatus, Cluster, ClusterEncryption, DetailedStatus, Health, MemberEncryption, PeerDetails,
+    PeerStatus, RepairStatus, Safety, Status, StatusReport,
 };
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind};
@@ -72,6 +72,15 @@ pub(crate) async fn fetch_from(
         details: detailed.peer_details,
         safety: detailed.safety,
     })
+}
+
+/// Returns whether each member encrypts its data, or no members if the peer predates encryption.
+pub(crate) async fn encryption(endpoints: &Endpoints) -> Result<Vec<MemberEncryption>, Fault> {
+    let request = ApiRequest::get("cluster/encryption", "read which members encrypt");
+    match request.no_unavailable_retries().send::<ClusterEncryption>(endpoints).await {
+        Err(fault) if fault.kind == Kind::NotFound => Ok(Vec::new()),
+        response => Ok(response?.members),
+    }
 }
 
 async fn get<T: DeserializeOwned>(

@@ -2,7 +2,8 @@
 
 use reqwest::Url;
 
-use crate::client::status::Snapshot;
+use crate::client::endpoint::Endpoints;
+use crate::client::status::{self, Snapshot};
 
 const DEFAULT_PORT: u16 = 4780;
 
@@ -14,6 +15,12 @@ pub(super) fn join(ticket: &str, snapshot: &Snapshot) -> String {
         urls.filter(|url| url.domain().is_none()).find_map(|url| url.port_or_known_default());
     let flag = port.filter(|port| *port != DEFAULT_PORT).map(|port| format!(" --port {port}"));
     format!("sudo shoald setup --join {}{}", quote(ticket), flag.unwrap_or_default())
+}
+
+/// Returns the flag to append if any member encrypts. If that is unknown, setup itself still warns.
+pub(super) async fn encryption_flag(endpoints: &Endpoints) -> &'static str {
+    let members = status::encryption(endpoints).await.unwrap_or_default();
+    if members.iter().any(|it| it.encrypts) { " --encryption-key-file KEY_FILE" } else { "" }
 }
 
 /// Quotes a word for a POSIX shell, if it needs that.

@@ -78,8 +78,12 @@ export function listInvites(signal) {
  * @param {{ label: string, valid_ms?: number }} body
  * @returns {Promise<JoinTicket>}
  */
-export function createInvite(body) {
-  return request("POST", apiUrl(["cluster", "invites"]), { body });
+export async function createInvite(body) {
+  /** @type {{ members: { encrypts: boolean }[] }} */
+  const { members } = await request("GET", apiUrl(["cluster", "encryption"]));
+  /** @type {Omit<JoinTicket, "needsKey">} */
+  const ticket = await request("POST", apiUrl(["cluster", "invites"]), { body });
+  return { ...ticket, needsKey: members.some(({ encrypts }) => encrypts) };
 }
 
 /** @param {string} id */

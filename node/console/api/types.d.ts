@@ -447,6 +447,8 @@ export interface JoinTicket {
   id: string;
   ticket: string;
   expires: string;
+  /** Whether any member encrypts its data. The console adds this. */
+  needsKey: boolean;
 }
 
 export interface Lock {

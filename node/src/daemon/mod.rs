@@ -16,6 +16,7 @@ mod file_system;
 pub(crate) mod format;
 mod https;
 mod leftovers;
+mod live_members;
 mod local_name;
 pub(crate) mod log_targets;
 pub(crate) mod move_blocks;

@@ -18,7 +18,7 @@ use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::DataDir;
 use super::encryption::{Encryption, KeyFile};
 use super::run::capacity_of;
-use super::{format, now, print_line, random, rejoin, snapshots, time_text};
+use super::{format, live_members, now, print_line, random, rejoin, snapshots, time_text};
 
 const CONSEQUENCES: &str = "\
 Recovery makes this peer the only member and permanently locks out all others.
@@ -86,6 +86,7 @@ async fn from_survivor(
         .map_err(|error| unusable(&error))?;
     let outcome = async {
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
+        live_members::check_stopped(&found.members, true).await?;
         print_line(&describe_survivor(&found, peer))?;
         if is_confirmed {
             format::record(dir, found.settings.cluster, FeatureLevel::LATEST)?;
@@ -115,9 +116,15 @@ async fn from_backup(
         data_key: encryption.existing_data_key(dir)?,
         is_required: backup_key.is_some(),
     };
-    let check = async |rows: Rows| Ok(recovery::check_rows(&rows, encryption.0.is_some())?);
+    let mut members = Vec::new();
+    let check = async |rows: Rows| {
+        recovery::check_rows(&rows, encryption.0.is_some())?;
+        members.extend(live_members::members_in(&rows)?);
+        Ok(())
+    };
     let header = backup_file::read(&file, &keys, check).await.with_context(unusable)?;
     format::check_cluster(dir, "backup", header.cluster)?;
+    live_members::check_stopped(&members, format::has_cluster_id(dir)?).await?;
     print_line(&describe_backup(&header, dir))?;
     if !request.is_confirmed {
         return Ok(());

@@ -15,6 +15,7 @@ mod https_settings;
 mod login;
 mod memory;
 mod process;
+mod removed;
 mod replace;
 mod s3;
 mod search;

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
+use protocol_base::Prng;
 use tempfile::TempDir;
 
 use super::login::{Laptop, address, assert_fails};
@@ -141,4 +142,28 @@ fn a_dead_machine_with_the_only_copy_of_a_file_stays_a_member() {
     house.join_successor();
     house.expect("cluster replace attic --yes", 4, "could lose files");
     assert_eq!(house.member_count(), 4);
+}
+
+#[test]
+fn a_drain_onto_a_machine_that_is_too_small_is_refused() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let old = Daemon::start(dirs[0].path(), "true", &["--name=attic"]);
+    let laptop = Laptop::new();
+    laptop.log_in(&old, &address(&old), 1);
+    let mut random = Prng::new(1);
+    let content: Vec<u8> = (0..1_500_000).flat_map(|_| random.next_u64().to_le_bytes()).collect();
+    fs::write(laptop.home.path().join("file"), content).unwrap();
+    laptop.retry(&old, "upload file --to box/file");
+    let ticket = laptop.retry(&old, "cluster invite");
+    let flags = ["--name=small", "--capacity=10MB", "--join", &ticket];
+    let _new = Daemon::start(dirs[1].path(), "true", &flags);
+    old.wait_until("the peers' sizes", || {
+        let status = laptop.json(&old, "top");
+        status["peers"][0]["stats"]["stored_bytes"].as_u64() > Some(11_000_000)
+            && status["peers"][1]["reachable"] == true
+    });
+    for line in ["cluster drain attic --wait 0", "cluster replace attic --with small"] {
+        assert_fails(&laptop.run(line), 4, "limited by small");
+    }
+    assert!(!laptop.retry(&old, "cluster peers").contains("draining"));
 }

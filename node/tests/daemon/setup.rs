@@ -16,6 +16,7 @@ use protocol_base::invite::Ticket;
 use serde_json::json;
 
 use super::blocks_dir::tree;
+use super::login::Laptop;
 use home::{CONFIG, Home, LOG};
 
 const FOUND: &[&str] = &["--cluster", "home"];
@@ -117,6 +118,27 @@ fn a_refused_join_is_retried_with_a_fresh_ticket_and_never_creates_a_cluster() {
     let pid = home.pid().unwrap();
     assert!(home.set_up(&["--join", &expired]).contains(&login));
     assert_eq!(home.pid(), Some(pid));
+}
+
+#[test]
+fn an_unencrypted_machine_does_not_join_an_encrypted_cluster_unnoticed() {
+    let [founder, home] = [Home::new(), Home::new()];
+    for machine in [&founder, &home] {
+        machine.write("key", &"0123456789abcdef".repeat(4));
+    }
+    let key = "--encryption-key-file=key";
+    assert!(founder.set_up(&["--cluster=home", key]).contains("--require-encryption true"));
+    let ticket = founder.ticket();
+    assert!(!home.set_up(&["--join", &ticket, key, "--dry-run"]).contains("unencrypted"));
+    let output = home.set_up(&["--join", &ticket, "--name=shed"]);
+    assert!(output.contains("will store its copies unencrypted"), "{output}");
+
+    let laptop = Laptop::new();
+    let link = format!("https://{}/#ca={}", founder.http, certificate_fingerprint(&founder.root()));
+    let token = founder.read("data/shoal/admin-token");
+    assert!(laptop.run(&format!("login {link} --token {}", token.trim())).status.success());
+    let findings = String::from_utf8(laptop.run("doctor --json").stdout).unwrap();
+    assert!(findings.contains("unencrypted on shed"), "{findings}");
 }
 
 #[test]

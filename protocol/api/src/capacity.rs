@@ -8,9 +8,9 @@ use protocol_base::topology::ReplicaCount;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::PeerStatus;
 use super::class_status::stores;
 use super::health::list;
+use super::{ClassStatus, PeerStatus, Status};
 
 /// Space that may not hold one more block counts as none.
 const SPACE_BYTES_MIN: u64 = BLOCK_BYTES_MAX as u64;
@@ -140,6 +140,46 @@ impl Capacity {
         self
     }
 
+    /// Explains why the stored data would not fit on the other peers if the peer `leaving` gave up its
+    /// blocks. Returns `None` if it would fit, or if that peer is draining already.
+    ///
+    /// Peers do not report their bytes by class, so the data must fit in each class that is in use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shortage_without(
+        status: &Status,
+        classes: &ClassStatus,
+        leaving: &str,
+    ) -> Option<String> {
+        let holders = || status.peers.iter().filter(|member| stores(&member.peer));
+        let name = &holders().find(|member| member.peer.peer_id == leaving)?.peer.name;
+        let staying: Vec<_> = holders().filter(|member| member.peer.peer_id != leaving).collect();
+        let spaces: Vec<_> =
+            staying.iter().map(|it| (total_space(it), it.peer.zone.as_str())).collect();
+        let total = holders().map(stored_bytes).fold(0, u64::saturating_add);
+        let replicas = usize::try_from(status.replicas).ok()?.clamp(1, staying.len() + 1);
+        // Just after a join, not every replica exists yet. No peer holds more than one.
+        let replica_bytes = holders().map(stored_bytes).fold(total / replicas as u64, u64::max);
+        let mut layouts = vec![(replicas.min(staying.len()), replica_bytes)];
+        let codings = Coding::all()
+            .filter(|coding| classes.coded.iter().any(|it| it.class == coding.to_string()));
+        layouts.extend(codings.map(|coding| (coding.holders(), total / coding.holders() as u64)));
+        // Too few peers are not a lack of space.
+        layouts.retain(|(width, _)| (1..=staying.len()).contains(width));
+        layouts.into_iter().find_map(|(width, needed)| {
+        let room = fit(&spaces, width);
+        let limits = room.bottlenecks.iter().map(|at| staying[*at].peer.name.clone());
+        (room.bytes < needed).then(|| {
+            format!(
+                "without {name}, the cluster has too little space: it needs {} but could use only {}, limited by {}",
+                bytes(needed.saturating_mul(width as u64)),
+                bytes(room.bytes.saturating_mul(width as u64)),
+                list(limits.collect(), "and")
+            )
+        })
+    })
+    }
+
     fn describe(&self) -> String {
         let free = bytes(self.free_bytes);
         let usable = bytes(self.usable_bytes);
@@ -168,6 +208,11 @@ impl Capacity {
     }
 }
 
+/// Prefers the peer's own figure, which leaves out the garbage in its segments.
+fn stored_bytes(member: &PeerStatus) -> u64 {
+    member.stats.as_ref().and_then(|stats| stats.stored_bytes).unwrap_or(member.peer.used)
+}
+
 /// Prefers the peer's own figure, which covers its `capacity` setting and its file system.
 fn free_space(member: &PeerStatus) -> u64 {
     let reported = member.stats.as_ref().and_then(|stats| stats.store_free_bytes);
@@ -184,7 +229,7 @@ fn total_space(member: &PeerStatus) -> u64 {
 mod tests {
     use super::CapacityState::{Available, Full, Reduced};
     use super::{Capacity, PeerStatus, ReplicaCount};
-    use crate::{Peer, PeerStats};
+    use crate::{ClassStatus, CodedClass, Peer, PeerStats, Status};
 
     const MIB: u64 = 1 << 20;
 
@@ -214,6 +259,33 @@ mod tests {
         assert_eq!((reduced.state, reduced.writable_bytes), (Reduced, 50 * MIB));
         let full = assess(&cluster([(4000, 99), (100, 99), (30, 30)]));
         assert_eq!((full.state, full.limited_by), (Full, vec!["b".to_owned(), "c".to_owned()]));
+    }
+
+    #[test]
+    fn a_peer_may_leave_only_if_the_others_can_hold_the_data() {
+        let shortage = |mut peers: Vec<PeerStatus>, replicas, classes: &ClassStatus| {
+            peers[0].peer.peer_id = "old".into();
+            Capacity::shortage_without(
+                &Status { peers, replicas, ..Status::default() },
+                classes,
+                "old",
+            )
+        };
+        let replicated = ClassStatus::default();
+        for (replicas, new, fits) in [(3, 23, false), (3, 24, true), (2, 23, false), (1, 1, true)] {
+            let found = shortage(cluster([(100, 24), (100, 24), (new, 0)]), replicas, &replicated);
+            assert_eq!(found.is_none(), fits, "{replicas} replicas, {new} MiB: {found:?}");
+            assert!(found.is_none_or(|it| it.ends_with("limited by c")));
+        }
+        let mut draining = cluster([(100, 24), (100, 24), (1, 0)]);
+        draining[0].peer.state = "draining".into();
+        assert_eq!(shortage(draining, 3, &replicated), None);
+
+        let mut four = cluster([(100, 24); 3]);
+        four.extend(cluster([(10, 0); 3]).pop());
+        let coded = vec![CodedClass { class: "2+1".into(), ..CodedClass::default() }];
+        assert_eq!(shortage(four.clone(), 2, &replicated), None);
+        assert!(shortage(four, 2, &ClassStatus { coded, ..replicated }).is_some());
     }
 
     #[test]

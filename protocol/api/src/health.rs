@@ -53,6 +53,10 @@ pub struct Health {
 }
 
 impl Health {
+    /// How the summary of a removed peer begins.
+    #[doc(hidden)]
+    pub const REMOVED: &str = "This machine was removed from the cluster";
+
     /// Assesses a cluster that keeps `copies` replicas of each block. `has_leader` says whether a
     /// leader backed by a majority has responded recently.
     ///

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_api::{HealthState, Peer, PeerStatus, Status, clock_error};
+use protocol_api::{Health, HealthState, Peer, PeerStatus, Status, clock_error};
 use protocol_base::WallTime;
 use protocol_base::byte_count::format as bytes;
 use protocol_metadata::metadata::FeatureLevel;
@@ -85,7 +85,11 @@ fn quorum(status: &Status) -> Vec<Finding> {
         }
         None => "No leader responds. Check the network and disks of the voters.".to_owned(),
     };
-    if !status.health.quorum && has_unset_clock(status) {
+    if status.health.summary.starts_with(Health::REMOVED) {
+        let remedy =
+            "Log in through a member. To use this machine again, start it with --rejoin TICKET.";
+        check.report(Failure, "this peer was removed from the cluster", remedy);
+    } else if !status.health.quorum && has_unset_clock(status) {
         check.report(Failure, format!("no quorum ({count})"), "Set this peer's clock first.");
     } else if !status.health.quorum {
         let remedy = format!(

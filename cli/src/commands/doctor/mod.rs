@@ -5,6 +5,7 @@ mod checks;
 mod classes;
 mod copies;
 mod disks;
+mod encryption;
 mod https;
 mod links;
 #[cfg(test)]
@@ -102,6 +103,7 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
         findings.extend(copies::two_machines(endpoints, snapshot).await);
     }
     if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
+        findings.extend(encryption::check(endpoints).await);
         findings.extend(webhooks::check(endpoints).await);
     }
     let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);

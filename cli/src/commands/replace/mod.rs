@@ -127,6 +127,9 @@ impl ReplaceCommand {
             journal::save(&self.plan)?;
         }
         if self.announced.as_ref() != Some(&step) {
+            if matches!(step, Step::Drain | Step::RemoveOffline) {
+                removal::check_room(&snapshot, &self.plan)?;
+            }
             Box::pin(self.learn_endpoints()).await?;
             self.announce(&step, &snapshot).await?;
             self.announced = Some(step.clone());
@@ -173,6 +176,7 @@ impl ReplaceCommand {
                     ApiRequest::write(Method::POST, "cluster/invites", "create a join ticket");
                 let invited: Invited = request.json(&body).send(&self.endpoints).await?;
                 let mut line = setup_line::join(&invited.ticket, snapshot);
+                line += setup_line::encryption_flag(&self.endpoints).await;
                 if !zone.is_empty() {
                     line += &format!(" --zone {}", quote(zone));
                 }

@@ -1,6 +1,6 @@
 //! The requests that take the old machine out of the cluster. Each can be repeated.
 
-use protocol_api::{FsckPage, FsckState};
+use protocol_api::{Capacity, FsckPage, FsckState};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
@@ -8,7 +8,22 @@ use super::step::Replacement;
 use crate::args::target::segment;
 use crate::client::endpoint::Endpoints;
 use crate::client::request::ApiRequest;
+use crate::client::status::Snapshot;
 use crate::commands::fsck::PAGE_TIMEOUT;
+
+/// Refuses to take the old machine out if the others cannot hold the data.
+pub(super) fn check_room(snapshot: &Snapshot, plan: &Replacement) -> Result<(), Fault> {
+    let Some(shortage) =
+        Capacity::shortage_without(&snapshot.status, &snapshot.classes, &plan.old_id)
+    else {
+        return Ok(());
+    };
+    let detail = format!(
+        "{shortage}; {} was left as it is. Add a disk and run this again, or drain and remove the small machine and join a larger one",
+        plan.old_name
+    );
+    Err(Fault::new(Kind::Conflict, detail))
+}
 
 pub(super) async fn drain(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
     let path = format!("cluster/peers/{}/drain", segment(&plan.old_id));

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::{Extension, Json};
 use node_peer::cluster::removal;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
@@ -18,10 +18,10 @@ use protocol_metadata::metadata::{
 };
 
 use super::{PAGE_MAX, documents, id_of, named, proposed};
-use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::{Api, Services};
 use crate::monitor::cluster;
 
 /// The default lifetime of a join ticket.
@@ -141,12 +141,14 @@ pub(super) async fn remove(
 
 /// Moves a peer's blocks to other peers.
 ///
-/// Responds with 202 while draining, and with 200 once the peer can be removed. Requires an
-/// administrator.
-#[utoipa::path(post, path = "/api/v1/cluster/peers/{id}/drain", params(("wait_ms" = Option<u64>, Query)),
+/// Responds with 202 while draining, and with 200 once the peer can be removed. Fails with 409 if the
+/// other peers lack the space, unless `force` is set. Requires an administrator.
+#[utoipa::path(post, path = "/api/v1/cluster/peers/{id}/drain",
+    params(("wait_ms" = Option<u64>, Query), ("force" = Option<bool>, Query)),
     responses((status = 200, body = api::Peer), (status = 202, body = api::Peer)))]
 pub(super) async fn drain(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(id): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
@@ -154,9 +156,13 @@ pub(super) async fn drain(
 ) -> Result<(StatusCode, Json<api::Peer>), Failure> {
     let mut params = Params::new(query);
     let wait = params.parse("wait_ms", "a number of milliseconds")?.map(Duration::from_millis);
+    let force = params.flag("force")?.unwrap_or(false);
     caller.must_be_admin()?;
     let member = member(&api, &id).await?;
     if member.state == MemberState::Active {
+        if !force {
+            check_room(&services, member.peer).await?;
+        }
         proposed(&api, &caller, &headers, Op::Drain { raft_id: member.raft_id }).await?;
     }
     let env = api.node.env();
@@ -171,6 +177,20 @@ pub(super) async fn drain(
         }
         env.sleep_until(env.now().after(DRAIN_POLL_INTERVAL)).await;
     }
+}
+
+/// Refuses a drain that would fill the other peers and then stall, because it cannot be cancelled.
+async fn check_room(services: &Services, leaving: PeerId) -> Result<(), Fault> {
+    let api::StatusReport { status, classes } = &services.monitor.fresh_status().await?.report;
+    let Some(shortage) = api::Capacity::shortage_without(status, classes, &leaving.to_string())
+    else {
+        return Ok(());
+    };
+    let detail = format!(
+        "{shortage}; the drain was not started. Add a disk or delete files first, or start it all \
+         the same with force=true (`shoal cluster drain --force`)"
+    );
+    Err(Fault::new(Kind::Conflict, detail))
 }
 
 /// Creates a join ticket.

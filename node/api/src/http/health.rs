@@ -16,6 +16,7 @@ use protocol_metadata::metadata::{Source, query};
 
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
+use crate::monitor::removal_reason;
 
 /// `GET /healthz`: the process serves HTTP.
 pub(super) async fn healthz() -> &'static str {
@@ -27,6 +28,9 @@ pub(super) async fn healthz() -> &'static str {
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, Failure> {
     if api.is_stopping() {
         return Err(Failure(Fault::new(Kind::Unavailable, "this peer is shutting down")));
+    }
+    if let Some(reason) = removal_reason(&api.node) {
+        return Err(Failure(Fault::new(Kind::Unavailable, reason)));
     }
     // Check the disk before the read below, which could wait for the same disk.
     api.node.meta().check_disk_progress()?;

@@ -9,6 +9,7 @@ mod index;
 mod members;
 mod process;
 mod quorum;
+mod removal;
 mod requests;
 mod sampler;
 mod snapshot;
@@ -26,6 +27,7 @@ use tokio::sync::Mutex;
 
 pub(crate) use members::cluster;
 pub(crate) use quorum::outage_reason;
+pub(crate) use removal::removal_reason;
 pub(crate) use requests::{RequestMetrics, RouteLabels, is_failure};
 
 /// Interval between samples, quorum checks and status events.
@@ -53,10 +55,17 @@ impl Monitor {
         node.env().spawn("monitor.sampler", sampler);
         node.env()
             .spawn("monitor.index", index::stop_when_corrupt(node.clone(), is_stopping.clone()));
+        node.env().spawn("monitor.removal", removal::watch(node.clone(), is_stopping.clone()));
         node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
         let uptime_ms = node.env().now().as_nanos() / 1_000_000;
         let start_time_s = node.env().wall().as_unix_millis().saturating_sub(uptime_ms) / 1000;
         Self { node, requests, start_time_s, latest: Mutex::default() }
+    }
+
+    /// Returns a snapshot that reflects every change so far, such as a peer that has just joined.
+    pub(crate) async fn fresh_status(&self) -> Result<Arc<DetailedStatus>, Fault> {
+        *self.latest.lock().await = None;
+        self.status().await
     }
 
     /// Returns a recent snapshot. Clients share it, so more clients cause no more peer traffic.
@@ -69,7 +78,7 @@ impl Monitor {
         {
             return Ok(Arc::clone(snapshot));
         }
-        let status = Arc::new(snapshot::take(&self.node).await?);
+        let status = Arc::new(removal::explain(&self.node, snapshot::take(&self.node).await?));
         *latest = Some((self.node.env().now(), Arc::clone(&status)));
         Ok(status)
     }

@@ -8,7 +8,7 @@ use protocol_base::WallTime;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use tracing::{error, info, warn};
 
-use super::{INTERVAL, LOCAL_TIMEOUT, cluster};
+use super::{INTERVAL, LOCAL_TIMEOUT, cluster, removal_reason};
 
 /// Consecutive failed checks before a warning. One can fail just because this process was paused.
 const FAILED_CHECKS: u32 = 2;
@@ -16,7 +16,7 @@ const FAILED_CHECKS: u32 = 2;
 /// Consecutive failed checks before a warning at startup, when other peers may be starting too.
 const FAILED_CHECKS_AT_STARTUP: u32 = 10;
 
-/// A peer cannot tell whether the others are gone or were recovered without it.
+/// A peer that reaches no other member cannot tell whether they are gone or were recovered without it.
 const LOST_MAJORITY: &str = "if another peer was recovered, restart this one with --rejoin TICKET; \
                              if a majority is lost for good, see `shoald recover --help`";
 
@@ -38,6 +38,9 @@ async fn is_metadata_disk_full(node: &Node<RealEnv>) -> bool {
 
 /// Explains why there is no quorum, from local state. Returns `None` if there is one.
 async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
+    if let Some(reason) = removal_reason(node) {
+        return Some(reason);
+    }
     // A peer with a stuck disk loses contact with healthy voters, and must not suggest recovery.
     if let Err(stuck) = node.meta().check_disk_progress() {
         return Some(format!("{}; free space on it or check the device", stuck.detail));

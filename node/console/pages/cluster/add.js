@@ -23,6 +23,8 @@ import { degradedWritesOffer } from "./options.js";
  */
 
 const DEFAULT_PORT = "4780";
+const KEY_HINT =
+  "This cluster encrypts its disks, so replace KEY_FILE with the path of a key on that machine.";
 const HOUR_MS = 3_600_000;
 const VALIDITY_HOURS = { 1: "1 hour", 24: "1 day", 168: "7 days", 720: "30 days" };
 
@@ -46,13 +48,15 @@ function peerPort({ peer_details = {} }) {
  * @param {Status} status
  * @param {{ witness: boolean, zone?: string }} role
  */
-export function joinInstructions({ ticket, expires }, status, { witness, zone }) {
+export function joinInstructions({ ticket, expires, needsKey }, status, { witness, zone }) {
   const words = ["sudo", "shoald", "setup", "--join", ticket];
   const port = peerPort(status);
   if (port !== DEFAULT_PORT) words.push("--port", port);
+  if (needsKey) words.push("--encryption-key-file", "KEY_FILE");
   if (zone) words.push("--zone", zone);
   if (witness) words.push("--witness");
-  return html`<p>Install Shoal on the new machine, and run this in a terminal there.</p>
+  const keyHint = needsKey ? KEY_HINT : "";
+  return html`<p>Install Shoal on the new machine, and run this in a terminal there. ${keyHint}</p>
     ${copyCommand("Join command", commandLine(...words))}
     <small
       >It works once, until ${date(expires)}. Keep it secret: a machine that joins can read every

@@ -21,6 +21,9 @@ use protocol_metadata::metadata::{
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+use super::probe::serve_probe;
+use super::{Probe, ProbeResponse};
+
 /// Timeout for committing a new member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -84,7 +87,7 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
     Err(last)
 }
 
-/// Serves join requests one at a time until the network stops.
+/// Serves join requests and probes one at a time until the network stops.
 pub(crate) async fn serve_joins<E: Env>(
     env: E,
     meta: Meta<E>,
@@ -93,6 +96,11 @@ pub(crate) async fn serve_joins<E: Env>(
 ) {
     let mut limiter = LogLimiter::new();
     while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
+        if let Some(probe) = Probe::decode(&question) {
+            let response = serve_probe(&meta, probe).await.map(ProbeResponse::encode);
+            drop(reply.send(response.unwrap_or_else(|fault| encode_answer(&Err(fault)))));
+            continue;
+        }
         let outcome = admit(&meta, cluster, from, &question).await;
         match &outcome {
             Ok(_) => info!(peer = %from, "peer joined"),

@@ -28,6 +28,9 @@ struct ProbeState {
     /// When the running probe started, if there is one.
     since: Option<Instant>,
     succeeded: Option<Instant>,
+    /// Whether this peer has learned of its removal. A successful probe clears it, because the peers
+    /// that a recovery removed can still form a quorum of their own.
+    is_removed: bool,
 }
 
 impl QuorumProbe {
@@ -61,6 +64,17 @@ impl<E: Env> Meta<E> {
         contact.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
     }
 
+    /// Records that this peer lacks a quorum because it was removed from the cluster.
+    #[doc(hidden)]
+    pub fn note_removal(&self) {
+        self.quorum_probe().lock().is_removed = true;
+    }
+
+    #[doc(hidden)]
+    pub fn is_removed(&self) -> bool {
+        self.quorum_probe().lock().is_removed
+    }
+
     async fn probe_until_success(&self) {
         loop {
             let has_succeeded = tokio::select! {
@@ -70,7 +84,8 @@ impl<E: Env> Meta<E> {
             };
             let now = self.env().now();
             if has_succeeded {
-                *self.quorum_probe().lock() = ProbeState { since: None, succeeded: Some(now) };
+                *self.quorum_probe().lock() =
+                    ProbeState { since: None, succeeded: Some(now), is_removed: false };
                 return;
             }
             self.env().sleep_until(now.after(PROBE_VALIDITY)).await;

@@ -10,7 +10,7 @@ use super::machine::Machine;
 use super::plan::{Plan, Step};
 use super::questions::{self, Confirmation};
 use super::request::SetupRequest;
-use super::{checks, config_file, directories, service, settings, units};
+use super::{checks, config_file, directories, encryption_notes, service, settings, units};
 use crate::daemon::{blocks_dir, format, now, time_text};
 
 /// Asks the open questions and validates everything. Changes nothing.
@@ -64,6 +64,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     plan.steps.extend(units::update_drop_in(machine, &config)?);
     if is_new_peer {
         plan.notes.extend(checks::check_local_name(&config, request.is_interactive)?);
+        encryption_notes::add(&mut plan, request.is_interactive)?;
     }
     plan.notes.extend(notes(machine, &config, is_new_file, is_new_peer));
     plan.finish(machine, is_running);

@@ -9,6 +9,7 @@ mod config_file;
 mod detached;
 mod directories;
 mod disk_answer;
+mod encryption_notes;
 mod files;
 mod install;
 mod local_api;

@@ -15,6 +15,7 @@ use crate::daemon::print_line;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Confirmation {
     Continue,
+    JoinUnencrypted,
     GiveUpBlocks,
 }
 
@@ -43,6 +44,9 @@ pub(super) fn confirm(confirmation: Confirmation) -> anyhow::Result<bool> {
     Ok(match confirmation {
         Confirmation::Continue => {
             matches!(ask("Continue? [Y/n]")?.to_lowercase().as_str(), "" | "y" | "yes")
+        }
+        Confirmation::JoinUnencrypted => {
+            matches!(ask("Join without encryption? [y/N]")?.to_lowercase().as_str(), "y" | "yes")
         }
         Confirmation::GiveUpBlocks => {
             ask("Type yes to give up the old disk's blocks for good:")?.eq_ignore_ascii_case("yes")
