@@ -6,6 +6,7 @@ pub(crate) mod discovery;
 pub(crate) mod endpoint;
 pub(crate) mod error;
 pub(crate) mod home;
+pub(crate) mod learned;
 pub(crate) mod listing;
 pub(crate) mod metadata;
 pub(crate) mod origin;

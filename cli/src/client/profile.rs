@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 
 use etcetera::BaseStrategy;
 use protocol_base::{Fault, Kind};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::args::Common;
-use crate::client::address;
 use crate::client::endpoint::Endpoints;
 use crate::client::token::Token;
 use crate::client::trust::{ClusterRoot, Trust};
+use crate::client::{address, learned};
 use crate::failure::io_fault;
 use crate::output;
 use crate::platform::{self, FileFacts};
@@ -22,6 +23,9 @@ use crate::platform::{self, FileFacts};
 pub(crate) const DEFAULT: &str = "default";
 
 /// One saved login. Not `Debug`, to keep the token out of messages.
+///
+/// Older clients reject unknown keys, so `profiles.toml` must gain none. The last two fields are saved
+/// by [`learned`], and are read here only from the files of version 0.4.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(expecting = "a table with endpoints and token")]
@@ -31,8 +35,9 @@ pub(crate) struct Profile {
     #[serde(alias = "ca_cert")]
     pub(crate) ca_cert: Option<PathBuf>,
     /// The peers' own endpoints, which may include one of `endpoints`. Empty if none are learned.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing)]
     pub(crate) learned_endpoints: Vec<String>,
+    #[serde(skip_serializing)]
     pub(crate) cluster_ca: Option<ClusterRoot>,
 }
 
@@ -64,18 +69,8 @@ impl Profiles {
     }
 
     fn read(path: PathBuf) -> Result<Self, Fault> {
-        // Also covers a service account that cannot enter its home directory.
-        if !path.exists() {
-            return Ok(Self { path, ..Self::default() });
-        }
-        let invalid = |reason: &str| {
-            let detail =
-                format!("cannot read {}: {reason}; correct or remove the file", path.display());
-            Fault::new(Kind::Invalid, detail)
-        };
-        let bytes = fs::read(&path).map_err(|error| io_fault("cannot read", &path, &error))?;
-        let text = String::from_utf8(bytes).map_err(|_| invalid("the encoding is not UTF-8"))?;
-        let by_name = toml::from_str(&text).map_err(|error| invalid(&describe(&error, &text)))?;
+        let mut by_name = read_tables(&path)?;
+        learned::load(&path.with_file_name(""), &mut by_name)?;
         Ok(Self { path, by_name })
     }
 
@@ -83,24 +78,24 @@ impl Profiles {
     pub(crate) fn update(
         change: impl FnOnce(&mut Self) -> Result<(), Fault>,
     ) -> Result<PathBuf, Fault> {
-        let path = path().ok_or_else(|| {
+        let link = path().ok_or_else(|| {
             Fault::new(Kind::Invalid, "cannot save profiles without a home directory; set HOME")
         })?;
         // If the file is a symlink, replace its target.
-        let path = fs::canonicalize(&path).unwrap_or(path);
+        let path = fs::canonicalize(&link).unwrap_or_else(|_| link.clone());
+        let directory = link.with_file_name("");
         let failed = |error: io::Error| io_fault("cannot write", &path, &error);
         let parent = path.parent().unwrap_or(Path::new("."));
         platform::create_private(parent).map_err(failed)?;
         // NFS cannot lock a directory. There, the last of two concurrent updates wins.
         let _lock = platform::lock_directory(parent).map_err(failed)?;
-        let mut profiles = Self::read(path.clone())?;
+        let mut profiles = Self::read(link)?;
         change(&mut profiles)?;
+        learned::save(&directory, &mut profiles.by_name)
+            .map_err(|error| io_fault("cannot write to", &directory, &error))?;
         let text = toml::to_string(&profiles.by_name).map_err(io::Error::other).map_err(failed)?;
-        // Created with mode 0600.
-        let mut file = tempfile::NamedTempFile::new_in(parent).map_err(failed)?;
-        file.write_all(text.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
-        file.persist(&path).map_err(|error| failed(error.error))?;
-        platform::sync_directory_strictly(parent).map_err(failed)?;
+        write_private(&path, &text).map_err(failed)?;
+        learned::remove_unused_roots(&directory, &profiles.by_name);
         Ok(path)
     }
 
@@ -139,6 +134,32 @@ pub(crate) fn directory() -> Option<PathBuf> {
 
 fn path() -> Option<PathBuf> {
     Some(directory()?.join("profiles.toml"))
+}
+
+/// Reads a file with one table per profile. A missing file has none.
+pub(super) fn read_tables<T: DeserializeOwned>(path: &Path) -> Result<BTreeMap<String, T>, Fault> {
+    // Also covers a service account that cannot enter its home directory.
+    if !path.exists() {
+        return Ok(BTreeMap::new());
+    }
+    let invalid = |reason: &str| {
+        let detail =
+            format!("cannot read {}: {reason}; correct or remove the file", path.display());
+        Fault::new(Kind::Invalid, detail)
+    };
+    let bytes = fs::read(path).map_err(|error| io_fault("cannot read", path, &error))?;
+    let text = String::from_utf8(bytes).map_err(|_| invalid("the encoding is not UTF-8"))?;
+    toml::from_str(&text).map_err(|error| invalid(&describe(&error, &text)))
+}
+
+/// Replaces a file atomically and durably. It gets mode 0600.
+pub(super) fn write_private(path: &Path, text: &str) -> io::Result<()> {
+    let parent = path.parent().unwrap_or(Path::new("."));
+    let mut file = tempfile::NamedTempFile::new_in(parent)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    platform::sync_directory_strictly(parent)
 }
 
 /// Describes a TOML error without quoting string values, which may be tokens.

@@ -105,6 +105,24 @@ fn a_login_link_is_trusted_until_the_ca_is_replaced() {
 }
 
 #[test]
+fn a_login_works_with_only_the_keys_that_older_clients_know() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), "true", &["--tls", "auto"]);
+    let laptop = Laptop::new();
+    laptop.log_in(&daemon, &login_link(&daemon), 1);
+    laptop.retry(&daemon, "cluster ca --replace --yes");
+    let config = laptop.home.path().join(".config/shoal");
+    let saved: toml::Table =
+        fs::read_to_string(config.join("profiles.toml")).unwrap().parse().unwrap();
+    let mut keys: Vec<_> = saved["default"].as_table().unwrap().keys().collect();
+    keys.sort();
+    assert_eq!(keys, ["ca-cert", "endpoints", "token"]);
+    assert_eq!(fs::read_dir(config.join("learned-roots")).unwrap().count(), 1);
+    fs::remove_file(config.join("learned.toml")).unwrap();
+    laptop.retry(&daemon, "ls");
+}
+
+#[test]
 fn a_login_through_one_peer_survives_its_loss() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let founder = Daemon::start(dirs[0].path(), "true", &["--tls", "auto"]);

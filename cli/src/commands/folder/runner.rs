@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::files;
 use super::registry::{REGISTRY_LOCK, RegisteredFolder, Registry};
 use super::runner_status::{RUNNER_LOCK, RunnerStatus};
+use crate::client::learned;
 use crate::{output, platform};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,7 +98,8 @@ impl Runner {
             return Ok(ControlFlow::Break(()));
         }
         // If the file is unreadable, each task reports the reason when it loads its profile.
-        let profiles = fs::read(files::config_path("profiles.toml")?).unwrap_or_default();
+        let mut profiles = fs::read(files::config_path("profiles.toml")?).unwrap_or_default();
+        profiles.extend(fs::read(files::config_path(learned::FILE)?).unwrap_or_default());
         let count = self.tasks.len();
         self.tasks.retain(|task| profiles == self.profiles && folders.contains(&task.folder));
         self.profiles = profiles;
