@@ -10,6 +10,7 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::{
     BackupDecoder, BackupHeader, COMPRESSED_MEDIA_TYPE, DECODE_CHUNK_BYTES,
 };
+use protocol_metadata::metadata::FeatureLevel;
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::timeout;
@@ -111,7 +112,7 @@ async fn download(
         |error: io::Error| EndpointError::Final(io_fault("cannot write", path, &error));
     file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
     let mut response = ApiRequest::get("cluster/backup", OPERATION)
-        .header("accept", COMPRESSED_MEDIA_TYPE)
+        .header("accept", format!("{COMPRESSED_MEDIA_TYPE}; level={}", FeatureLevel::LATEST))
         .send_to(endpoints, peer)
         .await?;
     let mut decoder = BackupDecoder::default();

@@ -93,7 +93,7 @@ impl HttpsPeer {
 }
 
 /// Returns the body of a successful GET. HTTP/1.0 spares the test from decoding chunks.
-fn download(mut stream: impl Read + Write, path: &str, headers: &str) -> Vec<u8> {
+pub(super) fn download(mut stream: impl Read + Write, path: &str, headers: &str) -> Vec<u8> {
     let request = format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n{headers}\r\n");
     stream.write_all(request.as_bytes()).unwrap();
     let mut response = Vec::new();

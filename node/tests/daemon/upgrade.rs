@@ -6,8 +6,12 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 
-use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::backup::{BackupDecoder, BackupEncoder, COMPRESSED_MEDIA_TYPE};
+use protocol_metadata::metadata::FeatureLevel;
 
+use super::automatic_tls::download;
+use super::blocks_dir::{assert_command_refused, offline};
+use super::login::{Laptop, address};
 use super::process::{Daemon, shoald};
 
 /// Returns whether a snapshot has a row for the object with this key.
@@ -131,6 +135,60 @@ fn a_directory_of_format_3_opens_and_upgrades() {
     assert_has_the_level_3_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
 
+fn assert_has_the_level_4_fixture(daemon: &Daemon) {
+    assert_has_the_fixture(daemon);
+    assert!(follow_link(daemon).ends_with("\r\n\r\nsecond"));
+    for (path, expected) in [
+        ("home", "home-admin"),
+        ("trash/home-admin?prefix=folder/", "gone.txt"),
+        ("file-grants", "folder/letters/"),
+        ("cluster/options", "https://files.example"),
+        ("search?q=lighthouse", "visit.txt"),
+    ] {
+        let line = format!("GET /api/v1/{path}");
+        daemon.wait_until(&line, || daemon.retry(&line, "").contains(expected));
+    }
+}
+
+#[test]
+fn a_directory_of_format_4_opens_and_upgrades() {
+    let dir = tempfile::tempdir().unwrap();
+    let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
+    let daemon = Daemon::start(dir.path(), &released_directory(4), &[]);
+    assert_has_the_level_4_fixture(&daemon);
+    assert_eq!(format(), "4\n");
+    daemon.retry("POST /api/v1/cluster/upgrade", "");
+    daemon.wait_until("the new format", || format() == "5\n");
+    drop(daemon);
+    assert_has_the_level_4_fixture(&Daemon::start(dir.path(), "true", &[]));
+}
+
+#[test]
+fn the_login_and_the_folder_of_a_format_4_client_keep_working() {
+    let dir = tempfile::tempdir().unwrap();
+    let laptop = Laptop::new();
+    let home = laptop.home.path();
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/format-4-client/.");
+    let setup = format!("{} && cp -r '{fixture}' '{}'", released_directory(4), home.display());
+    let daemon = Daemon::start(dir.path(), &setup, &["--tls", "auto"]);
+    let config = home.join(".config/shoal");
+    let read = |name: &str| fs::read_to_string(config.join(name)).unwrap();
+    for (name, old, new) in [
+        ("profiles.toml", "127.0.0.1:47180", address(&daemon)),
+        ("folders.toml", "/tmp/format-4", home.display().to_string()),
+    ] {
+        fs::write(config.join(name), read(name).replace(old, &new)).unwrap();
+    }
+    laptop.retry(&daemon, "cluster upgrade");
+    assert!(laptop.retry(&daemon, "folder ls").contains("home-admin/folder"));
+    let summary = laptop.retry(&daemon, "sync --two-way folder shoal://home-admin/folder");
+    assert!(summary.contains("(0 B)") && summary.ends_with("0 failed, 0 deleted"), "{summary}");
+
+    laptop.retry(&daemon, "login --token fixture");
+    assert!(!read("profiles.toml").contains("cluster-ca"));
+    assert_eq!(laptop.retry(&daemon, "cat docs/note.txt"), "second");
+}
+
 #[test]
 fn an_index_rebuild_keeps_the_part_list_of_a_format_2_object() {
     let dir = tempfile::tempdir().unwrap();
@@ -226,4 +284,34 @@ fn automatic_snapshots_rotate_and_restore_a_cluster() {
     assert!(hint.contains(newest.file_name().unwrap().to_str().unwrap()), "{hint}");
     assert!(recover().arg("--from").arg(newest).output().unwrap().status.success());
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
+}
+
+#[test]
+fn each_client_gets_a_backup_header_that_it_accepts() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), "true", &[]);
+    daemon.retry("PUT /api/v1/objects/docs/note", "kept");
+    for (accept, level) in [
+        ("*/*", FeatureLevel::ACCESS_CONTROL),
+        (COMPRESSED_MEDIA_TYPE, FeatureLevel::FILES),
+        (&format!("{COMPRESSED_MEDIA_TYPE}; level=99"), FeatureLevel::LATEST),
+    ] {
+        let headers = format!("authorization: Bearer {}\r\naccept: {accept}\r\n", daemon.token());
+        let backup = download(daemon.connect(), "/api/v1/cluster/backup", &headers);
+        let mut decoder = BackupDecoder::default();
+        decoder.push(&backup).unwrap();
+        let header = decoder.finish().unwrap();
+        assert_eq!(header.level, level);
+        assert!(snapshot_has(&backup, "note"));
+        let target = tempfile::tempdir().unwrap();
+        fs::write(target.path().join("saved"), backup).unwrap();
+        offline(target.path(), &["recover", "--yes", "--from=saved"]).unwrap();
+
+        // The rows record the real level, whatever the header says.
+        let (mut encoder, start) = BackupEncoder::start(header).unwrap();
+        let page = encoder.rows(vec![("L".into(), vec![1, 99].into())]).unwrap();
+        fs::write(target.path().join("newer"), [start, page, encoder.finish().unwrap()].concat())
+            .unwrap();
+        assert_command_refused(target.path(), &["recover", "--yes", "--from=newer"], "level 99");
+    }
 }

@@ -14,6 +14,7 @@ use protocol_api as api;
 use protocol_base::Fault;
 use protocol_base::limits::UNREAD_MAX;
 use protocol_metadata::backup::COMPRESSED_MEDIA_TYPE;
+use protocol_metadata::metadata::FeatureLevel;
 use tokio::sync::mpsc;
 
 use crate::common::auth::Caller;
@@ -24,6 +25,7 @@ use crate::common::{Api, Services};
 ///
 /// It contains no blocks, but does contain the catalog signing key. Requires an administrator.
 /// From feature level 4, `Accept: application/vnd.shoal.backup.v2` selects compressed pages.
+/// Its parameter `level` names the highest feature level that the client accepts in the header.
 #[utoipa::path(get, path = "/api/v1/cluster/backup", responses(
     (status = 200, body = String, content_type = "application/octet-stream"), (status = 429, body = api::Problem)))]
 pub(super) async fn download(
@@ -37,10 +39,7 @@ pub(super) async fn download(
         Fault::busy("this peer is already serving a backup", Duration::from_secs(5))
     })?;
     let accept = request_headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    let mut backup = match accept.is_some_and(|types| types.contains(COMPRESSED_MEDIA_TYPE)) {
-        true => api.node.meta().compressed_backup().await?,
-        false => api.node.meta().backup().await?,
-    };
+    let mut backup = api.node.meta().backup_for(client_level(accept.unwrap_or_default())).await?;
     let (sender, mut receiver) = mpsc::channel(1);
     let env = api.node.env().clone();
     // A task of its own can time out while the connection is not being polled.
@@ -60,4 +59,14 @@ pub(super) async fn download(
         (header::CONTENT_DISPOSITION, "attachment; filename=\"metadata.backup\""),
     ];
     Ok((headers, body).into_response())
+}
+
+/// Returns the highest level that a client with this `Accept` header is sure to support. Version 0.4
+/// sends no level, and versions 0.2 and 0.3 send no media type.
+fn client_level(accept: &str) -> FeatureLevel {
+    let Some(media_type) = accept.split(',').find(|it| it.contains(COMPRESSED_MEDIA_TYPE)) else {
+        return FeatureLevel::ACCESS_CONTROL;
+    };
+    let level = media_type.split(';').find_map(|it| it.trim().strip_prefix("level=")?.parse().ok());
+    FeatureLevel(level.unwrap_or(0)).max(FeatureLevel::FILES)
 }

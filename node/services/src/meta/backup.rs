@@ -97,7 +97,7 @@ impl<E: Env> Meta<E> {
     /// # Errors
     /// [`Kind::Unavailable`] while the peer is joining, or a disk error.
     pub async fn backup(&self) -> Result<Backup<E>, Fault> {
-        self.backup_with(false).await
+        self.backup_with(false, FeatureLevel::LATEST).await
     }
 
     /// Like [`Meta::backup`], but with compressed pages if the feature level allows them.
@@ -106,10 +106,23 @@ impl<E: Env> Meta<E> {
     /// As [`Meta::backup`].
     #[doc(hidden)]
     pub async fn compressed_backup(&self) -> Result<Backup<E>, Fault> {
-        self.backup_with(true).await
+        self.backup_for(FeatureLevel::LATEST).await
     }
 
-    async fn backup_with(&self, may_compress: bool) -> Result<Backup<E>, Fault> {
+    /// Starts a backup that a client of level `client` can verify.
+    ///
+    /// A client refuses a header above its level, although it never interprets the rows. The header
+    /// therefore states at most that level. A restore checks the level that the rows record.
+    #[doc(hidden)]
+    pub async fn backup_for(&self, client: FeatureLevel) -> Result<Backup<E>, Fault> {
+        self.backup_with(client >= FeatureLevel::FILES, client).await
+    }
+
+    async fn backup_with(
+        &self,
+        may_compress: bool,
+        level_max: FeatureLevel,
+    ) -> Result<Backup<E>, Fault> {
         let view = self.env().disk().freeze(Database::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
@@ -118,7 +131,7 @@ impl<E: Env> Meta<E> {
         let (settings, level) = self.read(Freshness::Local, read).await?;
         let (settings, applied) = settings.zip(progress.applied).ok_or(Refusal::NotFounded)?;
         let header = BackupHeader {
-            level,
+            level: level.min(level_max),
             cluster: settings.cluster,
             name: settings.name,
             index: applied.index,

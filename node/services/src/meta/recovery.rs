@@ -102,9 +102,13 @@ pub async fn recover<D: Disk>(disk: &D, survivor: Survivor) -> Result<(), Fault>
 /// Checks that a peer may restore these rows of a backup. Changes nothing.
 ///
 /// # Errors
-/// [`Kind::Conflict`] if they require encryption and the peer does not encrypt.
+/// [`Kind::Conflict`] if they require encryption and the peer does not encrypt. Also fails if
+/// they are from a newer build.
 pub fn check_rows(rows: &Rows, is_encrypted: bool) -> Result<(), Fault> {
-    check_encryption(&rows.iter().cloned().collect::<BTreeMap<_, _>>(), is_encrypted)
+    let state: BTreeMap<_, _> = rows.iter().cloned().collect();
+    // The header of a backup that an older client saved states only that client's level.
+    query::level(&state).map_err(failed)?.check_supported().map_err(failed)?;
+    check_encryption(&state, is_encrypted)
 }
 
 fn check_encryption(state: &dyn Source, is_encrypted: bool) -> Result<(), Fault> {
