@@ -17,6 +17,8 @@ use super::helpers::{is_leader, is_voter, on_cluster, store, wait_until};
 
 /// The simulated time within which a write must succeed.
 const TAKEOVER_MAX: Duration = Duration::from_secs(15);
+/// The same, if a sync takes up to a second.
+const SLOW_TAKEOVER_MAX: Duration = Duration::from_secs(30);
 /// The latency of a hung disk.
 const HANG: Duration = Duration::from_secs(40);
 
@@ -107,6 +109,40 @@ fn slow_disks_cause_no_election() {
         }
         assert!(followers.iter().all(|host| node(host).meta().status().term == term));
     });
+}
+
+fn delay_syncs(host: &Host, millis: u64) {
+    let latency = Duration::from_millis(millis);
+    let profile = DiskProfile { sync: (latency, latency), ..DiskProfile::default() };
+    host.machine.device().set_profile(profile);
+}
+
+#[test]
+fn voters_with_slow_syncs_replace_a_dead_leader_within_30_seconds() {
+    let cases = [[1_000, 1_000], [1_000, 1_000], [600, 600], [800, 800], [1, 1_000], [1_000, 1]];
+    for (seed, sync_ms) in (1..).zip(cases) {
+        on_three_voters(seed, async |cluster, leader, followers| {
+            let clock = cluster.world.clock();
+            delay_syncs(leader, 1_000);
+            followers.iter().zip(sync_ms).for_each(|(host, millis)| delay_syncs(host, millis));
+            // With an even seed, the cluster is idle, and first meets the slow syncs in the election.
+            for _ in 0..3 * (seed % 2) {
+                commit(&followers[0]).await.expect("slow voters commit");
+            }
+            leader.crash(CrashKind::Process);
+            let died = clock.nanos();
+            let outage = || Duration::from_nanos(clock.nanos() - died);
+            while commit(&followers[0]).await.is_err() && outage() < SLOW_TAKEOVER_MAX {}
+            store(&node(&followers[1]), 100_000).await;
+            assert!(outage() < SLOW_TAKEOVER_MAX, "seed {seed}: {:?}", outage());
+
+            let term = node(&followers[0]).meta().status().term;
+            for host in followers.iter().cycle().take(4) {
+                store(&node(host), 1_000).await;
+            }
+            assert_eq!(node(&followers[0]).meta().status().term, term, "seed {seed}");
+        });
+    }
 }
 
 #[test]

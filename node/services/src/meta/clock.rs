@@ -3,31 +3,55 @@
 //! openraft's timeouts are fixed when it starts. To apply another [`TimeoutPreset`] without a
 //! restart, this clock runs slower by the preset's factor, which stretches heartbeats, elections
 //! and the leader lease together. Safety does not depend on the rate, because every read is
-//! confirmed by a quorum and never by a lease.
+//! confirmed by a quorum and never by a lease. A slow disk slows the clock in the same way.
 
 use protocol_base::Instant;
 use protocol_base::timeouts::TimeoutPreset;
 
 /// Converts between the machine's monotonic time and Raft time. Raft time never jumps.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct RaftClock {
     preset: TimeoutPreset,
-    /// When the preset was set, on each of the two clocks.
+    /// How many times slower the clock runs than the preset alone would make it.
+    stretch: u32,
+    /// When the rate was set, on each of the two clocks.
     machine_origin: Instant,
     raft_origin: Instant,
 }
 
+impl Default for RaftClock {
+    fn default() -> Self {
+        let origin = Instant::default();
+        Self { preset: TimeoutPreset::Lan, stretch: 1, machine_origin: origin, raft_origin: origin }
+    }
+}
+
 impl RaftClock {
+    pub(super) fn preset(&self) -> TimeoutPreset {
+        self.preset
+    }
+
     pub(super) fn set_preset(&mut self, now: Instant, preset: TimeoutPreset) {
-        *self = Self { preset, machine_origin: now, raft_origin: self.raft_time(now) };
+        *self = Self { preset, machine_origin: now, raft_origin: self.raft_time(now), ..*self };
+    }
+
+    pub(super) fn set_stretch(&mut self, now: Instant, stretch: u32) {
+        if stretch != self.stretch {
+            *self =
+                Self { stretch, machine_origin: now, raft_origin: self.raft_time(now), ..*self };
+        }
+    }
+
+    fn factor(&self) -> u32 {
+        self.preset.factor() * self.stretch
     }
 
     pub(super) fn raft_time(&self, machine: Instant) -> Instant {
-        self.raft_origin.after(machine.since(self.machine_origin) / self.preset.factor())
+        self.raft_origin.after(machine.since(self.machine_origin) / self.factor())
     }
 
     pub(super) fn machine_time(&self, raft: Instant) -> Instant {
-        self.machine_origin.after(self.preset.scale(raft.since(self.raft_origin)))
+        self.machine_origin.after(raft.since(self.raft_origin).saturating_mul(self.factor()))
     }
 }
 

@@ -14,6 +14,7 @@ use protocol_base::{Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
+use super::pace::Pace;
 use super::stall::StallTimer;
 use super::types::Types;
 
@@ -105,6 +106,7 @@ pub(super) struct Flusher {
     hint: Arc<Mutex<Option<Change>>>,
     failure: Failure,
     stall_timer: StallTimer,
+    pace: Pace,
 }
 
 impl Flusher {
@@ -112,10 +114,22 @@ impl Flusher {
     pub(super) fn start<E: Env>(env: &E, failure: Failure) -> Self {
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
         let stall_timer = StallTimer::default();
-        let flusher = Self { jobs, hint: Arc::default(), failure: failure.clone(), stall_timer };
-        let hint = Arc::clone(&flusher.hint);
-        env.spawn("meta.log", run(env.clone(), queue, hint, failure, flusher.stall_timer.clone()));
-        flusher
+        let hint = Arc::default();
+        let pace = Pace::default();
+        let task = run(
+            env.clone(),
+            queue,
+            Arc::clone(&hint),
+            failure.clone(),
+            stall_timer.clone(),
+            pace.clone(),
+        );
+        env.spawn("meta.log", task);
+        Self { jobs, hint, failure, stall_timer, pace }
+    }
+
+    pub(super) fn pace(&self) -> &Pace {
+        &self.pace
     }
 
     pub(super) fn stall_timer(&self) -> &StallTimer {
@@ -144,6 +158,7 @@ async fn run<E: Env>(
     hint: Arc<Mutex<Option<Change>>>,
     failure: Failure,
     stall_timer: StallTimer,
+    pace: Pace,
 ) {
     while let Some(first) = queue.recv().await {
         let mut bytes = first.bytes();
@@ -160,7 +175,11 @@ async fn run<E: Env>(
         }
         batch.changes.extend(hint.lock().unwrap_or_else(PoisonError::into_inner).take());
         let durability = if synced { Durability::Synced } else { Durability::Buffered };
+        let started = env.now();
         let outcome = stall_timer.time(&env, write_retrying_if_full(&env, batch, durability)).await;
+        if synced {
+            pace.record_sync(env.now().since(started));
+        }
         if let Err(error) = &outcome
             && !matches!(error, DiskError::Closed)
         {

@@ -134,6 +134,7 @@ impl<E: Env> Meta<E> {
         let failure = Failure::default();
         let metrics = MetaMetrics::default();
         let flusher = Flusher::start(&env, failure.clone());
+        let pace = flusher.pace().clone();
         let bugs = settings.bugs();
         let log = Log::open(&env, flusher, settings.sync_before_return, bugs);
         let log = log.await.map_err(unreadable)?;
@@ -143,7 +144,7 @@ impl<E: Env> Meta<E> {
             Machine::open(&env, failure.clone(), metrics.clone(), observer, retention.clone());
         let machine = machine.await.map_err(unreadable)?;
         let view = machine.view();
-        let transport = RaftTransport::new(env.clone(), rpc, identity);
+        let transport = RaftTransport::new(env.clone(), rpc, identity, pace.clone());
         let is_off = bugs.has(Bug::RollbackUndetected);
         let rollback_check =
             RollbackCheck::start(env.clone(), transport.clone(), failure.clone(), is_off);
@@ -159,7 +160,7 @@ impl<E: Env> Meta<E> {
             retention,
             log.clone(),
         );
-        let host = MetaHost::new(env.clone(), settings.election.0);
+        let host = MetaHost::new(env.clone(), settings.election.0, pace);
         let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
         let (role_sender, role) = channel(Role::of(&raft.metrics().borrow_watched()));

@@ -407,7 +407,9 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let value = encode("vote", &convert::ballot(*vote)).map_err(invalid_data)?;
+        let ballot = convert::ballot(*vote);
+        self.flusher.pace().record_vote(ballot);
+        let value = encode("vote", &ballot).map_err(invalid_data)?;
         let (done, durable) = oneshot::channel();
         let job = Job {
             changes: vec![self.put(VOTE, value)],

@@ -33,6 +33,7 @@ mod members;
 pub mod membership_record;
 mod metrics;
 mod network;
+mod pace;
 mod pause;
 mod planted;
 mod propose;

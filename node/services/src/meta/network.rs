@@ -36,6 +36,7 @@ use tokio::sync::Semaphore;
 use super::commit_notice::CommitNotices;
 use super::convert;
 use super::log::Log;
+use super::pace::Pace;
 use super::pause::ReplicationPause;
 use super::retention::LogRetention;
 use super::rollback::RollbackCheck;
@@ -66,15 +67,21 @@ pub(super) struct RaftTransport<E: Env> {
     env: E,
     rpc: Rpc<E>,
     identity: Identity,
+    pace: Pace,
 }
 
 impl<E: Env> RaftTransport<E> {
-    pub(super) fn new(env: E, rpc: Rpc<E>, identity: Identity) -> Self {
-        Self { env, rpc, identity }
+    pub(super) fn new(env: E, rpc: Rpc<E>, identity: Identity, pace: Pace) -> Self {
+        Self { env, rpc, identity, pace }
     }
 
     pub(super) fn rpc(&self) -> &Rpc<E> {
         &self.rpc
+    }
+
+    /// Lengthens a timeout according to the [`Pace`].
+    fn stretched(&self, timeout: Duration) -> Duration {
+        timeout.saturating_mul(self.pace.stretch(self.rpc.timeouts()))
     }
 
     /// Sends a request and returns the response. The timeout grows with the size of the request.
@@ -91,7 +98,7 @@ impl<E: Env> RaftTransport<E> {
         };
         let body =
             seal("Raft request", &RaftEnvelope { cluster, from, to, ask }).map_err(internal)?;
-        let timeout = timeout.saturating_add(transfer_time(body.len() as u64));
+        let timeout = self.stretched(timeout).saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
         match self.rpc.call(peer, Class::Control, request, timeout).await? {
             Reply::Meta { body } => open("Raft response", &body).map_err(internal),
@@ -198,7 +205,7 @@ impl<E: Env> MemberClient<E> {
         let response = self.call(ask, timeout).await;
         let elapsed = response.is_ok().then(|| self.transport.env.now().since(started));
         let target = self.transport.rpc.timeouts().scale(self.heartbeat_timeout) / 2;
-        self.batch.record(bytes, elapsed, target);
+        self.batch.record(bytes, elapsed, self.transport.stretched(target));
         response
     }
 

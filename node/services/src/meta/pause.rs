@@ -39,12 +39,14 @@ impl ReplicationPause {
 /// Pauses and resumes replication while this peer leads.
 pub(super) async fn watch<E: Env>(meta: Meta<E>) {
     let env = meta.env();
-    let since = env.now();
+    let since = meta.host().now();
     let mut is_yielding = false;
     loop {
         let election = meta.timeouts().scale(meta.settings().election.1);
         let status = meta.status();
-        let silence = status.quorum_silence().unwrap_or_else(|| env.now().since(since));
+        // Both durations come from Raft's clock, so a slow disk gives the voters more time.
+        let leading_for = meta.timeouts().scale(meta.host().now().since(since));
+        let silence = status.quorum_silence().unwrap_or(leading_for);
         let should_yield = meta.is_disk_stuck() && can_others_elect(&meta, &status).await;
         if should_yield && !is_yielding {
             warn!("this leader's disk is stuck; letting the other voters elect a new leader");

@@ -28,6 +28,9 @@ use super::types::{Applied, Proposal, Types};
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
+/// The longest wait for one forwarded attempt, in election timeouts.
+const FORWARD_ELECTION_TIMEOUTS_MAX: u32 = 4;
+
 /// The outcome of one attempt.
 enum Attempt {
     /// The encoded result of the command.
@@ -134,12 +137,15 @@ impl<E: Env> Meta<E> {
         let _room = room.map_err(|_| fail(false))?;
         let mut hint = None;
         let mut pause = PAUSE_MIN;
+        // A leader that is silent for an election timeout has normally been replaced.
+        let mut timeout = self.settings().election.1;
         loop {
             let leader = hint.take().or_else(|| self.role().get().leader);
+            let started = self.env().now();
             // Once an attempt has started, a timeout leaves its outcome unknown.
             let attempt = tokio::select! {
                 biased; // a result beats a deadline that has just passed
-                attempt = self.attempt(&command, leader, end) => attempt,
+                attempt = self.attempt(&command, leader, timeout) => attempt,
                 () = self.successor_of(leader) => Attempt::InDoubt,
                 () = self.env().sleep_until(end) => return Err(fail(true)),
             };
@@ -148,6 +154,11 @@ impl<E: Env> Meta<E> {
                 Attempt::NotLeader(Some(leader)) => hint = Some(leader),
                 Attempt::NotLeader(None) => {}
                 Attempt::InDoubt => is_in_doubt = true,
+            }
+            // The other voters' disks may be slow, and each attempt needs a commit of its own.
+            if self.env().now().since(started) >= timeout {
+                timeout =
+                    (2 * timeout).min(FORWARD_ELECTION_TIMEOUTS_MAX * self.settings().election.1);
             }
             let resume = self.env().now().after(pause);
             pause = (2 * pause).min(PAUSE_MAX);
@@ -167,14 +178,12 @@ impl<E: Env> Meta<E> {
         &self,
         command: &Bytes,
         leader: Option<(u64, PeerId)>,
-        end: Instant,
+        timeout: Duration,
     ) -> Attempt {
         match leader {
             Some((raft_id, _)) if raft_id == self.raft_id().0 => self.attempt_here(command).await,
             Some((raft_id, peer)) => {
                 self.metrics().proposals_forwarded.inc();
-                // A leader that is silent for an election timeout has been replaced.
-                let timeout = self.settings().election.1.min(end.since(self.env().now()));
                 let request = RaftRequest::Propose(command.clone());
                 match self.transport().call(raft_id, peer, request, timeout).await {
                     Ok(RaftResponse::Proposed(response)) => Attempt::Done(response),

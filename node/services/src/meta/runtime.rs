@@ -22,6 +22,7 @@ use rand_core::TryRng;
 use tokio::sync::oneshot;
 
 use super::clock::RaftClock;
+use super::pace::Pace;
 use super::watch::FairWatch;
 
 type Tokio = openraft::impls::TokioRuntime;
@@ -57,6 +58,7 @@ struct EnvHost<E> {
     rng: Mutex<Prng>,
     clock: Mutex<RaftClock>,
     timeout_min: Duration,
+    pace: Pace,
 }
 
 impl<E> EnvHost<E> {
@@ -68,8 +70,11 @@ impl<E> EnvHost<E> {
 impl<E: Env> Host for EnvHost<E> {
     fn now(&self) -> Instant {
         // Read under the lock, so that a concurrent change of preset cannot turn time back.
-        let clock = self.clock();
-        clock.raft_time(self.env.now())
+        let mut clock = self.clock();
+        let now = self.env.now();
+        let stretch = self.pace.stretch(clock.preset());
+        clock.set_stretch(now, stretch);
+        clock.raft_time(now)
     }
 
     fn sleep_until(&self, at: Instant) -> Boxed {
@@ -101,9 +106,9 @@ impl MetaHost {
     ///
     /// openraft allows a heartbeat only one heartbeat interval for its response, which would limit
     /// the round trip between voters to that interval. Its other requests use the election timeout.
-    pub(super) fn new<E: Env>(env: E, timeout_min: Duration) -> Self {
+    pub(super) fn new<E: Env>(env: E, timeout_min: Duration, pace: Pace) -> Self {
         let rng = Mutex::new(env.prng());
-        Self(Arc::new(EnvHost { env, rng, clock: Mutex::default(), timeout_min }))
+        Self(Arc::new(EnvHost { env, rng, clock: Mutex::default(), timeout_min, pace }))
     }
 
     /// Returns the time on Raft's clock.
