@@ -36,6 +36,10 @@ jobs:
       options: --privileged --volume /dev:/dev --init --shm-size=1g
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The full run builds earlier releases from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       # With micromamba on PATH, the script links a prebuilt RocksDB.
       - uses: mamba-org/setup-micromamba@v2

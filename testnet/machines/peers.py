@@ -98,6 +98,16 @@ class Cluster:
         for peer in self.peers:
             peer.wait_until_ready()
 
+    def restart_in_turn(self, *flags):
+        for peer in self.peers:
+            peer.daemon.stop()
+            self.upload()
+            self.assert_files(self.running())
+            peer.start(*flags)
+            peer.wait_until_ready()
+            self.upload(through=peer)
+            self.assert_files(self.peers)
+
     def shoal(self, *arguments, through=None, status=0):
         peer = through or self.running()[0]
         trust = [f"--ca-cert={CLUSTER_ROOT}"] if peer.has_tls else []

@@ -1,7 +1,8 @@
 """Tests set-up, HTTPS and upgrades. The tests run at once, each in its own network, mount and PID namespaces.
 
-Exits with 1 if a test failed, or else with 77 if one was skipped. SHOAL_RELEASED names the shoald to upgrade from.
-`SHOAL_STEPS=acme,upgrade,home ./testnet/test` installs the tools that the tests need.
+Exits with 1 if a test failed, or else with 77 if one was skipped. SHOAL_RELEASED names the shoald to upgrade from,
+and SHOAL_RELEASED_CLIENTS the older clients, separated by colons.
+`SHOAL_STEPS=acme,https,upgrade,home ./testnet/test` installs the tools that the tests need.
 """
 
 import argparse
@@ -21,7 +22,7 @@ import cgroups
 from fixture import Fixture
 from processes import isolate, print_logs, run
 
-GROUPS = ["acme", "upgrade", "home"]
+GROUPS = ["acme", "https", "upgrade", "home"]
 SKIPPED = 77
 # When a test's process ends, the kernel removes its children, mounts and network.
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
@@ -82,10 +83,12 @@ def main():
         if name not in [*GROUPS, *known]:
             parser.error(f"unknown test {name}; see --help")
         selected |= tests_in(name) if name in GROUPS else {name: known[name]}
-    if released := os.environ.get("SHOAL_RELEASED"):
-        if not Path(released).is_file():
-            parser.error(f"SHOAL_RELEASED must name a shoald, but {released} is not a file")
-        os.environ["SHOAL_RELEASED"] = os.path.abspath(released)
+    for variable in ("SHOAL_RELEASED", "SHOAL_RELEASED_CLIENTS"):
+        paths = [os.path.abspath(path) for path in os.environ.get(variable, "").split(os.pathsep) if path]
+        for path in paths:
+            if not Path(path).is_file():
+                parser.error(f"{variable} names {path}, which is not a file")
+        os.environ[variable] = os.pathsep.join(paths)
     if (probe := run(*UNSHARE, "true", status=None)).returncode:
         print(f"Skipped: the tests need root or user namespaces. {probe.stderr}")
         return SKIPPED

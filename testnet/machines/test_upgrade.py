@@ -1,56 +1,72 @@
-"""Clusters that turn on HTTPS after an upgrade, or start after their certificates have expired."""
+"""Released daemons and clients, together with this build."""
 
-import time
+import os
+import random
+import shutil
+from pathlib import Path
+from unittest import SkipTest
 
-from pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
-from peers import Cluster, expiry
-from processes import eventually, wait_until
-
-LIFETIME_S = 45
+from peers import Cluster
+from processes import eventually, run
 
 
-def restart_in_turn(cluster, *flags):
-    for peer in cluster.peers:
-        peer.daemon.stop()
-        cluster.upload()
-        cluster.assert_files(cluster.running())
-        peer.start(*flags)
-        peer.wait_until_ready()
-        cluster.upload(through=peer)
-        cluster.assert_files(cluster.peers)
+def released(fixture, variable):
+    if not (paths := fixture.environment.get(variable)):
+        raise SkipTest(f"{variable} names no released program")
+    return paths.split(os.pathsep)
+
+
+def level(cluster):
+    return cluster.query("cluster", "config")["feature_level"]
 
 
 def test_rolling(fixture):
-    released = fixture.environment.get("SHOAL_RELEASED")
-    cluster = Cluster(fixture, program=released or "shoald")
+    [daemon] = released(fixture, "SHOAL_RELEASED")
+    cluster = Cluster(fixture, program=daemon)
     cluster.upload()
-    if released:
-        print(f"starting on {released}, at feature level {cluster.query('cluster', 'config')['feature_level']}")
-        restart_in_turn(cluster)
-    else:
-        print("SHOAL_RELEASED is not set: starting on this build without TLS, so no older version is tested")
+    before = level(cluster)
+    print(f"starting on {daemon}, at feature level {before}")
+    cluster.restart_in_turn()
     # The command is refused until the leader has heard from the restarted peer.
     eventually(lambda: cluster.shoal("cluster", "upgrade"))
-    assert cluster.query("cluster", "config")["feature_level"] >= 5
-    restart_in_turn(cluster, "--tls=auto")
+    assert level(cluster) > before
+    cluster.restart_in_turn("--tls=auto")
     eventually(cluster.assert_certificates_are_healthy)
 
 
-def test_expired(fixture):
-    pebble = Pebble(fixture, LIFETIME_S)
-    flags = [*pebble.flags, f"--tls-lifetime={LIFETIME_S}s"]
-    pebble.point_domain_at("127.0.0.10")
-    cluster = Cluster(fixture, *flags)
-    cluster.upload()
-    old = [shared_certificate(cluster.peers), *(peer.certificate() for peer in cluster.peers)]
-    cluster.stop()
-    # A peer may have renewed a certificate just before it stopped.
-    expired_at = time.time() + LIFETIME_S + 1
-    assert max(map(expiry, old)) < expired_at, old
-    wait_until("the certificates to expire", lambda: time.time() > expired_at, 1, 2 * LIFETIME_S)
+def use_client(client, bucket):
+    """Runs everyday commands with the saved login."""
+    files = {"note": b"a note", "photo": random.Random(bucket).randbytes(3_000_000)}
+    Path(bucket).mkdir()
+    for name, content in files.items():
+        Path(bucket, name).write_bytes(content)
+    run(client, "bucket", "create", bucket)
+    run(client, "sync", f"./{bucket}", f"shoal://{bucket}")
+    run(client, "sync", f"shoal://{bucket}", f"./{bucket}-copy")
+    assert {name: Path(f"{bucket}-copy", name).read_bytes() for name in files} == files
+    assert "photo" in run(client, "ls", bucket).stdout
+    for command in ("cluster status", "cluster config", "repair status", "top --json", "fsck", "search note"):
+        run(client, *command.split())
+    return {f"{bucket}/{name}": content for name, content in files.items()}
 
-    cluster.start(*flags)
-    cluster.assert_files(cluster.peers)
-    shared_certificate(cluster.peers)
-    cluster.assert_files(cluster.peers, DOMAIN, ACME_ROOT)
-    eventually(cluster.assert_certificates_are_healthy)
+
+def test_clients(fixture):
+    clients = released(fixture, "SHOAL_RELEASED_CLIENTS")
+    cluster = Cluster(fixture, "--tls=auto", size=1)
+    [peer] = cluster.peers
+    assert level(cluster) >= 5
+    link = cluster.shoal("cluster", "ca", "--link").strip()
+    for number, client in enumerate(clients):
+        print(run(client, "--version").stdout.strip())
+        run("shoal", "login", link, "--token", cluster.token)
+        cluster.files |= use_client(client, f"bucket{number}")
+        run(client, "cluster", "backup", "saved.backup", "--force")
+        # The older client rewrites the profiles, and this build still reads them.
+        run(client, "login", "--token", cluster.token)
+        run("shoal", "ls")
+
+        cluster.stop()
+        shutil.rmtree(peer.data / "metadata")
+        run("shoald", "recover", f"--data-dir={peer.data}", "--from=saved.backup", "--yes")
+        cluster.start("--tls=auto")
+        cluster.assert_files(cluster.peers)

@@ -254,9 +254,9 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::erasure::three_zones(ctx).boxed_local(),
     },
     Scenario {
-        name: "upgrade",
-        shows: "under load, peers restart one at a time, the feature level rises and a bucket is coded",
-        run: |ctx| super::drills::reconfigure::upgrade(ctx).boxed_local(),
+        name: "rolling-restart",
+        shows: "under load, peers restart one at a time and a bucket is coded",
+        run: |ctx| super::drills::reconfigure::rolling_restart(ctx).boxed_local(),
     },
     Scenario {
         name: "replicas",
@@ -407,6 +407,16 @@ const SCENARIOS: &[Scenario] = &[
         name: "holder-killed",
         shows: "no request fails when a fragment's holder is killed in mid-upload, and all data ends up coded",
         run: |ctx| mid_upload::run(ctx, Role::Holder).boxed_local(),
+    },
+    Scenario {
+        name: "slow-election",
+        shows: "writes resume after the leader dies, although each sync on each peer takes a second",
+        run: |ctx| super::real_disks::stuck_leader::slow_election(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "upgrade",
+        shows: "under load, released peers upgrade one at a time, the feature level rises and a bucket is coded",
+        run: |ctx| super::drills::reconfigure::upgrade(ctx).boxed_local(),
     },
     Scenario {
         name: "upgrade-uploads",

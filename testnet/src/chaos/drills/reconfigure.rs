@@ -1,6 +1,7 @@
 //! Changes to a cluster under load: a rolling upgrade, and a new replication factor.
 
 use std::cell::Cell;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -48,13 +49,18 @@ async fn under_load(
     Ok(tokio::try_join!(load, change)?.0)
 }
 
-/// Restarts three peers one at a time, from the build in `SHOAL_RELEASED` if that is set, and then
-/// converts the bucket that they have been serving.
+pub(in crate::chaos) async fn rolling_restart(ctx: &Ctx) -> anyhow::Result<()> {
+    Box::pin(restart_in_turn(ctx, None)).await
+}
+
 pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
-    let released = std::env::var_os("SHOAL_RELEASED").map(std::path::absolute).transpose()?;
-    if released.is_none() {
-        ctx.note("SHOAL_RELEASED is not set, so the peers start on the current build");
-    }
+    let Some(released) = super::released_or_skip(ctx)? else { return Ok(()) };
+    Box::pin(restart_in_turn(ctx, Some(released))).await
+}
+
+/// Restarts three peers one at a time, from the build `released` if there is one, and then converts
+/// the bucket that they have been serving.
+async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result<()> {
     let first = released.clone().unwrap_or(program("shoald")?);
     let mut site = Site::start_with(ctx, first, ALL.len(), &[]).await?;
     site.program = program("shoald")?;
@@ -75,7 +81,8 @@ pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
                     let quota = ["user", "quota", "admin", "--buckets", "1"];
                     site.client.run(&[0], &quota).await?.expect(4)?;
                 } else {
-                    refused.expect_one_line(&["p2 runs version 0.3.0"])?;
+                    let version = format!("p2 runs version 0.{}.0", settings["feature_level"]);
+                    refused.expect_one_line(&[&version])?;
                 }
             }
             site.stop(peer, Signal::TERM).await?;

@@ -117,11 +117,7 @@ pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Starts the older build and creates both buckets. Peers that restart then run the current build.
 async fn start_released(ctx: &Ctx, flags: &[&str]) -> anyhow::Result<Option<Site>> {
-    let released = std::env::var_os("SHOAL_RELEASED").map(std::path::absolute).transpose()?;
-    if released.is_none() {
-        ctx.note("SHOAL_RELEASED is not set, so the peers start on the current build");
-    }
-    let first = released.unwrap_or(program("shoald")?);
+    let Some(first) = super::released_or_skip(ctx)? else { return Ok(None) };
     let mut site = Box::pin(Site::start_with(ctx, first, ALL.len(), flags)).await?;
     site.program = program("shoald")?;
     if level(&site.client).await? < CLASSES_LEVEL {

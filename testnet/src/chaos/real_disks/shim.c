@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { PASS, STOP, FAIL, SKIP };
+enum { PASS, STOP, FAIL, SKIP, DELAY };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static unsigned current_serial, count;
@@ -48,6 +48,7 @@ static int intercept(long call, int fd) {
     /* Holding the lock keeps other threads from starting a later sync. */
     if (action == STOP) raise(SIGSTOP);
     pthread_mutex_unlock(&lock);
+    if (action == DELAY) sleep(1);
     if (action == FAIL) {
         errno = EIO;
         return -1;

@@ -1,4 +1,4 @@
-//! Builds and controls the `LD_PRELOAD` library that stops, fails or skips a process's syncs.
+//! Builds and controls the `LD_PRELOAD` library that stops, fails, skips or delays a process's syncs.
 //!
 //! It sees the calls that go through the C library, which include those of `std` and RocksDB.
 
@@ -23,6 +23,8 @@ pub(super) enum SyncFault {
     Fail = 2,
     /// The sync does nothing and succeeds.
     Skip = 3,
+    /// The sync takes a second longer.
+    Delay = 4,
 }
 
 /// The library and its current rule. It changes nothing until [`Self::arm`] is called.

@@ -1,5 +1,7 @@
 //! Fills and then freezes the leader's disk under load. Another peer takes over, the stuck peer
 //! reports that it is not ready and later recovers, and no acknowledged write is lost.
+//!
+//! A second scenario kills the leader while every disk is slow.
 
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use serde::Serialize;
 use super::disk::{Disk, FileSystem};
 use super::peer::{Peer, start_cluster, wait_for_voters};
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
+use super::shim::{ANY_PATH, SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
 use crate::chaos::outcome::send;
 use crate::chaos::requests::get;
@@ -52,6 +55,39 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Kills the leader while each sync on each peer takes a second.
+pub(in crate::chaos) async fn slow_election(ctx: &Ctx) -> anyhow::Result<()> {
+    let http = &ctx.http;
+    let Some(mut pool) = Pool::create_or_skip(ctx, POOL_BYTES)? else { return Ok(()) };
+    let disks = (0..3).map(|_| pool.add_disk(FileSystem::Ext4, DISK_BYTES));
+    let disks = disks.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut shim = SyncShim::build(ctx.folder()?)?;
+    let mut peers = start_cluster(http, &disks).await?;
+    for peer in &mut peers {
+        peer.kill().await?;
+        peer.preload = Some(shim.library());
+        peer.launch(&[])?;
+    }
+    wait_for_voters(http, &peers).await?;
+    shim.arm(SyncFault::Delay, 1..=u32::MAX, ANY_PATH)?;
+    let clients = Clients::start(http, peers.iter().map(Peer::url).collect(), CLIENTS);
+    let workload = &clients.workload;
+    workload.wait_for_writes(WRITES_PER_PHASE).await?;
+
+    let leader = leader_seen_by(http, &peers[0], &peers).await?;
+    peers.remove(leader).kill().await?;
+    let watch = Stopwatch::start();
+    let urls: Vec<String> = peers.iter().map(Peer::url).collect();
+    let resumed = urls.iter().map(|url| until(TIMEOUT, async move || workload.write(url).await));
+    try_join_all(resumed).await.with_context(|| peers[0].log())?;
+    ctx.note(format!("writes resumed after {:.1} s", watch.elapsed().as_secs_f64()));
+    ensure!(shim.first_hit().is_some(), "no sync was delayed");
+    shim.disarm()?;
+    let workload = clients.end().await?;
+    workload.ensure_none_wrong()?;
+    workload.check_all(&urls).await.map(drop)
 }
 
 /// Runs the scenario with its images in `dir`, and returns its timings.
