@@ -410,6 +410,9 @@ pub(crate) enum ClusterCommand {
         /// Accept uploads with one copy while one of two storage peers is offline
         #[arg(long, value_name = "BOOL")]
         degraded_writes: Option<bool>,
+        /// Make uploads wait for a slow zone; with false they are faster, but can be at one site only for a while
+        #[arg(long, value_name = "BOOL")]
+        wait_for_zones: Option<bool>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\

@@ -5,7 +5,7 @@
     reason = "the client is not simulated: it uses real timeouts and hashes on blocking threads"
 )]
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -21,6 +21,13 @@ use crate::client::error::EndpointError;
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// The longest error detail to show from a peer.
 const DETAIL_CHARS_MAX: usize = 500;
+
+static ONE_SITE_WRITES: AtomicU64 = AtomicU64::new(0);
+
+/// Returns how many of this process's writes a cluster has stored at only one of its sites.
+pub(crate) fn one_site_writes() -> u64 {
+    ONE_SITE_WRITES.load(Ordering::Relaxed)
+}
 
 /// Sends a request without a large body, and waits up to `time_limit` for a successful response.
 pub(crate) async fn send_request(
@@ -75,6 +82,13 @@ pub(crate) async fn check_status(
                 "warning: a storage peer is offline, so new files have one copy; keep the originals until `shoal cluster status` says that they are safe",
             );
         });
+    }
+    if response.headers().contains_key(protocol_api::ZONES_HEADER)
+        && ONE_SITE_WRITES.fetch_add(1, Ordering::Relaxed) == 0
+    {
+        crate::output::warning(
+            "warning: some new files are at one site only; keep the originals until `shoal cluster status` says that they are safe",
+        );
     }
     let status = response.status();
     if status.is_success() {

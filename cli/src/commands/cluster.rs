@@ -147,6 +147,7 @@ pub(crate) async fn run(
             require_encryption,
             url,
             degraded_writes,
+            wait_for_zones,
         } => {
             let change = SetClusterSettings {
                 replicas: *replicas,
@@ -156,6 +157,7 @@ pub(crate) async fn run(
             let mut options = SetClusterOptions::default();
             options.url.clone_from(url);
             options.degraded_writes = *degraded_writes;
+            options.wait_for_zones = *wait_for_zones;
             settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,

@@ -193,6 +193,7 @@ fn print(
     if let Some(options) = options {
         fields.push(("URL", options.url.as_deref().unwrap_or("none").to_owned()));
         fields.push(("Degraded writes", options.degraded_writes.to_string()));
+        fields.extend(options.wait_for_zones.map(|waits| ("Wait for zones", waits.to_string())));
     }
     output::fields(&fields)
 }

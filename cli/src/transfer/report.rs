@@ -8,6 +8,7 @@ use futures::stream::{self, StreamExt};
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
 
+use crate::client::response::one_site_writes;
 use crate::failure::Failure;
 use crate::output::{self, Progress};
 
@@ -28,6 +29,9 @@ struct Summary {
     conflicts: Vec<String>,
     /// Total size of the transferred files.
     bytes: u64,
+    /// Whether the cluster stored an upload at only one of its sites.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    one_site_only: bool,
     dry_run: bool,
     failures: Vec<String>,
     /// The objects that a download skipped, which leave the local copy incomplete.
@@ -54,13 +58,14 @@ pub(crate) struct Report {
     /// Whether this is one pass of a watch, which shows no progress bar and resumes by itself.
     is_watch: bool,
     is_stopped: Cell<bool>,
+    one_site_writes_before: u64,
     progress: RefCell<Option<Progress>>,
 }
 
 impl Report {
     /// Without `keep_going`, the first failure stops the command.
     pub(crate) fn new(keep_going: bool) -> Self {
-        Self { keep_going, ..Self::default() }
+        Self { keep_going, one_site_writes_before: one_site_writes(), ..Self::default() }
     }
 
     /// Returns a report for a dry run, which lists the transfers and deletions that it would make.
@@ -72,7 +77,7 @@ impl Report {
 
     /// Returns a report for one pass of `sync --watch`.
     pub(super) fn for_watch() -> Self {
-        Self { keep_going: true, is_watch: true, ..Self::default() }
+        Self { is_watch: true, ..Self::new(true) }
     }
 
     /// Returns a report for one round of a two-way watch, which names the directory in warnings and totals.
@@ -165,6 +170,7 @@ impl Report {
         let mut summary = self.summary.borrow_mut();
         summary.transferred += 1;
         summary.bytes += bytes;
+        summary.one_site_only = one_site_writes() != self.one_site_writes_before;
         summary.plan(action, path);
     }
 
@@ -286,8 +292,10 @@ impl Summary {
             0 => String::new(),
             count => format!(", {count} in conflict"),
         };
+        let sites =
+            if self.one_site_only { "; some files are at one site only for now" } else { "" };
         output::line(&self.labelled(&format!(
-            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted{moved}{conflicts}",
+            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted{moved}{conflicts}{sites}",
             if self.dry_run { "dry run: " } else { "" },
             output::bytes_text(self.bytes)
         )))

@@ -37,7 +37,7 @@ pub(crate) struct State {
     pub(crate) busy_count: usize,
     /// Whether responses say that they were served without a quorum.
     pub(crate) is_stale: bool,
-    /// Whether responses say that a write has one copy.
+    /// Whether responses say that a write has one copy, at one site.
     pub(crate) is_degraded: bool,
     /// The request line of every request.
     pub(crate) requests: Vec<String>,
@@ -205,8 +205,11 @@ impl FakePeer {
             let mut output = stream;
             let stale =
                 if self.state.lock().unwrap().is_stale { "x-shoal-stale: true\r\n" } else { "" };
-            let copies =
-                if self.state.lock().unwrap().is_degraded { "x-shoal-copies: 1\r\n" } else { "" };
+            let copies = if self.state.lock().unwrap().is_degraded {
+                "x-shoal-copies: 1\r\nx-shoal-zones: 1\r\n"
+            } else {
+                ""
+            };
             let head = format!(
                 "HTTP/1.1 {status} X\r\n{stale}{copies}content-length: {}\r\n\r\n",
                 body.len()

@@ -325,6 +325,7 @@ export interface Endpoints {
 export interface ClusterOptions {
   url: string | null;
   degraded_writes: boolean;
+  wait_for_zones: boolean;
 }
 
 export interface FsckPage extends PageOf<"problems", { state: string }> {

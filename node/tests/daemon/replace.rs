@@ -131,8 +131,27 @@ fn a_dead_machine_is_removed_after_confirmation() {
     house.join_successor();
     house.expect("cluster replace attic", 2, "add --yes");
     assert_eq!(house.member_count(), 4);
-    house.expect("cluster replace attic --yes", 0, "safe again");
+    // All peers run on this machine.
+    house.expect("cluster replace attic --yes", 0, "one failure could still lose files");
     house.assert_replaced();
+}
+
+#[test]
+fn a_sync_and_the_status_say_when_files_are_at_one_site() {
+    let mut house = Household::start(3);
+    let safety = house.laptop.json(&house.old, "cluster status")["safety"].clone();
+    assert_eq!(safety["counted"]["margin"]["peers"], 2, "{safety}");
+    assert_eq!(safety["failures_tolerated"], 0, "all peers run on this machine: {safety}");
+    house.laptop.retry(&house.old, "cluster set cellar --zone barn");
+    house.kill_old();
+    let folder = house.dirs[3].path();
+    fs::write(folder.join("photo"), "new").unwrap();
+    let gateway = &house.others[0];
+    let summary = house.laptop.json(gateway, &format!("sync {} shoal://box/new", folder.display()));
+    assert_eq!(summary["one_site_only"], true, "{summary}");
+    gateway.wait_until("the count", || {
+        house.laptop.retry(gateway, "cluster status").contains("one site only")
+    });
 }
 
 #[test]

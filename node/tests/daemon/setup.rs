@@ -109,6 +109,7 @@ fn a_refused_join_is_retried_with_a_fresh_ticket_and_never_creates_a_cluster() {
     assert!(!home.path(CLUSTER_ID).exists());
 
     let output = home.set_up(&["--join", &text, "--witness"]);
+    assert!(!output.contains("--wait-for-zones"), "{output}");
     assert!(home.read(CONFIG).contains("witness = true"));
     let fingerprint = certificate_fingerprint(&founder.root());
     let login = format!("shoal login 'https://{}/#ca={fingerprint}'", home.http);
@@ -145,7 +146,8 @@ fn an_unencrypted_machine_does_not_join_an_encrypted_cluster_unnoticed() {
 fn a_second_ticket_is_refused_with_the_steps_to_join_afresh() {
     let founder = founder();
     let home = Home::new();
-    home.set_up(&["--join", &founder.ticket(), "--blocks-dir=disk"]);
+    let output = home.set_up(&["--join", &founder.ticket(), "--blocks-dir=disk", "--zone=barn"]);
+    assert!(output.contains("shoal cluster config --wait-for-zones false"), "{output}");
     home.kill();
     let ticket = founder.ticket();
     let flags = ["--join", &ticket, "--blocks-dir=disk", "--name=second"];

@@ -1,4 +1,4 @@
-//! HTTP API types for the cluster settings of feature level 4.
+//! HTTP API types for the cluster settings from feature level 4 on.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -12,6 +12,9 @@ pub struct ClusterOptions {
     pub url: Option<String>,
     /// Whether uploads continue with one copy while only one storage peer is online.
     pub degraded_writes: bool,
+    /// Whether uploads wait for a slow zone. Older daemons omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_for_zones: Option<bool>,
 }
 
 /// Body of `PATCH cluster/options`. Absent fields are unchanged.
@@ -25,4 +28,7 @@ pub struct SetClusterOptions {
     /// Whether uploads continue with one copy while only one storage peer is online.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub degraded_writes: Option<bool>,
+    /// Whether uploads wait for a slow zone. Turning it off needs feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_for_zones: Option<bool>,
 }

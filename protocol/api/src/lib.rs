@@ -16,6 +16,7 @@ mod class_status;
 mod cluster;
 mod cluster_options;
 mod contents;
+mod copies;
 pub mod dav;
 mod digest;
 mod disk;
@@ -77,6 +78,7 @@ pub use contents::{
     ContentCoverage, Indexing, SearchHit, SearchPage, Snippet, SnippetMark, TRUNCATED_HEADER,
     TextInfo,
 };
+pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use disk::{DiskState, DiskStatus};
 pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};
@@ -113,7 +115,7 @@ pub use queue::{DeadLetter, Moved, Queue};
 pub use quota::{QuotaReport, SetQuota};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
-pub use safety::{COPIES_HEADER, Safety, SafetyFacts};
+pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};
 pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{

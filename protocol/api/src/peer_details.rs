@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{CertificateStatus, PeerStats, Safety, StatusReport};
+use super::{CertificateStatus, CopyReport, PeerStats, Safety, StatusReport};
 
 /// What a member reports about itself in addition to its statistics.
 // `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
@@ -19,6 +19,10 @@ pub struct PeerDetails {
     pub witness: bool,
     /// An opaque number for the topology and running peers under which it found nothing to repair.
     pub verified_stamp: Option<u64>,
+    /// An opaque id that members on one running machine share.
+    pub machine: Option<String>,
+    /// What can outdate a count of copies.
+    pub copy_report: Option<CopyReport>,
     /// The base URL at which clients reach it.
     pub endpoint: Option<String>,
     /// The multicast DNS name that the cluster has on its network.

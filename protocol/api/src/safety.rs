@@ -1,18 +1,26 @@
 //! Says in one sentence whether the files are safe, how many failures they can take, and what to do.
 
+use std::collections::BTreeMap;
+
 use protocol_base::topology::ReplicaCount;
+use protocol_blocks::transfer::Margin;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::class_status::stores;
 use super::health::{list, names, offline_holders};
 use super::{
-    CapacityState, ClassStatus, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
+    CapacityState, ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
     StatusReport,
 };
 
 /// The response header, with the value 1, of a write that may have only one copy for now.
 pub const COPIES_HEADER: &str = "x-shoal-copies";
+
+/// The response header, with the value 1, of a write that may be in only one of several zones for now.
+pub const ZONES_HEADER: &str = "x-shoal-zones";
+
+const CHECKING: &str = "Shoal is checking that every file has all its copies";
 
 /// Whether the cluster's files are safe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -23,13 +31,17 @@ pub struct Safety {
     pub state: String,
     /// The state and what to do about it, in one sentence.
     pub summary: String,
-    /// How many more machines can fail without losing a file. `health.failures_tolerated` says how
-    /// many can fail without interrupting service.
+    /// How many more machines can fail without losing a file, or 0 while that is unknown.
+    /// `health.failures_tolerated` says how many peers can fail without interrupting service.
     pub failures_tolerated: u64,
+    /// How many whole zones can fail without losing a file, or 0 while that is unknown.
+    pub zones_tolerated: u64,
+    /// The copies that were found; null while they are being counted.
+    pub counted: Option<CopyCount>,
     /// Whether degraded writes may have left files with one copy.
     pub single_copies: bool,
-    /// Whether all members are online and not draining, no disk has failed, and repair has verified
-    /// full redundancy under the current topology.
+    /// Whether all members are online and not draining, no disk has failed, and every file was
+    /// found with all its copies under the current topology.
     pub settled: bool,
 }
 
@@ -45,17 +57,44 @@ pub struct SafetyFacts {
     pub sole_holders: Vec<String>,
     /// Whether every member has found nothing to repair since the last restart or change of topology.
     pub is_verified: bool,
+    /// The copies that were found, unless the count is outdated.
+    pub counted: Option<CopyCount>,
+    /// The machine of each member that reported one, by peer id.
+    pub machines: BTreeMap<String, String>,
 }
 
 impl SafetyFacts {
     /// Returns the facts of an unverified cluster without degraded writes.
     #[must_use]
     pub const fn new(copies: ReplicaCount) -> Self {
-        Self { copies, degraded_writes: false, sole_holders: Vec::new(), is_verified: false }
+        Self {
+            copies,
+            degraded_writes: false,
+            sole_holders: Vec::new(),
+            is_verified: false,
+            counted: None,
+            machines: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_sole_holder(&self, peer: &Peer) -> bool {
         self.sole_holders.contains(&peer.peer_id)
+    }
+
+    /// Returns the machine of a member. One that reports none counts as a machine of its own.
+    fn machine_of<'a>(&'a self, peer: &'a Peer) -> &'a str {
+        self.machines.get(&peer.peer_id).unwrap_or(&peer.peer_id)
+    }
+
+    /// Returns how many machines can fail, given how many peers and zones can.
+    fn machines_tolerated(&self, peers: &[Peer], margin: Margin) -> u64 {
+        let holders = || peers.iter().filter(|peer| peer.capacity > 0 || peer.used > 0);
+        let machines = holders().map(|peer| self.machine_of(peer)).collect();
+        let by_peers = Margin::groups_tolerated(machines, margin.peers);
+        let mut zones = BTreeMap::new();
+        let is_within_zones = holders()
+            .all(|peer| *zones.entry(self.machine_of(peer)).or_insert(&peer.zone) == &peer.zone);
+        if is_within_zones { by_peers.max(margin.zones) } else { by_peers }
     }
 
     pub(super) fn losses_tolerated(
@@ -82,17 +121,24 @@ impl Safety {
         let by_disks = facts
             .losses_tolerated(&peers, &report.classes, &RepairStatus::default())
             .saturating_sub(refilling);
-        let tolerated =
+        let by_repair =
             facts.losses_tolerated(&peers, &report.classes, &status.repair).min(by_disks);
+        let counted = facts.counted.as_ref().filter(|_| status.health.lost_objects == 0);
+        let margin = counted.map_or_else(Margin::default, |counted| counted.margin);
+        let margin = margin.and(Margin::new(by_repair, by_repair));
+        let tolerated = facts.machines_tolerated(&peers, margin);
         let single_copies = !facts.sole_holders.is_empty();
-        let is_copying = single_copies || refilling > 0 || status.repair.blocks_missing_copies > 0;
+        let is_copying = single_copies
+            || refilling > 0
+            || status.repair.blocks_missing_copies > 0
+            || counted.is_some_and(|counted| counted.margin != counted.target);
         let is_working = |member: &PeerStatus| {
             member.peer.state == "alive" && member.reachable && !has_disk(member, is_bad)
         };
         let settled = facts.is_verified
             && !is_copying
             && status.health.quorum
-            && status.health.lost_objects == 0
+            && counted.is_some_and(|counted| !counted.has_unreadable)
             && status.repair.copies_given_up == 0
             && status.peers.iter().all(is_working);
         let assessment = Assessment { report, facts, peers, tolerated, is_copying, settled };
@@ -101,6 +147,8 @@ impl Safety {
             state: state.to_owned(),
             summary,
             failures_tolerated: tolerated,
+            zones_tolerated: margin.zones.min(tolerated),
+            counted: facts.counted.clone(),
             single_copies,
             settled,
         }
@@ -134,13 +182,15 @@ impl Assessment<'_> {
     /// Returns the state and the sentence.
     fn describe(&self) -> (&'static str, String) {
         let health = &self.report.status.health;
+        if (health.lost_objects > 0 || self.has_unreadable())
+            && let Some(disks) = self.disks(DiskState::is_absent)
+        {
+            let summary = format!(
+                "Some files may be only on the failed or missing disk {disks}; reconnect it, and restart that machine if the disk does not return."
+            );
+            return ("unavailable", summary);
+        }
         if health.lost_objects > 0 {
-            if let Some(machines) = self.with_disk(DiskState::is_absent) {
-                let summary = format!(
-                    "Some files may be only on a failed or missing disk in {machines}; reconnect it and restart that machine."
-                );
-                return ("unavailable", summary);
-            }
             let summary = "Some files are lost; run `shoal fsck` to list them, then restore them from a backup.";
             return ("data_lost", summary.to_owned());
         }
@@ -150,7 +200,7 @@ impl Assessment<'_> {
             return ("unavailable", format!("{outage}; {remedy}."));
         }
         let margin = self.margin();
-        let state = if self.tolerated == 0 { "at_risk" } else { "safe" };
+        let state = if self.is_safe() { "safe" } else { "at_risk" };
         if let Some(remedy) = remedy {
             return (state, format!("{margin}; {remedy}."));
         }
@@ -161,18 +211,53 @@ impl Assessment<'_> {
             );
         }
         if !self.settled {
-            let summary =
-                "Shoal is checking that every file has all its copies; keep all machines on.";
-            return ("repairing", summary.to_owned());
+            return ("repairing", format!("{CHECKING}; keep all machines on."));
         }
         (state, format!("{margin}; {}.", self.improvement()))
     }
 
-    /// Names the machines that have a disk in a matching state.
-    fn with_disk(&self, matches: fn(DiskState) -> bool) -> Option<String> {
-        let members = self.report.status.peers.iter().filter(|member| has_disk(member, matches));
-        let machines: Vec<String> = members.map(|member| member.peer.name.clone()).collect();
-        (!machines.is_empty()).then(|| list(machines, "and"))
+    fn is_safe(&self) -> bool {
+        self.tolerated > 0 && self.site_risk().is_none() && self.disks(is_bad).is_none()
+    }
+
+    fn has_unreadable(&self) -> bool {
+        self.facts.counted.as_ref().is_some_and(|counted| counted.has_unreadable)
+    }
+
+    /// Returns whether several peers on one machine are what leaves the files without a margin.
+    fn shares_machine(&self) -> bool {
+        self.facts.counted.as_ref().is_some_and(|CopyCount { target, .. }| {
+            target.peers > 0 && self.facts.machines_tolerated(&self.peers, *target) == 0
+        })
+    }
+
+    /// Describes the files that should survive the loss of a site and would not.
+    fn site_risk(&self) -> Option<String> {
+        let counted = self.facts.counted.as_ref()?;
+        if counted.target.zones == 0 || counted.margin.zones > 0 {
+            return None;
+        }
+        let describe = |(zone, files): (&String, &u64)| {
+            let zone = if zone.is_empty() { "the default zone" } else { zone };
+            format!("{zone} lacks {files} {}", if *files == 1 { "file" } else { "files" })
+        };
+        let backlog: Vec<String> = counted.zone_backlog.iter().map(describe).collect();
+        let backlog =
+            if backlog.is_empty() { String::new() } else { format!(" ({})", list(backlog, "and")) };
+        Some(format!(
+            "Some files depend on one site only{backlog}, so losing that site could lose them"
+        ))
+    }
+
+    /// Names the disks in a matching state, each with its machine.
+    fn disks(&self, matches: fn(DiskState) -> bool) -> Option<String> {
+        let mut found = Vec::new();
+        for member in &self.report.status.peers {
+            let disks = member.stats.iter().flat_map(|stats| &stats.disks);
+            let matching = disks.filter(|disk| matches(disk.state));
+            found.extend(matching.map(|disk| format!("{} in {}", disk.path, member.peer.name)));
+        }
+        (!found.is_empty()).then(|| list(found, "and"))
     }
 
     fn outage(&self) -> Option<&'static str> {
@@ -184,6 +269,8 @@ impl Assessment<'_> {
             Some("Your files cannot be reached right now")
         } else if offline_holders(&self.peers) > spare || self.peers.iter().any(hides_files) {
             Some("Some files may be only on a machine that is offline")
+        } else if self.has_unreadable() {
+            Some("Some files cannot be read right now")
         } else if health.state == HealthState::Unavailable {
             Some("You can read your files, but uploads have stopped")
         } else {
@@ -195,18 +282,31 @@ impl Assessment<'_> {
         let more = if self.peers.iter().all(Peer::is_online) { "" } else { " more" };
         let may_stop = !more.is_empty() && self.report.status.health.failures_tolerated == 0;
         let caveat = if may_stop { ", but the next failure would interrupt service" } else { "" };
+        if !self.facts.sole_holders.is_empty() {
+            return "Recent files have only one copy, so one failure could lose them".to_owned();
+        }
+        let Some(counted) = &self.facts.counted else { return CHECKING.to_owned() };
+        if let Some(risk) = self.site_risk().filter(|_| counted.margin.peers > 0) {
+            return risk;
+        }
         match self.tolerated {
-            0 if !self.facts.sole_holders.is_empty() => {
-                "Recent files have only one copy, so one failure could lose them".to_owned()
-            }
             0 if self.facts.copies.get() == 1 => {
                 "Your files have only one copy, so one failure could lose them".to_owned()
             }
+            0 if counted.margin.peers > 0 && self.shares_machine() => {
+                "Copies of your files share one machine, so its failure could lose them".to_owned()
+            }
             0 => "One more failure could lose files".to_owned(),
-            1 => format!("Your files are safe and can survive the loss of 1{more} machine{caveat}"),
             count => {
+                let verdict = if self.is_safe() { "are safe and can" } else { "can" };
+                let machines = if count == 1 { "machine" } else { "machines" };
+                let sites = match counted.margin.zones.min(count) {
+                    0 => String::new(),
+                    1 => " or 1 site".to_owned(),
+                    sites => format!(" or {sites} sites"),
+                };
                 format!(
-                    "Your files are safe and can survive the loss of {count}{more} machines{caveat}"
+                    "Your files {verdict} survive the loss of {count}{more} {machines}{sites}{caveat}"
                 )
             }
         }
@@ -229,8 +329,8 @@ impl Assessment<'_> {
         if !status.health.quorum {
             return None;
         }
-        if let Some(machines) = self.with_disk(is_bad) {
-            return Some(format!("check or replace the failed disk in {machines}"));
+        if let Some(disks) = self.disks(is_bad) {
+            return Some(format!("check or replace the failed disk {disks}"));
         }
         if status.capacity.as_ref().is_some_and(|it| it.state != CapacityState::Available) {
             return Some("space has run out, so add a disk or delete files".to_owned());
@@ -259,6 +359,8 @@ impl Assessment<'_> {
             "add a second machine that has storage"
         } else if self.facts.copies.get() == 1 {
             "keep more copies with `shoal cluster config --replicas 3`"
+        } else if self.shares_machine() {
+            "run each peer on a machine of its own"
         } else if self.peers.len() == 2 {
             "to keep working while one is off, add a third machine or a witness"
         } else if health.failures_tolerated == 0

@@ -1,10 +1,11 @@
 //! Tests the safety sentence and health for each shape of cluster and each kind of problem.
 
 use protocol_base::topology::ReplicaCount;
+use protocol_blocks::transfer::Margin;
 
 use crate::{
-    Capacity, CapacityState, CodedClass, DiskState, DiskStatus, Health, HealthState, Peer,
-    PeerStats, PeerStatus, Safety, SafetyFacts, StatusReport,
+    Capacity, CapacityState, CodedClass, CopyCount, DiskState, DiskStatus, Health, HealthState,
+    Peer, PeerStats, PeerStatus, Safety, SafetyFacts, StatusReport,
 };
 
 struct TestCluster {
@@ -28,12 +29,21 @@ fn cluster(layout: &str) -> TestCluster {
         report.status.peers.push(PeerStatus { peer, reachable, ..PeerStatus::default() });
     }
     let copies = u8::try_from(layout.matches(['s', 'S']).count().min(3)).unwrap();
-    let facts =
-        SafetyFacts { is_verified: true, ..SafetyFacts::new(ReplicaCount::new(copies).unwrap()) };
+    let target = Margin::new(u64::from(copies) - 1, 0);
+    let counted = Some(CopyCount { margin: target, target, ..CopyCount::default() });
+    let facts = SafetyFacts {
+        is_verified: true,
+        counted,
+        ..SafetyFacts::new(ReplicaCount::new(copies).unwrap())
+    };
     TestCluster { report, facts }
 }
 
 impl TestCluster {
+    fn counted(&mut self) -> &mut CopyCount {
+        self.facts.counted.as_mut().unwrap()
+    }
+
     #[track_caller]
     fn check(&mut self, state: &str, tolerated: u64, words: &str) -> Safety {
         let StatusReport { status, classes } = &mut self.report;
@@ -103,11 +113,15 @@ fn an_empty_repair_plan_is_not_settled_until_it_is_verified() {
 fn a_failed_disk_counts_until_its_blocks_are_refilled() {
     let mut pair = cluster("SSW");
     let refilling = PeerStats { missing_bytes: 1, ..PeerStats::default() };
-    let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
+    let disks = vec![DiskStatus {
+        path: "/usb".to_owned(),
+        state: DiskState::Failed,
+        ..DiskStatus::default()
+    }];
     pair.report.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
-    assert!(!pair.check("at_risk", 0, "failed disk in a1").settled);
+    assert!(!pair.check("at_risk", 0, "failed disk /usb in a1").settled);
     pair.report.status.health.lost_objects = 1;
-    pair.check("unavailable", 0, "missing disk in a1; reconnect it");
+    pair.check("unavailable", 0, "missing disk /usb in a1; reconnect it");
     pair.report.status.health.lost_objects = 0;
     pair.report.status.peers[1].stats = Some(refilling);
     assert!(!pair.check("repairing", 0, "copying").settled);
@@ -131,5 +145,59 @@ fn a_loss_outranks_a_full_cluster() {
         Some(Capacity { state: CapacityState::Full, ..Capacity::default() });
     three.check("safe", 2, "space has run out");
     three.report.status.health.lost_objects = 1;
-    assert!(!three.check("data_lost", 2, "shoal fsck").settled);
+    assert!(!three.check("data_lost", 0, "shoal fsck").settled);
+}
+
+#[test]
+fn nothing_is_safe_before_the_copies_are_counted() {
+    for (layout, state) in [("SSS", "repairing"), ("SSs", "at_risk")] {
+        let mut three = cluster(layout);
+        three.facts.counted = None;
+        assert!(!three.check(state, 0, "checking").settled);
+    }
+}
+
+#[test]
+fn the_count_overrules_inventories_that_agree() {
+    let mut three = cluster("SSS");
+    three.counted().margin.peers = 0;
+    assert!(!three.check("repairing", 0, "could lose files").settled);
+    let mut lone = cluster("S");
+    lone.counted().has_unreadable = true;
+    assert!(!lone.check("unavailable", 0, "cannot be read").settled);
+}
+
+#[test]
+fn peers_on_one_machine_fail_together() {
+    for (machines, state, tolerated, words) in [
+        ("xxx", "at_risk", 0, "share one machine"),
+        ("xxy", "safe", 1, "loss of 1 machine"),
+        ("xyz", "safe", 2, "loss of 2 machines"),
+        ("xxxyyy", "at_risk", 0, "a machine of its own"),
+    ] {
+        let mut shared = cluster(&"S".repeat(machines.len()));
+        let ids = machines.char_indices().map(|(index, it)| (format!("id{index}"), it.to_string()));
+        shared.facts.machines = ids.collect();
+        assert!(shared.check(state, tolerated, words).settled);
+    }
+}
+
+#[test]
+fn a_site_with_a_backlog_is_named() {
+    let mut sites = cluster("SSS");
+    sites.counted().target.zones = 1;
+    sites.counted().margin.peers = 1;
+    sites.counted().zone_backlog.insert("barn".to_owned(), 14);
+    let safety = sites.check("repairing", 1, "one site only (barn lacks 14 files)");
+    assert!(!safety.summary.contains("safe") && safety.zones_tolerated == 0, "{safety:?}");
+    sites.counted().margin = Margin::new(2, 1);
+    assert_eq!(sites.check("safe", 2, "2 machines or 1 site").zones_tolerated, 1);
+}
+
+#[test]
+fn files_are_not_called_safe_while_a_disk_has_failed() {
+    let mut three = cluster("SSS");
+    let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
+    three.report.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
+    assert!(!three.check("at_risk", 2, "failed disk").summary.contains("safe"));
 }

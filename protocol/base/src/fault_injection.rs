@@ -81,6 +81,8 @@ pub enum Bug {
     ForgetInterruptedUploads,
     /// A peer clears its single-copy mark before another peer has its blocks.
     ForgetSingleCopies,
+    /// The status assumes that every block has the copies that placement assigns to it.
+    AssumeCopies,
     /// An upload is acknowledged once enough fragments for a read are synced.
     AckBeforeFragments,
     /// A share with a user or group passes to whatever takes the name of its deleted file.

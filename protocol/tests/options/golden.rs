@@ -6,6 +6,14 @@ use protocol_metadata::metadata::{Command, RequestId, SettingRefusal};
 use super::*;
 
 #[test]
+fn the_zone_setting_keeps_its_encoding() {
+    let op = Op::Setting(SettingOp::WaitForZones(true));
+    let command =
+        Command { request: RequestId([3; 16]), at: WallTime::default(), actor: Actor::System, op };
+    assert!(command.encode().unwrap().ends_with(&[11, 1]));
+}
+
+#[test]
 fn encodings_are_unchanged() {
     let mut lines = Vec::new();
     for op in commands() {

@@ -138,6 +138,23 @@ fn options_are_validated_and_can_be_removed() {
 }
 
 #[test]
+fn uploads_wait_for_zones_until_an_administrator_turns_that_off_at_level_5() {
+    let set = |waits| Op::Setting(SettingOp::WaitForZones(waits));
+    let mut cluster = cluster();
+    let refused = refusal(&mut cluster, Actor::System, set(false)).to_string();
+    assert!(refused.contains("feature level 5"), "{refused}");
+    let level = set(false).required_level();
+    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    refusal(&mut cluster, Actor::User(name("ann")), set(false));
+    assert_eq!(query::waits_for_zones(&cluster.state), Ok(true));
+    for waits in [true, false] {
+        cluster.admin(set(waits));
+        assert_eq!(query::waits_for_zones(&cluster.state), Ok(waits));
+    }
+    assert_eq!(option_rows(&cluster), [(Bytes::from_static(b"+\x05"), Bytes::new())]);
+}
+
+#[test]
 fn the_audit_log_has_every_change_except_acme_orders() {
     let log = query::audit_log(&configured_cluster().state, None, 3).unwrap();
     let expected = [

@@ -19,7 +19,7 @@ twoPeers(
   async ({ ui, page, cluster, expectedErrors }) => {
     await cluster.api("PUT", "buckets/home");
     await ui.signIn("cluster");
-    await expect(ui.health).toContainText("add a third machine or a witness");
+    await expect(ui.health).toContainText("run each peer on a machine of its own");
     await ui.click("Add a machine");
     await ui.submit("Show the command");
     await page.getByLabel("Add it as a witness").check();
@@ -77,7 +77,8 @@ threePeers(
     await page.getByRole("link", { name: /^a1 / }).click();
     await ui.click("Remove the old machine");
     await ui.complete("Remove");
-    await expect(page.getByText("Safe again.")).toBeVisible();
+    // All peers run on this machine.
+    await expect(page.getByText("one failure could still lose files")).toBeVisible();
 
     const survivor = ui.through(cluster.nodes[1]).cluster;
     const { peers } = await survivor.api("GET", "cluster");
@@ -131,7 +132,7 @@ test("a disk is safe again only once it is swapped and repaired", async ({ ui, p
   const status = await cluster.api("GET", "status");
   const [disk] = status.peers.find(({ name }) => name === "a0").stats.disks;
   disk.path = "/mnt/Ann's disk";
-  status.safety.settled = true;
+  Object.assign(status.safety, { settled: true, state: "safe" });
   const publish = await controlFeed(page);
   await ui.signIn("cluster");
   await publish(status);

@@ -46,6 +46,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         property: Property::Synced,
     },
     NamedBug {
+        name: "assume-copies",
+        help: "The status assumes that every block has its assigned copies (storage)",
+        bug: Bug::AssumeCopies,
+        scenario: ScenarioName::Storage,
+        property: Property::Synced,
+    },
+    NamedBug {
         name: "forget-single-copies",
         help: "Degraded writes count as repaired before they have a second copy (storage)",
         bug: Bug::ForgetSingleCopies,

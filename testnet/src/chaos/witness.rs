@@ -44,7 +44,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     send(request.json(&json!({ "degraded_writes": true }))).await?.expect(200)?;
     until(TIMEOUT, async || {
         let safety = status(ctx, &url).await?.safety.context("the status has no safety")?;
-        ensure!(safety.settled && safety.state == "safe", "{safety:?}");
+        // The peers share this machine, so only the margin in peers can be checked.
+        let spare_peers = safety.counted.as_ref().map(|counted| counted.margin.peers);
+        ensure!(safety.settled && spare_peers == Some(1), "{safety:?}");
         Ok(())
     })
     .await?;

@@ -23,6 +23,7 @@ mod recovery;
 mod relay;
 mod remote_contents;
 mod returning_peer;
+mod safety;
 mod slow_disk;
 mod small_writes;
 mod storage;

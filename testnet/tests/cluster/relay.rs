@@ -10,7 +10,7 @@ use node_runtime::env::Env as _;
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_blocks::transfer::ForwardPolicy;
-use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::{Actor, Op, SettingOp};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
@@ -202,17 +202,46 @@ fn a_commit_does_not_resend_replicas_that_are_being_forwarded() {
 fn a_slow_site_gets_each_block_once_and_does_not_pace_uploads() {
     for has_zones in [true, false] {
         on_sites(&["home", "home", "far"], has_zones, async |cluster| {
+            let gateway = cluster.hosts()[0].node().expect("the peer is running");
+            let op = Op::Setting(SettingOp::WaitForZones(!has_zones));
+            gateway.meta().propose(op, Actor::System, Duration::from_secs(5)).await.unwrap();
             let throughput = upload_files(cluster).await;
             assert!(throughput >= 60, "the uploads reached {throughput}%");
             let other = cluster.hosts()[1].node().expect("the peer is running");
             let status = other.repair_status_of_all().await.expect("the peer responds");
             assert!(status.blocks_missing_copies >= FILES, "the backlog is hidden: {status:?}");
+            assert_eq!(gateway.objects().one_zone_writes() > 0, has_zones);
+            let counted = gateway.count_copies(&Default::default()).await.expect("the count ends");
+            assert_eq!(counted.zone_backlog.contains_key("far"), has_zones, "{counted:?}");
             wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
             let crossed =
                 percent_sent(cluster, &[0, 1], &[2]) + percent_sent(cluster, &[2], &[0, 1]);
             assert!(crossed <= 105, "{crossed}% crossed the slow link");
         });
     }
+}
+
+#[test]
+fn uploads_wait_for_a_slow_site_by_default_but_not_for_an_offline_one() {
+    on_sites(&["home", "home", "far"], true, async |cluster| {
+        let hosts = cluster.hosts();
+        // Each block waits in this link's queue for longer than the request timeout.
+        let slow = LinkProfile { bytes_per_second: 500_000, ..LinkProfile::default() };
+        for home in &hosts[..2] {
+            cluster.world.network().set_profile(home.machine.peer(), hosts[2].machine.peer(), slow);
+        }
+        upload_files(cluster).await;
+        let gateway = hosts[0].node().expect("the peer is running");
+        assert_eq!(gateway.objects().one_zone_writes(), 0);
+        assert_eq!(hosts[2].node().expect("the peer is running").usage().blocks, TOTAL_BLOCKS);
+        let crossed = percent_sent(cluster, &[0, 1], &[2]);
+        assert!(crossed <= 125, "{crossed}% crossed the slow link");
+
+        hosts[2].crash(CrashKind::Process);
+        cluster.world.clock().sleep(Duration::from_secs(10)).await;
+        assert!(upload_files(cluster).await >= 60);
+        assert_eq!(gateway.objects().one_zone_writes(), FILES);
+    });
 }
 
 #[test]

@@ -17,7 +17,7 @@ use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
-use shoal_testnet::sim::{CrashKind, SimEnv};
+use shoal_testnet::sim::{CrashKind, DiskProfile, SimEnv};
 
 use super::helpers::{is_voter, join, on_cluster, store, wait_until};
 
@@ -102,6 +102,27 @@ fn an_explicit_replica_count_and_the_setting_are_honoured() {
         let fault = refusal(&gateway, None).await;
         assert!(fault.detail.contains("--degraded-writes true"), "{fault}");
     });
+}
+
+#[test]
+fn an_upload_outlasts_a_stalled_disk() {
+    // After two minutes the stalled peer exits, and the upload continues with one copy.
+    for (stalled, seconds, degraded_writes) in [(1, 40, 0), (1, 100, 0), (0, 60, 0), (1, 600, 1)] {
+        on_pair(async |cluster| {
+            let gateway = node(cluster, 0);
+            store(&gateway, 4_000).await;
+            let hosts = cluster.hosts();
+            let device = hosts[stalled].machine.device();
+            let stall = Duration::from_secs(seconds);
+            device.set_profile(DiskProfile { sync: (stall, stall), ..DiskProfile::default() });
+            let recovery = async {
+                cluster.world.clock().sleep(Duration::from_millis(500)).await;
+                device.set_profile(DiskProfile::default());
+            };
+            futures::join!(Box::pin(store(&gateway, 3 << 20)), recovery);
+            assert_eq!(gateway.objects().degraded_writes(), degraded_writes, "{seconds} s");
+        });
+    }
 }
 
 #[test]

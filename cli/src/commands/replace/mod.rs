@@ -259,10 +259,10 @@ impl ReplaceCommand {
             }));
         }
         let subject = disk.as_ref().unwrap_or(old_name);
-        let verdict = if self.safety.failures_tolerated > 0 {
+        let verdict = if self.safety.state == "safe" {
             "Your files are safe again."
         } else {
-            "Repair has finished, but this cluster keeps no spare copies."
+            "Repair has finished, but one failure could still lose files."
         };
         output::line(&output::plain(&format!("Replaced {subject}. {verdict}")))
     }

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/options`: the cluster's URL and degraded writes.
+//! `/api/v1/cluster/options`: the cluster's URL, and the copies that an upload waits for.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use axum::http::HeaderMap;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_metadata::metadata::address::parse_base_url;
-use protocol_metadata::metadata::{Op, SettingOp, Source, query};
+use protocol_metadata::metadata::{FeatureLevel, Op, SettingOp, Source, query};
 
 use super::{named, proposed};
 use crate::common::Api;
@@ -17,7 +17,7 @@ use crate::common::problem::Failure;
 
 type Options = Result<Json<api::ClusterOptions>, Failure>;
 
-/// Returns the cluster's URL, and whether it accepts degraded writes.
+/// Returns the cluster's URL, and the copies that an upload waits for.
 ///
 /// Works without quorum.
 #[utoipa::path(get, path = "/api/v1/cluster/options", responses((status = 200, body = api::ClusterOptions)))]
@@ -25,7 +25,7 @@ pub(super) async fn show(State(api): State<Arc<Api>>) -> Options {
     describe(&api, Freshness::Local).await
 }
 
-/// Changes the cluster's URL, or whether it accepts degraded writes.
+/// Changes the cluster's URL, or the copies that an upload waits for.
 ///
 /// Requires an administrator and feature level 4.
 #[utoipa::path(patch, path = "/api/v1/cluster/options", request_body = api::SetClusterOptions,
@@ -42,7 +42,16 @@ pub(super) async fn set(
         Some("") => Some(SettingOp::ClusterUrl(None)),
         Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
     };
-    for op in url.into_iter().chain(change.degraded_writes.map(SettingOp::DegradedWrites)) {
+    // Below level 5 uploads always wait, so only `false` is refused. It goes first, so that a
+    // refused request changes nothing.
+    let level = api.node.meta().read(Freshness::Latest, query::level).await?;
+    let zones = change.wait_for_zones.filter(|waits| !waits || level >= FeatureLevel::RESILIENCE);
+    for op in zones
+        .map(SettingOp::WaitForZones)
+        .into_iter()
+        .chain(url)
+        .chain(change.degraded_writes.map(SettingOp::DegradedWrites))
+    {
         proposed(&api, &caller, &headers, Op::Setting(op)).await?;
     }
     describe(&api, Freshness::Latest).await
@@ -53,6 +62,7 @@ async fn describe(api: &Api, freshness: Freshness) -> Options {
         let mut options = api::ClusterOptions::default();
         options.url = query::cluster_url(state)?;
         options.degraded_writes = query::allows_degraded_writes(state)?;
+        options.wait_for_zones = Some(query::waits_for_zones(state)?);
         Ok(options)
     };
     Ok(Json(api.node.meta().read(freshness, read).await?))

@@ -16,7 +16,7 @@ use hyper::body::{Frame, SizeHint};
 use node_runtime::env::Env;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use protocol_api::COPIES_HEADER;
+use protocol_api::{COPIES_HEADER, ZONES_HEADER};
 use protocol_base::Fault;
 use tracing::{Instrument, debug, error_span, warn};
 
@@ -113,19 +113,24 @@ async fn measure(
     }
     let objects = api.node.objects();
     let degraded_before = objects.degraded_writes();
+    let one_zone_before = objects.one_zone_writes();
     let mut response = next.run(request).instrument(span.clone()).await;
 
     if let Some(operation) = s3_operation {
         labels.route = format!("s3:{}", operation.get().unwrap_or("unmatched"));
     }
+    let has_written = (response.status().is_success() || response.status().is_redirection())
+        && writes_content(&labels);
     // The count includes concurrent requests, which errs on the safe side. It misses copies that
     // store no block and responses that start before their write ends, hence the second condition.
-    if (response.status().is_success() || response.status().is_redirection())
-        && writes_content(&labels)
+    if has_written
         && (objects.degraded_writes() != degraded_before
             || Box::pin(objects.writes_one_copy()).await)
     {
         insert(&mut response, HeaderName::from_static(COPIES_HEADER), "1");
+    }
+    if has_written && objects.one_zone_writes() != one_zone_before {
+        insert(&mut response, HeaderName::from_static(ZONES_HEADER), "1");
     }
     let _entered = span.enter();
     let status = response.status().as_u16();

@@ -1,5 +1,7 @@
 //! Metrics that are measured when Prometheus scrapes them.
 
+use std::collections::BTreeSet;
+
 use node_runtime::env::{Disk, Env};
 use node_services::store::DiskReport;
 use prometheus_client::metrics::counter::ConstCounter;
@@ -36,6 +38,9 @@ impl Monitor {
         gauge(shoal, "lost_objects", help, node.lost_objects());
         if let Ok(cluster) = cluster {
             register_members(shoal, &cluster.peers);
+            let storage = cluster.peers.iter().filter(|peer| peer.capacity > 0);
+            let zones: BTreeSet<&str> = storage.map(|peer| peer.zone.as_str()).collect();
+            gauge(shoal, "cluster_zones", "Zones that have a storage peer", zones.len() as u64);
             classes::register(shoal, node, &cluster.peers, repair.as_ref().ok()).await;
             webhooks::register(shoal, node).await;
         }

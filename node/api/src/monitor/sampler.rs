@@ -6,7 +6,7 @@ use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
 use protocol_api::{Moved, PeerDetails, PeerReport, PeerStats};
-use protocol_base::Instant;
+use protocol_base::{Cid, Codec, Instant};
 use protocol_metadata::metadata::FeatureLevel;
 
 use super::process::ProcessUsage;
@@ -50,6 +50,8 @@ impl CounterSample {
 pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: impl Fn() -> bool) {
     let Some(mut requests) = node.peers().stats().take_requests() else { return };
     let env = node.env();
+    let machine = machine_id(&node);
+    node.peers().stats().update_details(|details| details.machine = Some(machine));
     let mut samples = VecDeque::from([CounterSample::take(&node, &http); SAMPLES_MAX]);
     while !is_stopping() {
         tokio::select! {
@@ -69,9 +71,18 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
     }
 }
 
+/// Identifies the running kernel, or else the host. Unlike `/etc/machine-id`, the boot id differs
+/// between clones of one disk image, and is the same in all Docker containers of a machine.
+fn machine_id(node: &Node<RealEnv>) -> String {
+    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        .unwrap_or_else(|_| rustix::system::uname().nodename().to_string_lossy().into_owned());
+    Cid::of(Codec::Raw, format!("{} {id}", node.cluster()).as_bytes()).to_string()
+}
+
 fn details(node: &Node<RealEnv>) -> PeerDetails {
     let mut details = node.peers().stats().details();
     details.verified_stamp = node.verified_stamp();
+    details.copy_report = Some(node.copy_report());
     details.supported_level = Some(FeatureLevel::LATEST.0);
     if let Some(extractor) = node.env().extractor() {
         details.thumbnail_problems = extractor.thumbnail_problems();

@@ -60,6 +60,12 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> 
         && peers
             .iter()
             .all(|member| has_verified(&view, member, peer_details.get(&member.peer.peer_id)));
+    let mut copy_reports = BTreeMap::new();
+    for (id, details) in &peer_details {
+        safety_facts.machines.extend(details.machine.clone().map(|machine| (id.clone(), machine)));
+        copy_reports.extend(id.parse::<PeerId>().ok().zip(details.copy_report.clone()));
+    }
+    safety_facts.counted = Box::pin(node.count_copies(&copy_reports)).await;
     let health =
         Health::assess_with_facts(&cluster.peers, has_leader, &repair, &classes, &safety_facts)
             .with_disks(&peers)

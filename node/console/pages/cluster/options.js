@@ -1,4 +1,4 @@
-// The controls for the cluster's URL and for degraded writes.
+// The controls for the cluster's URL, and for the copies that an upload waits for.
 
 import { refreshAddresses } from "../../api/addresses.js";
 import { setOptions } from "../../api/cluster.js";
@@ -30,14 +30,18 @@ export function optionsDialog(current) {
       }),
       checkbox("Allow degraded writes", "degraded", current.degraded_writes),
       html`<small>${TRADE_OFF}</small>`,
+      checkbox("Wait for a slow site", "zones", current.wait_for_zones),
+      html`<small>Otherwise uploads are faster, but can be at one site only for a while.</small>`,
     ],
     async submit(value) {
       const url = value("url").trim();
       const degraded_writes = Boolean(value("degraded"));
+      const wait_for_zones = Boolean(value("zones"));
       // Unchanged fields are left out, so that another administrator's change stays.
       await setOptions({
         ...(url !== (current.url ?? "") && { url }),
         ...(degraded_writes !== current.degraded_writes && { degraded_writes }),
+        ...(wait_for_zones !== current.wait_for_zones && { wait_for_zones }),
       });
       await refreshAddresses();
     },

@@ -44,6 +44,7 @@ function details(settings, { value: options }) {
     ...(options && {
       "Cluster URL": userText(options.url ?? "Not set"),
       "Degraded writes": options.degraded_writes ? "On" : "Off",
+      "Wait for a slow site": options.wait_for_zones ? "On" : "Off",
     }),
     Replicas: replicas,
     "Grace period": duration(grace_ms),

@@ -7,6 +7,7 @@ mod contents;
 mod photos;
 mod planted;
 mod restricted;
+mod safety;
 mod settings;
 mod start;
 mod subsystems;
@@ -210,18 +211,6 @@ impl<E: Env> Node<E> {
     pub async fn repair_status_of_all(&self) -> Result<RepairStatus, Fault> {
         let own = self.repair_status().await?;
         Ok(repair::cluster_repair_status(&self.subsystems.repair, own).await)
-    }
-
-    /// Returns the stamp of the current view, if repair has found under that view that the
-    /// partitions which this peer coordinates lack nothing.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn verified_stamp(&self) -> Option<u64> {
-        let view = self.peers().view();
-        let epoch = view.placement().topology().epoch();
-        let repair = &self.subsystems.repair;
-        let stamp = view.stamp().filter(|_| !repair.store.has_unknown_references())?;
-        repair.verification.covers(epoch, stamp).then_some(stamp)
     }
 
     /// Starts a full scrub now, at the maximum scrub rate.

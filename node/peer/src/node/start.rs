@@ -196,6 +196,7 @@ impl<E: Env> Node<E> {
         env.spawn("members", cluster::follow_members(cluster.clone(), self.cluster, first));
         env.spawn("guests", cluster::serve_joins(env.clone(), meta.clone(), self.cluster, guests));
         env.spawn("locks", objects.locks.clone().follow(meta.clone()));
+        env.spawn("zones", crate::objects::follow_zone_setting(Arc::clone(objects)));
         env.spawn("collect", repair::run_gc(repair.clone()));
         env.spawn("drain", repair::drain(repair.clone()));
         env.spawn("convert", repair::run_conversions(repair.clone()));

@@ -48,6 +48,7 @@ impl<E: Env> Subsystems<E> {
             bugs: *bugs,
             recovery: Arc::default(),
             conversion_space: Default::default(),
+            census: Default::default(),
             verification: Verification::default(),
             holds_single_copies: Arc::clone(&holds_single_copies),
             full: Arc::default(),

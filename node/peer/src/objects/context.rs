@@ -29,6 +29,7 @@ use super::edit::EditQueues;
 use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
+use super::redundancy::RedundancyState;
 use super::thumbnails::Thumbnails;
 use super::upload::{InFlight, ReplicaLag};
 use super::{LockWaits, ObjectMetrics};
@@ -102,6 +103,7 @@ pub(crate) struct TransferState {
     pub(super) in_flight: InFlight,
     pub(super) lag: ReplicaLag,
     pub(super) degraded: DegradedCount,
+    pub(super) redundancy: RedundancyState,
     pub(super) thumbnails: Thumbnails,
 }
 
@@ -131,6 +133,7 @@ impl TransferState {
             in_flight: InFlight::default(),
             lag: ReplicaLag::default(),
             degraded: DegradedCount::default(),
+            redundancy: RedundancyState::default(),
             thumbnails: Thumbnails::new(memory_bytes),
         }
     }

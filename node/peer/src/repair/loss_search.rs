@@ -36,7 +36,9 @@ pub(crate) async fn search_for_losses<E: Env>(context: RepairContext<E>) {
     let env = &context.env;
     let lost = &context.objects.state.lost;
     let mut placed = BTreeSet::new();
-    if may_have_lost_only_copies(&context).await {
+    // The other replicas may have lost their disks too, and then no inventory lists the blocks.
+    // Absent segments are on a disk that may return.
+    if context.store.lost_files() > 0 && context.store.absent_segments().is_empty() {
         lost.request_search();
     }
     loop {
@@ -63,20 +65,6 @@ pub(crate) async fn search_for_losses<E: Env>(context: RepairContext<E>) {
         let pause = POLL_INTERVAL.max(retry_pause(env.now().since(started)));
         env.sleep_until(env.now().after(pause)).await;
     }
-}
-
-/// Returns whether this peer started without a disk that may have held the only copy of a block.
-/// Anti-entropy cannot notice such a loss, because no inventory lists the block.
-async fn may_have_lost_only_copies<E: Env>(context: &RepairContext<E>) -> bool {
-    // Absent segments are on a disk that may return.
-    if context.store.lost_files() == 0 || !context.store.absent_segments().is_empty() {
-        return false;
-    }
-    let read = |state: &dyn Source| {
-        let copies = query::topologies(state)?.first().map(|latest| latest.copies().get());
-        Ok(copies == Some(1) || !query::single_copies(state)?.is_empty())
-    };
-    context.meta.read(Freshness::Local, read).await.unwrap_or(true)
 }
 
 /// Updates `placed` to the peers in the topology. Returns whether one left without a drain.

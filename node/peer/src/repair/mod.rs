@@ -5,6 +5,7 @@
 //! within one I/O budget per peer. The policies are in `protocol_blocks::repair`.
 
 mod anti_entropy;
+mod census;
 mod context;
 mod convert;
 mod drain;
@@ -28,6 +29,7 @@ pub use scan_metrics::ScanMetrics;
 pub use scrub::{Scrub, ScrubMetrics};
 
 pub(crate) use anti_entropy::{cluster_repair_status, run_anti_entropy};
+pub(crate) use census::{Census, copy_report, count_copies};
 pub(crate) use context::RepairContext;
 pub(crate) use convert::{ConversionSpace, conversion_shortage, run_conversions};
 pub(crate) use drain::drain;

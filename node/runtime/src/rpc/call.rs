@@ -163,6 +163,23 @@ impl<E: Env> Rpc<E> {
         }
     }
 
+    /// Like [`Self::call`], for a link that may be slow under any preset. The timeout restarts
+    /// whenever the peer responds to another request of the class.
+    #[doc(hidden)]
+    pub async fn call_queued(
+        &self,
+        to: PeerId,
+        class: Class,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<Reply, Fault> {
+        if self.timeouts() == TimeoutPreset::Wan {
+            return self.call(to, class, request, timeout).await;
+        }
+        let exchange = self.call_without_deadline(to, class, request, timeout);
+        self.unless_stalled(to, class, timeout, QUEUED_REQUEST_TIMEOUT, exchange).await?
+    }
+
     /// On a slow link a request can wait minutes behind earlier blocks. Its timeout therefore grows
     /// with its size, and restarts whenever the peer responds to another request of the class.
     async fn call_while_progressing(

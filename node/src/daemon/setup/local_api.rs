@@ -87,6 +87,14 @@ impl LocalApi {
         Ok(certificate_fingerprint(&root.context("the peer's root certificate is invalid")?))
     }
 
+    /// Returns how many zones store data, unless `private-metrics` hides that.
+    pub(super) fn zone_count(&self) -> Option<u64> {
+        let request = self.client.get(format!("{}/metrics", self.base_url));
+        let response = self.send(request.timeout(REQUEST_TIMEOUT)).ok()?;
+        let mut lines = std::str::from_utf8(&response.body).ok()?.lines();
+        lines.find_map(|line| line.strip_prefix("shoal_cluster_zones ")?.parse().ok())
+    }
+
     pub(super) fn has_token(&self) -> bool {
         self.token.is_some()
     }

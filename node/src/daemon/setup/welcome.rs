@@ -21,6 +21,10 @@ use crate::daemon::{format, print_line};
 /// How long a ready peer may take to claim its `.local` name.
 const LOCAL_NAME_TIMEOUT: Duration = Duration::from_secs(20);
 
+const ZONES_ADVICE: &str = "By default, an upload waits until two zones have it, so a slow link between them slows uploads.\n\
+    For faster uploads that can be at one site only for a while, run:\n  \
+    shoal cluster config --wait-for-zones false\n";
+
 /// The base URLs at which a device reaches the cluster.
 struct Addresses {
     cluster: String,
@@ -42,6 +46,10 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
         .unwrap_or_else(|| format!("{}://{http}", scheme(config)));
     print_line(&format!("This machine is a member of the cluster, at {peer}\n"))?;
     let api = LocalApi::new(machine, config)?;
+    let has_zone = !config.settings.zone.name().is_empty();
+    if api.zone_count().map_or(has_zone, |zones| zones > 1) {
+        print_line(ZONES_ADVICE)?;
+    }
     let Some(admin) = administrator(&api, config)? else {
         // Reading the cluster's URL needs a token, so this link leads to the peer itself.
         let root = config.https.is_automatic.then(|| api.root_fingerprint()).transpose()?;

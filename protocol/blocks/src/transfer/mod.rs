@@ -13,6 +13,7 @@ mod fetch;
 mod forward;
 mod gather;
 mod latency;
+mod margin;
 mod planted;
 mod recent;
 mod replicas;
@@ -20,6 +21,7 @@ mod route;
 mod timeout;
 mod uplink;
 mod upload;
+mod wait;
 mod window;
 
 pub use candidate::{Candidate, ZoneIndex};
@@ -27,10 +29,12 @@ pub use download::{Download, DownloadConfig, DownloadInput, DownloadOutput, faul
 pub use forward::{ForwardJob, ForwardPolicy};
 pub use gather::{Gather, GatherStep};
 pub use latency::LatencyTracker;
+pub use margin::Margin;
 pub use route::{Departure, Gateway, Routes, SlowReplicas};
 pub use timeout::ForwardTimeouts;
 pub use uplink::{OpenWrite, Uplink};
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
+pub use wait::NeededWrite;
 pub use window::{window_bytes, window_bytes_within};
 
 #[cfg(test)]

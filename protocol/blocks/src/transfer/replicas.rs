@@ -11,6 +11,7 @@ use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 
 use super::candidate::{Candidate, ZoneIndex};
+use super::{Margin, NeededWrite};
 
 /// The write settings that apply to every block of an upload.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +53,7 @@ struct PutSlot {
     candidate: Candidate,
     state: PutState,
     attempts: u8,
+    first_sent: Option<Instant>,
     /// Whether a put is unanswered. A response still counts after the timeout.
     outstanding: bool,
 }
@@ -76,6 +78,7 @@ impl BlockReplicas {
             candidate,
             state: PutState::Untried,
             attempts: 0,
+            first_sent: None,
             outstanding: false,
         };
         Self {
@@ -174,6 +177,57 @@ impl BlockReplicas {
         }
     }
 
+    /// Returns the pending write to `peer`, if no other peer can take its place in the write quorum
+    /// or if it would add a zone.
+    pub(super) fn needed_write(
+        &self,
+        now: Instant,
+        peer: PeerId,
+        rule: &WritePolicy,
+    ) -> Option<NeededWrite> {
+        let slot = self.slots.iter().find(|slot| slot.candidate.peer == peer)?;
+        if self.late_since.is_some() || !matches!(slot.state, PutState::Pending { .. }) {
+            return None;
+        }
+        let possible = self.slots.iter().filter(|other| match other.state {
+            PutState::Stored | PutState::Pending { .. } => true,
+            PutState::Untried => other.candidate.usable,
+            PutState::Failed { retry_at, .. } => other.candidate.usable && retry_at.is_some(),
+        });
+        let is_for_quorum = possible.count() <= self.quorum(rule);
+        let zones = self.stored_zones();
+        let adds_zone = !zones.is_empty() && !zones.contains(&slot.candidate.zone);
+        let waited = now.since(slot.first_sent?);
+        (is_for_quorum || adds_zone).then_some(NeededWrite { peer, is_for_quorum, waited })
+    }
+
+    /// Restarts the timeout of each overdue write that is needed and that `waits` accepts.
+    pub(super) fn extend_timeouts(
+        &mut self,
+        now: Instant,
+        rule: &WritePolicy,
+        waits: &impl Fn(NeededWrite) -> bool,
+    ) {
+        for index in 0..self.slots.len() {
+            let PutSlot { candidate, state, .. } = self.slots[index];
+            if matches!(state, PutState::Pending { since } if since.after(rule.request_timeout) <= now)
+                && self.needed_write(now, candidate.peer, rule).is_some_and(waits)
+            {
+                self.slots[index].state = PutState::Pending { since: now };
+            }
+        }
+    }
+
+    /// Returns the zone of each stored replica.
+    fn stored_zones(&self) -> Vec<ZoneIndex> {
+        let stored = self.slots.iter().filter(|slot| slot.state == PutState::Stored);
+        stored.map(|slot| slot.candidate.zone).collect()
+    }
+
+    pub(super) fn margin(&self) -> Margin {
+        Margin::of(self.stored_zones(), 1)
+    }
+
     /// Stops retrying busy peers, for a block that is stalling the upload.
     pub(super) fn give_up_busy(&mut self) {
         for slot in &mut self.slots {
@@ -212,6 +266,7 @@ impl BlockReplicas {
             let slot = &mut self.slots[index];
             slot.state = PutState::Pending { since: now };
             slot.attempts += 1;
+            slot.first_sent.get_or_insert(now);
             slot.outstanding = true;
             targets.push(slot.candidate.peer);
         }

@@ -261,6 +261,12 @@ impl Uplink {
         self.link(peer).open_bytes
     }
 
+    /// Returns the time since `peer` last stored a measured block.
+    #[must_use]
+    pub fn silence(&self, now: Instant, peer: PeerId) -> Duration {
+        now.since(self.link(peer).stored_at)
+    }
+
     /// Returns when a write counts as stalled. The `timeout` restarts whenever the target and the
     /// forwarder complete other writes, and grows with the time that a block takes on their link.
     #[must_use]

@@ -18,6 +18,7 @@ use super::candidate::{Candidate, distinct};
 use super::recent::RecentBlocks;
 use super::replicas::{AvoidedPeers, BlockReplicas, WritePolicy};
 use super::route::SlowReplicas;
+use super::{Margin, NeededWrite};
 
 /// Upload settings.
 #[derive(Clone, Debug)]
@@ -145,6 +146,8 @@ pub struct Upload {
     blocks: BTreeMap<Cid, BlockReplicas>,
     recent: RecentBlocks,
     avoided: AvoidedPeers,
+    /// The margin of the blocks that have left `blocks`.
+    finished: Margin,
 }
 
 impl Upload {
@@ -163,6 +166,7 @@ impl Upload {
             blocks: BTreeMap::new(),
             recent: RecentBlocks::default(),
             avoided: BTreeMap::new(),
+            finished: Margin::UNLIMITED,
         }
     }
 
@@ -271,6 +275,35 @@ impl Upload {
         self.advance_phase(now, out);
     }
 
+    /// Returns the losses that every block survives with the replicas stored so far.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn margin(&self) -> Margin {
+        self.blocks.values().map(BlockReplicas::margin).fold(self.finished, Margin::and)
+    }
+
+    /// Returns whether an unfinished block has its write quorum, across the available zones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_block_durable(&self, cid: &Cid) -> bool {
+        self.blocks.get(cid).is_some_and(|copies| copies.late_since.is_some())
+    }
+
+    /// Returns the pending write of a block to `peer`, if the block needs it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needed_write(&self, now: Instant, cid: &Cid, peer: PeerId) -> Option<NeededWrite> {
+        self.blocks.get(cid)?.needed_write(now, peer, &self.rule)
+    }
+
+    /// Keeps the next [`UploadInput::Tick`] from failing the needed writes that `waits` accepts.
+    #[doc(hidden)]
+    pub fn extend_timeouts(&mut self, now: Instant, waits: impl Fn(NeededWrite) -> bool) {
+        for copies in self.blocks.values_mut() {
+            copies.extend_timeouts(now, &self.rule, &waits);
+        }
+    }
+
     /// Makes a block durable without its slow peers and their zones, if the others are a write
     /// quorum. Returns whether they are. Deferred replicas become [`UploadOutput::CopiesLack`].
     #[doc(hidden)]
@@ -355,6 +388,7 @@ impl Upload {
         let Some(copies) = self.blocks.remove(&cid) else { return };
         out.extend(copies.outstanding().map(|peer| UploadOutput::Cancel { cid, peer }));
         self.recent.insert(cid, copies.stored_count());
+        self.finished = self.finished.and(copies.margin());
         if copies.stored_count() < self.config.replicas.get() {
             let bytes_len = copies.bytes_len;
             let stored = copies.stored_peers().collect();

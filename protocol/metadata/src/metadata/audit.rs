@@ -67,6 +67,7 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             | Op::Class(ClassOp::Set { .. })
             | Op::Setting(SettingOp::Bucket { .. } | SettingOp::RequireEncryption(_))
             | Op::Setting(SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_))
+            | Op::Setting(SettingOp::WaitForZones(_))
     )
 }
 
@@ -160,6 +161,9 @@ impl AuditEntry {
             Op::Setting(SettingOp::ClusterUrl(url)) => {
                 let url = url.as_deref().unwrap_or("none");
                 ("cluster.set", format!("change the cluster: URL {url}"))
+            }
+            Op::Setting(SettingOp::WaitForZones(waits)) => {
+                ("cluster.set", format!("change the cluster: wait for zones {waits}"))
             }
             Op::Setting(SettingOp::DegradedWrites(allowed)) => {
                 ("cluster.set", format!("change the cluster: degraded writes {allowed}"))

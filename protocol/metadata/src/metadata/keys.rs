@@ -49,6 +49,8 @@ pub(super) const DEGRADED_WRITES: &[u8] = &[table::OPTION, 1];
 pub(super) const AUTHORITY: &[u8] = &[table::OPTION, 2];
 /// The peers that hold the only copy of a degraded write.
 pub(super) const SINGLE_COPIES: &[u8] = &[table::OPTION, 4];
+/// Present while uploads do not wait for a slow zone.
+pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
 
 /// The ACME record of a domain.
 pub(super) fn acme(domain: &str) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! Commands for the bucket and cluster settings of feature levels 3 and 4, and their refusals.
+//! Commands for the bucket and cluster settings from feature level 3 on, and their refusals.
 
 use core::time::Duration;
 
@@ -43,6 +43,8 @@ pub enum SettingOp {
     ClearSingleCopies { holder: PeerId, index: u64 },
     /// Creates the actor's home, unless they have one. For any user.
     CreateHome,
+    /// Sets whether uploads wait for a slow zone. For administrators.
+    WaitForZones(bool),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.

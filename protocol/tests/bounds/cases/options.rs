@@ -39,6 +39,7 @@ pub(super) fn largest_records(world: &mut World) {
             add_domain(ACME_DOMAINS_MAX),
             Op::Setting(SettingOp::ClusterUrl(Some(format!("https://{}:65535", domain(0))))),
             Op::Setting(SettingOp::DegradedWrites(true)),
+            Op::Setting(SettingOp::WaitForZones(false)),
         ],
     );
 }

@@ -2,6 +2,8 @@
 //! requests under network, disk and machine faults.
 
 pub mod catalogs;
+#[doc(hidden)]
+pub mod claims;
 mod clients;
 #[doc(hidden)]
 pub mod cluster;

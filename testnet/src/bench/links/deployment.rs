@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use reqwest::Method;
+use serde_json::json;
 
 use super::clients::{BUCKET, Transfer};
 use super::plan::{
@@ -102,6 +104,14 @@ impl<'a> Deployment<'a> {
         if self.setup.storage == Storage::Coded {
             retry(&self.cluster, || set_class(&self.http, &self.urls[GATEWAY], BUCKET, CLASS))
                 .await?;
+        }
+        if self.setup.layout == Layout::Sites
+            && let Some(url) = self.urls.get(GATEWAY)
+        {
+            let request =
+                self.http.request(Method::PATCH, &format!("{url}/api/v1/cluster/options"));
+            let change = json!({ "wait_for_zones": self.args.links_wait_for_zones });
+            request.json(&change).send().await?.error_for_status()?;
         }
         let client = self.s3.client()?;
         for object in self.new_objects(SMALL_BYTES, WARM_UP_WRITES) {

@@ -57,6 +57,7 @@ pub(super) async fn run(
     let mut links = Links {
         link_mbit_per_s: args.links_mbit,
         slow_link_rtt_ms: args.links_rtt_ms,
+        wait_for_zones: args.links_wait_for_zones,
         tcp_mb_per_s,
         transfers: Vec::new(),
         latencies: Vec::new(),

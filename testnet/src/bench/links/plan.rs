@@ -106,6 +106,9 @@ pub(in crate::bench) struct LinksArgs {
     /// The round trip over the slow link, in milliseconds.
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=300))]
     pub(super) links_rtt_ms: u64,
+    /// Whether Shoal's uploads wait for the slow site. A cluster's own default is true.
+    #[arg(long, value_name = "BOOL", default_value_t = false, action = clap::ArgAction::Set)]
+    pub(super) links_wait_for_zones: bool,
     /// The CLI to measure (default: the `shoal` next to this program).
     #[arg(long, value_name = "FILE")]
     pub(super) links_shoal: Option<PathBuf>,

@@ -46,6 +46,7 @@ pub(super) struct LatencyRow {
 pub(in crate::bench) struct Links {
     pub(super) link_mbit_per_s: u64,
     pub(super) slow_link_rtt_ms: u64,
+    pub(super) wait_for_zones: bool,
     pub(super) tcp_mb_per_s: TcpRates,
     pub(super) transfers: Vec<TransferRow>,
     pub(super) latencies: Vec<LatencyRow>,
@@ -101,8 +102,8 @@ impl Links {
         let TcpRates { upload, download, slow_link } = self.tcp_mb_per_s;
         let slow_link = slow_link.map(|rate| {
             format!(
-                " It carries {rate:.2} MB/s over the slow link, whose round trip is {} ms.",
-                self.slow_link_rtt_ms
+                " It carries {rate:.2} MB/s over the slow link, whose round trip is {} ms. Shoal runs with `--wait-for-zones {}`.",
+                self.slow_link_rtt_ms, self.wait_for_zones
             )
         });
         format!(

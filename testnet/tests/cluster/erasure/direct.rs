@@ -148,6 +148,8 @@ fn put_op(root: Cid, size: usize, upload: OwnerId) -> Op {
 #[test]
 fn every_peer_finds_and_measures_the_fragments_of_a_leased_upload() {
     on_peers(5, async |cluster| {
+        // A new peer that has not heard from a holder yet would fall back to replicas.
+        cluster.world.clock().sleep(Duration::from_secs(10)).await;
         coded_files(cluster, "2+1", &[100]).await;
         let node = gateway(cluster);
         let user = actor();

@@ -85,17 +85,18 @@ export function replacePage(params, signal) {
   function instructions(step, status) {
     const old = findPeer(plan.peer, status);
     if (step === "done") {
+      const verdict =
+        status.safety?.state === "safe"
+          ? html`<b>Safe again.</b> Every file has all its copies.`
+          : html`<b>Repair has finished,</b> but one failure could still lose files.`;
       // The disk at the old path may be the old disk, reconnected.
       if (old && diskState(plan, old)) {
-        return success(
-          html`<b>Safe again.</b> Every file has all its copies. Leave the disk at
-            ${userText(plan.disk)} connected.`,
-        );
+        return success(html`${verdict} Leave the disk at ${userText(plan.disk)} connected.`);
       }
       const next = plan.disk
         ? "take out the old disk, unless it also holds the system or Shoal's data directory"
         : "turn off the old machine";
-      return success(html`<b>Safe again.</b> Every file has all its copies. You can ${next}.`);
+      return success(html`${verdict} You can ${next}.`);
     }
     // Swapping a disk needs no quorum, and may be what restores it.
     if (!status.health.quorum && step !== "swap") {

@@ -111,12 +111,24 @@ impl<E: Env> ReplicaWrite<E> {
         } else {
             (*class, None)
         };
-        let reply = context.rpc.call(peer, class, put, BLOCK_REQUEST_TIMEOUT).await?;
+        let reply = self.call(peer, class, put).await?;
         let Reply::Put(outcome) = reply else { return Err(unexpected_reply(peer)) };
         if let Some(measured) = measured {
             measured.stored();
         }
         Ok(outcome)
+    }
+
+    /// Sends a request. Repeating one that is queued on a slow link between zones would only
+    /// lengthen that queue.
+    async fn call(&self, peer: PeerId, class: Class, request: Request) -> Result<Reply, Fault> {
+        let ObjectContext { rpc, peers, .. } = &self.context;
+        let own = peers.view().own();
+        if class == Class::Bulk && !self.cid.is_fragment() && !peers.view().is_same_zone(own, peer)
+        {
+            return Box::pin(rpc.call_queued(peer, class, request, BLOCK_REQUEST_TIMEOUT)).await;
+        }
+        rpc.call(peer, class, request, BLOCK_REQUEST_TIMEOUT).await
     }
 
     /// Adds the owner's reference if `peer` already has the block.
@@ -141,7 +153,7 @@ impl<E: Env> ReplicaWrite<E> {
         let class = if overtakes && *class == Class::Bulk { Class::Control } else { *class };
         let (class, _slot) = context.overtake(class);
         let started = context.env.now();
-        let reply = context.rpc.call(peer, class, claim, BLOCK_REQUEST_TIMEOUT).await?;
+        let reply = self.call(peer, class, claim).await?;
         context.uplink().round_trip(peer, context.env.now().since(started));
         let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         Ok(match held[..] {

@@ -71,6 +71,7 @@ impl<E: Env> UploadTask<E> {
         let mut report = Some(report);
         let mut acknowledge = None;
         let mut pending = self.touched.clone();
+        let mut acknowledged_margin = None;
         loop {
             if self.durable_at.is_some() && !self.sole_holders.is_empty() {
                 let holders = std::mem::take(&mut self.sole_holders);
@@ -91,11 +92,15 @@ impl<E: Env> UploadTask<E> {
                 report(Ok(Durable { value: self.blocks, remaining }));
             }
             self.record_lag(&mut pending);
-            if acknowledge.take_if(|_| self.may_acknowledge(&pending)).is_some() {
+            if let Some(sender) =
+                acknowledge.take_if(|_| self.complete || self.may_acknowledge(&pending))
+            {
+                self.context.note_acknowledged(*acknowledged_margin.insert(self.machine.margin()));
+                drop(sender);
                 self.make_room();
             }
             if self.complete {
-                return;
+                break;
             }
             let wait_end = self.wait_end().filter(|_| acknowledge.is_some());
             let deadline = self.deadline().into_iter().chain(wait_end).min();
@@ -107,10 +112,11 @@ impl<E: Env> UploadTask<E> {
                 }
                 else => {
                     // No writes and no deadline remain, so the state machine is done.
-                    return;
+                    break;
                 }
             }
         }
+        self.context.note_finished(acknowledged_margin, self.machine.margin());
     }
 
     /// Returns when the wait for the remaining replicas ends, once there is a write quorum.

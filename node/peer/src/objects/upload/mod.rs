@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
@@ -48,6 +49,9 @@ use relay::RelayPlan;
 
 /// Chunks hashed concurrently per upload: enough to keep the cores busy.
 const HASHING_MAX: usize = 4;
+
+/// The pause before a write is repeated to a slow peer that its block needs.
+const RESEND_PAUSE: Duration = Duration::from_millis(500);
 
 /// Options for an upload.
 #[derive(Clone, Copy, Debug, Default)]
@@ -106,8 +110,16 @@ struct PutResult {
     input: UploadInput,
     /// The block's size, if reported.
     bytes_len: Option<u32>,
-    /// Whether the target is offline, and degraded writes let the block do without it.
-    is_offline: bool,
+    setback: Option<Setback>,
+}
+
+/// A cause of a failed write that need not fail its block.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Setback {
+    /// The target is offline, and degraded writes let the block do without it.
+    Offline,
+    /// The target was busy or timed out, so it may only need more time.
+    Slow,
 }
 
 /// What happens to the owner's blocks when an upload fails.
@@ -380,7 +392,7 @@ impl<E: Env> UploadTask<E> {
 
     /// Handles a finished write. `None` means that it was cancelled.
     fn placed(&mut self, put: Option<PutResult>) {
-        if let Some(PutResult { input, is_offline, .. }) = put {
+        if let Some(PutResult { input, setback, .. }) = put {
             if let UploadInput::Stored { cid, peer } | UploadInput::Failed { cid, peer, .. } =
                 &input
             {
@@ -390,7 +402,18 @@ impl<E: Env> UploadTask<E> {
             if let UploadInput::Failed { peer, kind: Kind::Full, .. } = &input {
                 self.full.insert(*peer);
             }
-            if is_offline && let UploadInput::Failed { cid, peer, .. } = &input {
+            if setback == Some(Setback::Slow)
+                && let UploadInput::Failed { cid, peer, .. } = input
+                && let Some(write) = self.machine.needed_write(self.context.env.now(), &cid, peer)
+                && self.context.waits_for(write)
+            {
+                self.put(cid, peer, Some(RESEND_PAUSE));
+                self.dispatch();
+                return;
+            }
+            if setback == Some(Setback::Offline)
+                && let UploadInput::Failed { cid, peer, .. } = &input
+            {
                 self.is_degraded = true;
                 let mut outputs = Vec::new();
                 self.machine.degrade(self.context.env.now(), *cid, *peer, &mut outputs);
@@ -407,14 +430,18 @@ impl<E: Env> UploadTask<E> {
 
     fn step(&mut self, input: UploadInput) {
         let mut outputs = Vec::new();
-        self.machine.handle(self.context.env.now(), input, &mut outputs);
+        let now = self.context.env.now();
+        if input == UploadInput::Tick {
+            self.machine.extend_timeouts(now, |write| self.context.waits_for(write));
+        }
+        self.machine.handle(now, input, &mut outputs);
         self.perform(outputs);
     }
 
     fn perform(&mut self, outputs: Vec<UploadOutput>) {
         for output in outputs {
             match output {
-                UploadOutput::Put { cid, peer } => self.put(cid, peer),
+                UploadOutput::Put { cid, peer } => self.put(cid, peer, None),
                 UploadOutput::CopiesLack { cid, bytes_len, stored } => {
                     if self.is_degraded
                         && let [holder] = stored[..]

@@ -75,7 +75,7 @@ impl RelayPlan {
 
 impl<E: Env> UploadTask<E> {
     /// Starts the writes whose turn has come, and stops waiting for slow peers where the others form
-    /// a quorum. It must run after every output of the state machine.
+    /// a quorum that spans the required zones. It must run after every output of the state machine.
     pub(super) fn dispatch(&mut self) {
         if self.machine.is_over() {
             return;
@@ -92,6 +92,9 @@ impl<E: Env> UploadTask<E> {
         self.spread.routes.plan(now, &gateway, &mut uplink);
         let mut outputs = Vec::new();
         for slow in self.spread.routes.slow_replicas(now, &uplink) {
+            if self.context.waits_for_zones() && !self.machine.is_block_durable(&slow.cid) {
+                continue;
+            }
             if self.machine.proceed_without(now, &slow, &mut outputs) && slow.is_deferrable {
                 slow.peers.iter().for_each(|peer| uplink.deferred(now, *peer));
             }
@@ -117,7 +120,7 @@ impl<E: Env> UploadTask<E> {
             let env = self.context.env.clone();
             self.puts.push(Box::pin(async move {
                 env.sleep_until(next_poll).await;
-                Some(PutResult { input: UploadInput::Tick, bytes_len: None, is_offline: false })
+                Some(PutResult { input: UploadInput::Tick, bytes_len: None, setback: None })
             }));
         }
     }

@@ -61,6 +61,16 @@ impl Step<'_> {
                 }
                 self.effect(Effect::SettingsChanged);
             }
+            SettingOp::WaitForZones(waits) => {
+                self.require_admin()?;
+                let level = self.level()?;
+                level.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))?;
+                match waits {
+                    true => self.delete(keys::SKIP_SLOW_ZONES.to_vec()),
+                    false => self.set_flag(keys::SKIP_SLOW_ZONES.to_vec()),
+                }
+                self.effect(Effect::SettingsChanged);
+            }
             SettingOp::MarkSingleCopies { holder } => self.mark_single_copies(*holder)?,
             SettingOp::ClearSingleCopies { holder, index } => {
                 self.clear_single_copies(*holder, *index)?;

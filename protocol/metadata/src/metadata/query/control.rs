@@ -75,6 +75,14 @@ pub fn allows_degraded_writes(source: &dyn Source) -> Result<bool, SourceError> 
     Ok(source.get(keys::DEGRADED_WRITES)?.is_some())
 }
 
+/// Returns whether uploads wait for a slow zone, as they do by default at every feature level.
+///
+/// # Errors
+/// [`SourceError`] if the state cannot be read.
+pub fn waits_for_zones(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::SKIP_SLOW_ZONES)?.is_none())
+}
+
 /// Returns the members that may hold the only copy of a degraded write, each with the log index of
 /// its latest mark. A peer that rejoins keeps its blocks and its id, and therefore its mark.
 ///

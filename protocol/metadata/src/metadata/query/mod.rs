@@ -41,7 +41,7 @@ pub use content::{
 };
 pub use control::{
     allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
-    single_copies, timeouts,
+    single_copies, timeouts, waits_for_zones,
 };
 pub use indexed_buckets::{content_buckets, indexes_contents};
 pub use list::{ListQuery, Listing, list};

@@ -46,7 +46,7 @@ impl Generator {
         let revision = self.pick(&[1, 1, 2]);
         let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
         let holder = member(self.below(3)).peer;
-        match self.below(6) {
+        match self.below(7) {
             0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
             1 => SettingOp::DegradedWrites(is_set),
             2 => {
@@ -55,6 +55,7 @@ impl Generator {
             }
             3 => SettingOp::MarkSingleCopies { holder },
             4 => SettingOp::ClearSingleCopies { holder, index: self.below(100) },
+            5 => SettingOp::WaitForZones(is_set),
             _ => {
                 let record = AcmeRecord { revision, domain, ..AcmeRecord::default() };
                 SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))

@@ -30,7 +30,7 @@ use protocol_base::{Prng, WallTime};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
-use super::{nemesis, operator};
+use super::{claims, nemesis, operator};
 use crate::properties::{Property, Violation};
 use crate::rng::nanos;
 use crate::{Oracle, World, world};
@@ -46,6 +46,9 @@ const ROUNDS: usize = 2;
 const EPISODES_PER_ROUND: usize = 3;
 
 const CLIENTS: usize = 3;
+
+/// The event without which the check of the status is vacuous.
+const SAFE_CLAIM: &str = "claim of safety checked";
 
 /// Placements kept between runs. Each takes about 400 KiB.
 const PLACEMENTS: usize = 256;
@@ -99,7 +102,7 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
         Bug::IgnoreDeny | Bug::ShareOutlivesFile => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
-        Bug::AckBeforeFragments => Some(Property::Synced),
+        Bug::AckBeforeFragments | Bug::AssumeCopies => Some(Property::Synced),
         Bug::AckBeforeDelivery => Some(Property::Delivered),
         _ => None,
     }
@@ -171,6 +174,7 @@ async fn round(site: &mut Site) {
     let (cluster, ledger) = (Arc::clone(&site.cluster), Arc::clone(&site.ledger));
     let clients = (0..CLIENTS).map(|_| client::run_client(&cluster, &ledger, site.prng.fork()));
     let clients = futures::future::join_all(clients.collect::<Vec<_>>());
+    let claims = Box::pin(check_claims(&cluster, &ledger));
     let episodes = async {
         witness::stop_storage_peer(site).await;
         for _ in 0..EPISODES_PER_ROUND {
@@ -188,7 +192,21 @@ async fn round(site: &mut Site) {
         biased; // the clients run until they are dropped
         () = episodes => {}
         _ = clients => {}
+        () = claims => {}
     }
     audit::run(site).await;
     witness::audit(site).await;
+}
+
+/// Checks the claim of each peer in turn, until it is dropped.
+async fn check_claims(cluster: &Cluster, ledger: &Ledger) {
+    loop {
+        for host in cluster.hosts() {
+            match claims::check(cluster, &host).await {
+                Ok(Some(margin)) if margin.peers > 0 => ledger.count(SAFE_CLAIM),
+                Ok(_) => cluster.world.clock().sleep(Duration::from_millis(500)).await,
+                Err(detail) => ledger.record_violation(Property::Synced, detail),
+            }
+        }
+    }
 }

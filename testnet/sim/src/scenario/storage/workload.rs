@@ -44,7 +44,7 @@ impl Workload {
             }
             Self::Erasure => [&checks::classes::EVENTS[..], &erasure::EVENTS].concat(),
         };
-        operations.chain(incidents).chain(events).collect()
+        operations.chain(incidents).chain(events).chain([super::SAFE_CLAIM]).collect()
     }
 
     pub(super) const fn operations(self) -> &'static [Operation] {

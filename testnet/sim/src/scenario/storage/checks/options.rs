@@ -13,6 +13,7 @@ use super::oidc::{self, OidcView};
 pub(in crate::scenario::storage) struct OptionsView {
     url: Option<String>,
     degraded_writes: bool,
+    waits_for_zones: bool,
     authority: Authority,
     acme: BTreeMap<String, AcmeRecord>,
     oidc: OidcView,
@@ -25,6 +26,7 @@ impl OptionsView {
         Ok(Self {
             url: query::cluster_url(state)?,
             degraded_writes: query::allows_degraded_writes(state)?,
+            waits_for_zones: query::waits_for_zones(state)?,
             authority: https::authority(state)?.unwrap_or_default(),
             acme: records.map(|record| (record.domain.clone(), record)).collect(),
             oidc: OidcView::read(state)?,
@@ -57,6 +59,10 @@ pub(in crate::scenario::storage) fn check(
             }
             SettingOp::DegradedWrites(allowed) => {
                 expected.degraded_writes = *allowed;
+                is_admin
+            }
+            SettingOp::WaitForZones(waits) => {
+                expected.waits_for_zones = *waits;
                 is_admin
             }
             SettingOp::Https(HttpsOp::SetAuthority(authority)) => {

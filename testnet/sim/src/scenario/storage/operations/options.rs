@@ -27,6 +27,11 @@ pub(super) async fn set_degraded_writes(mut client: Client) -> Result<(), Fault>
     send(client, Actor::User(UserName::admin()), op).await
 }
 
+pub(super) async fn set_wait_for_zones(mut client: Client) -> Result<(), Fault> {
+    let op = SettingOp::WaitForZones(client.one_in(2));
+    send(client, Actor::User(UserName::admin()), op).await
+}
+
 pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
     let stored = client.node.meta().read(Freshness::Local, https::authority).await?;
     let authority = Authority {
