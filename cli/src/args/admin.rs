@@ -358,6 +358,9 @@ pub(crate) enum ClusterCommand {
         /// Maximum time to wait, in seconds or with a unit [default: no limit]
         #[arg(long, value_name = "TIME", value_parser = duration)]
         wait: Option<Duration>,
+        /// Start even if the other peers seem to lack the space
+        #[arg(long)]
+        force: bool,
     },
     /// Remove a drained or dead peer from the cluster
     #[command(after_help = "Example: shoal cluster remove attic")]

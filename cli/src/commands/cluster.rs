@@ -126,7 +126,9 @@ pub(crate) async fn run(
             }
             output::line(&output::plain(&format!("revoked ticket {id}")))
         }
-        ClusterCommand::Drain { peer, wait } => drain(endpoints, peer, *wait, json).await,
+        ClusterCommand::Drain { peer, wait, force } => {
+            drain(endpoints, peer, *wait, *force, json).await
+        }
         ClusterCommand::Remove { peer, force } => {
             let peer = find(endpoints, peer).await?;
             let operation = format!("remove peer {}", peer.peer_id);
@@ -204,7 +206,8 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
     // A script that captures the ticket must not leak it to a log of standard error.
     let ticket = if output::is_terminal() { invited.ticket.as_str() } else { "TICKET" };
     let line = setup_line::join(ticket, &status::fetch(endpoints).await.unwrap_or_default());
-    output::warning(&format!("on the new machine, run: {line}"));
+    let key_flag = setup_line::encryption_flag(endpoints).await;
+    output::warning(&format!("on the new machine, run: {line}{key_flag}"));
     Ok(())
 }
 
@@ -233,6 +236,7 @@ async fn drain(
     endpoints: &Endpoints,
     name_or_id: &str,
     wait: Option<Duration>,
+    force: bool,
     json: bool,
 ) -> Result<(), Failure> {
     let peer = find(endpoints, name_or_id).await?;
@@ -244,7 +248,8 @@ async fn drain(
         let poll = left.map_or(DRAIN_POLL, |left| left.min(DRAIN_POLL));
         let operation = format!("drain peer {}", peer.peer_id);
         let request = ApiRequest::write(Method::POST, path_of(&peer) + "/drain", operation)
-            .parameter("wait_ms", millis(poll));
+            .parameter("wait_ms", millis(poll))
+            .parameter_if("force", force.then_some(true));
         let result = request.send_with_status::<Option<Peer>>(endpoints).await;
         let (status, response) = result.map_err(|mut fault| {
             if is_accepted {

@@ -185,4 +185,5 @@ fn a_drain_onto_a_machine_that_is_too_small_is_refused() {
         assert_fails(&laptop.run(line), 4, "limited by small");
     }
     assert!(!laptop.retry(&old, "cluster peers").contains("draining"));
+    assert_fails(&laptop.run("cluster drain attic --wait 0 --force"), 6, "still draining");
 }

@@ -140,6 +140,8 @@ fn an_unencrypted_machine_does_not_join_an_encrypted_cluster_unnoticed() {
     assert!(laptop.run(&format!("login {link} --token {}", token.trim())).status.success());
     let findings = String::from_utf8(laptop.run("doctor --json").stdout).unwrap();
     assert!(findings.contains("unencrypted on shed"), "{findings}");
+    let line = String::from_utf8(laptop.run("cluster invite").stderr).unwrap();
+    assert!(line.contains("--encryption-key-file KEY_FILE"), "{line}");
 }
 
 #[test]
