@@ -20,7 +20,7 @@ use super::salvage;
 const CORRUPT_MARKER_FILE: &str = "corrupt";
 
 /// The directory of the corrupt database while its small blocks are salvaged.
-const SALVAGING_DIR: &str = "index.salvaging";
+pub(super) const SALVAGING_DIR: &str = "index.salvaging";
 
 /// The directory of the corrupt database after the salvage, if some small blocks may remain in it.
 const RETAINED_DIR: &str = "index.corrupt";
@@ -63,7 +63,6 @@ pub(super) fn is_corruption(error: &Error) -> bool {
 /// Opens the block index in `dir`, and rebuilds it if it is corrupt.
 pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenError> {
     let open = || recovery::open(Database::Blocks, dir, resources);
-    let old = dir.with_file_name(SALVAGING_DIR);
     let opened = match known_corruption(dir)? {
         Some(reason) => Err(reason),
         None => match open() {
@@ -75,21 +74,16 @@ pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenE
         Ok(recovered) => recovered,
         Err(reason) => {
             tracing::warn!(reason, "the block index is corrupt; rebuilding it");
-            if old.try_exists()? {
-                // The replacement from an unfinished rebuild is corrupt too.
-                fs::remove_dir_all(dir)?;
-            } else {
-                fs::rename(dir, &old)?;
-            }
+            // An earlier database or WAL may still await its salvage.
+            fs::rename(dir, unused_name(dir, SALVAGING_DIR)?)?;
             fs::create_dir(dir)?;
             sync_parent(dir)?;
             open()?
         }
     };
-    if old.try_exists()? {
+    for old in awaiting_salvage(dir)? {
         let is_complete = salvage::copy_small_blocks(&old, &recovered.db, resources)?;
-        let retained = dir.with_file_name(RETAINED_DIR);
-        remove_if_present(&retained)?;
+        let retained = unused_name(dir, RETAINED_DIR)?;
         fs::rename(&old, &retained)?;
         sync_parent(dir)?;
         if is_complete {
@@ -122,7 +116,29 @@ fn known_corruption(dir: &Path) -> io::Result<Option<String>> {
     Ok(has_data.then(|| "the file CURRENT is missing".to_owned()))
 }
 
-fn sync_parent(dir: &Path) -> io::Result<()> {
+/// Returns a free path beside `dir`: `name`, followed by a number if necessary.
+fn unused_name(dir: &Path, name: &str) -> io::Result<PathBuf> {
+    let mut path = dir.with_file_name(name);
+    let mut number = 1;
+    while path.try_exists()? {
+        number += 1;
+        path.set_file_name(format!("{name}.{number}"));
+    }
+    Ok(path)
+}
+
+fn awaiting_salvage(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(dir.join(".."))? {
+        let name = entry?.file_name();
+        if name.to_string_lossy().starts_with(SALVAGING_DIR) {
+            found.push(dir.with_file_name(name));
+        }
+    }
+    Ok(found)
+}
+
+pub(super) fn sync_parent(dir: &Path) -> io::Result<()> {
     File::open(dir.join(".."))?.sync_all()
 }
 

@@ -1,7 +1,7 @@
 //! Opens a database after checking its write-ahead log (WAL).
 //!
 //! An incomplete unsynced tail was never acknowledged and is dropped. Corruption in the block index
-//! is truncated and counted, and repair restores the lost blocks. Corruption in the Raft log
+//! is truncated and counted, after the WAL has been set aside for `salvage`. Corruption in the Raft log
 //! prevents startup. Records after a gap are never kept, because callers rely on a prefix of their
 //! writes surviving.
 
@@ -12,9 +12,12 @@ use std::path::{Path, PathBuf};
 
 use node_runtime::env::{Database, Map};
 use protocol_base::log_end::{LogEnd, log_end, log_end_after_sync, valid_length};
+use protocol_base::record::checksum;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Error};
+use rustix::fs::{Advice, fadvise};
 
 use super::options::Resources;
+use super::rebuild::{SALVAGING_DIR, sync_parent};
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
 use super::tuning::{for_file_system, index_options, map_options};
@@ -22,6 +25,9 @@ use super::tuning::{for_file_system, index_options, map_options};
 /// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's
 /// manifest are out of date. It is a file so that it survives a crash during recovery.
 pub(super) const TRUNCATED_MARKER: &str = "wal-truncated";
+
+/// Reads of an invalid WAL after which the start fails.
+const WAL_READS_MAX: usize = 4;
 
 /// An open database.
 pub(super) struct Recovered {
@@ -86,12 +92,13 @@ pub(super) fn open(
                     %log,
                     offset,
                     records,
-                    "the block index WAL is corrupt; recent small blocks were lost on this peer \
-                     and will be repaired from other replicas"
+                    "the block index WAL is corrupt; its intact small blocks will be salvaged, and \
+                     the others repaired from other replicas"
                 );
                 cut_records = records;
                 File::create(&marker)?;
                 File::open(dir)?.sync_all()?;
+                set_aside(dir, &tail)?;
             }
         }
         truncate(dir, &tail)?;
@@ -117,6 +124,35 @@ pub(super) fn open(
     Ok(Recovered { db, sync_mark: SyncMark::create(dir)?, cut_records })
 }
 
+/// Keeps the files of a corrupt WAL for salvage, because a later read may find them intact. The one that will be
+/// truncated is replaced by a copy.
+fn set_aside(dir: &Path, tail: &InvalidTail) -> io::Result<()> {
+    let kept = dir.with_file_name(SALVAGING_DIR);
+    fs::create_dir_all(&kept)?;
+    for path in tail.later.iter().chain([&tail.path]) {
+        salvage::link_into(&kept, path)?;
+    }
+    File::open(&kept)?.sync_all()?;
+    sync_parent(dir)?;
+    let copy = dir.join("wal-copy");
+    fs::copy(&tail.path, &copy)?;
+    File::open(&copy)?.sync_all()?;
+    fs::rename(copy, &tail.path)
+}
+
+/// Reads a WAL with `read` until it is valid, or until two reads in a row agree.
+fn read_until_stable(mut read: impl FnMut(bool) -> io::Result<Vec<u8>>) -> io::Result<Vec<u8>> {
+    let mut previous = None;
+    for _ in 0..WAL_READS_MAX {
+        let log = read(previous.is_some())?;
+        if valid_length(&log) == log.len() || previous == Some(checksum(&log)) {
+            return Ok(log);
+        }
+        previous = Some(checksum(&log));
+    }
+    Err(io::Error::other("each read returns other bytes; check the disk's cable and the memory"))
+}
+
 fn truncate(dir: &Path, tail: &InvalidTail) -> io::Result<()> {
     for later in tail.later.iter().rev() {
         fs::remove_file(later)?;
@@ -135,7 +171,12 @@ fn invalid_tail(dir: &Path) -> io::Result<Option<InvalidTail>> {
     let mut numbers = wal_numbers(dir)?.into_iter();
     while let Some(number) = numbers.next() {
         let path = wal_path(dir, number);
-        let log = fs::read(&path)?;
+        let log = read_until_stable(|is_repeated| {
+            if is_repeated {
+                fadvise(File::open(&path)?, 0, None, Advice::DontNeed)?;
+            }
+            fs::read(&path)
+        })?;
         let offset = valid_length(&log);
         if offset == log.len() {
             continue;

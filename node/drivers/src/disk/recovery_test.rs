@@ -8,7 +8,8 @@ use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Map};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use protocol_base::index::BlockLocation;
+use protocol_base::index::{BlockLocation, block_key};
+use protocol_base::{Cid, Codec};
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
@@ -282,4 +283,48 @@ async fn an_opened_database_no_longer_needs_the_logs_that_it_recovered_from() {
         assert_eq!(disk.scan(case.map, Bytes::new(), None, 10).await.unwrap().len(), 5);
         disk.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_wal_that_read_wrongly_keeps_its_small_blocks() {
+    let case = Case::blocks();
+    let key = |value| block_key(&Cid::of(Codec::Raw, &[value; VALUE_BYTES]));
+    for values in [1..5, 5..9] {
+        let disk = case.open().unwrap();
+        for value in values.clone() {
+            let mut batch = Batch::default();
+            batch.put(Map::Small, key(value), vec![value; VALUE_BYTES]);
+            disk.write(batch, Durability::Synced).await.unwrap();
+        }
+        disk.close().await;
+        case.flip(values.start + 1);
+        case.open().unwrap().close().await;
+    }
+    // The first WAL has outlasted a second incident. It now reads correctly.
+    let retained = Case { folder: "index.corrupt", ..case };
+    retained.damage(2, |log, at| log[at - 1] ^= 1);
+    fs::rename(retained.database(), retained.dir.path().join("index.salvaging")).unwrap();
+    let disk = retained.open().unwrap();
+    let found = disk.get_many(Map::Small, (1..5).map(key).collect()).await.unwrap();
+    assert!(found.iter().all(Option::is_some));
+    disk.close().await;
+}
+
+#[tokio::test]
+async fn only_two_equal_reads_make_a_wal_invalid() {
+    let case = Case::metadata();
+    case.write(1..3, 1..3).await;
+    let logs = logs(&case.database()).into_iter().map(|path| fs::read(path).unwrap());
+    let log = logs.max_by_key(Vec::len).unwrap();
+    let read_with = |flips: &[u8]| {
+        let mut flips = flips.iter();
+        super::read_until_stable(|_| {
+            let mut read = log.clone();
+            read[100] ^= flips.next().unwrap();
+            Ok(read)
+        })
+    };
+    assert_eq!(read_with(&[1, 2, 0]).unwrap(), log);
+    assert_ne!(read_with(&[1, 1]).unwrap(), log);
+    assert!(read_with(&[1, 2, 1, 2]).is_err());
 }

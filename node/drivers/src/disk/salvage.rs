@@ -3,12 +3,14 @@
 //! Small blocks exist only in the index, so they are copied out of a corrupt one and verified
 //! against their CIDs. Blocks with unknown references get the placeholder owner.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
 use node_runtime::env::{Database, Map};
 use protocol_base::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint, small_checksum};
+use protocol_base::log_end::{LogEnd, log_end};
 use protocol_base::{Cid, OwnerId};
 use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Error, IteratorMode, ReadOptions,
@@ -33,7 +35,8 @@ pub(super) fn copy_small_blocks(
     resources: &Resources,
 ) -> Result<bool, OpenError> {
     let mut salvage = Salvage { new, resources, blocks: 0 };
-    let is_complete = salvage.copy_from(old)?;
+    let has_all_tables = salvage.copy_from(old)?;
+    let mut is_complete = has_all_tables;
 
     // An empty database has the same column family ids, so it can replay the WALs even if the
     // manifest that names them is gone.
@@ -42,20 +45,41 @@ pub(super) fn copy_small_blocks(
     fs::create_dir(&scratch)?;
     drop(recovery::open(Database::Blocks, &scratch, resources)?);
     for number in wal_numbers(old)? {
-        fs::copy(wal_path(old, number), wal_path(&scratch, number + WAL_NUMBER_OFFSET))?;
+        let log = fs::read(wal_path(old, number))?;
+        is_complete &= !matches!(log_end(&log), LogEnd::Damaged { .. });
+        fs::write(wal_path(&scratch, number + WAL_NUMBER_OFFSET), log)?;
     }
     salvage.copy_from(&scratch)?;
     fs::remove_dir_all(&scratch)?;
     new.flush_wal(true)?;
 
-    if !is_complete {
-        // This writes a new manifest for the tables that are still readable.
-        unless_transient(DB::repair(&index_options(Database::Blocks, resources), old))?;
-        salvage.copy_from(old)?;
+    if !has_all_tables {
+        // A repair writes a new manifest for the tables that are readable now, and moves the others away. It gets
+        // links, so that another salvage can try all of them again.
+        fs::create_dir(&scratch)?;
+        for entry in fs::read_dir(old)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "sst") {
+                link_into(&scratch, &path)?;
+            }
+        }
+        unless_transient(DB::repair(&index_options(Database::Blocks, resources), &scratch))?;
+        salvage.copy_from(&scratch)?;
         new.flush_wal(true)?;
+        fs::remove_dir_all(&scratch)?;
     }
     tracing::info!(blocks = salvage.blocks, "small blocks salvaged from the corrupt index");
     Ok(is_complete)
+}
+
+/// Links a file into `dir`, unless an interrupted attempt did. Copies it if the file system has no hard links.
+pub(super) fn link_into(dir: &Path, file: &Path) -> io::Result<()> {
+    let link = dir.join(file.file_name().unwrap_or_default());
+    if !link.try_exists()? && fs::hard_link(file, &link).is_err() {
+        fs::copy(file, &link)?;
+        File::open(link)?.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Gives every block the placeholder owner, durably.
