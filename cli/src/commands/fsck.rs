@@ -69,7 +69,7 @@ pub(crate) async fn run(
         Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
         Err(failure) => Err(failure),
         Ok(totals) => {
-            if totals.lost > 0
+            if totals.lost + totals.unavailable > 0
                 && let Ok(snapshot) = status::fetch(endpoints).await
             {
                 lost::check_disks(&snapshot.status)?;

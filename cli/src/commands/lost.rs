@@ -19,8 +19,8 @@ pub(super) fn check_disks(status: &Status) -> Result<(), Fault> {
         let mut disks = member.stats.iter().flat_map(|stats| &stats.disks);
         if let Some(disk) = disks.find(|disk| disk.state.is_absent()) {
             let detail = format!(
-                "possible data loss: the lost objects may be on the disk {} of {}; reconnect it and \
-                 restart that peer, or give it up with `shoal cluster replace PEER --disk DIR`",
+                "possible data loss: the unreadable objects may be on the disk {} of {}; reconnect it and \
+                 mount it again, or give it up with `shoal cluster replace PEER --disk DIR`",
                 disk.path,
                 output::status::name(&member.peer),
             );

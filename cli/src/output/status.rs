@@ -62,7 +62,7 @@ pub(crate) fn print(
         ["NAME", "ID", "STATE", "ROLE", "ZONE", "VERSION", "USED", "CAPACITY"],
         &rows.collect::<Vec<_>>(),
     )?;
-    let disks = several_disks(status).map(|(peer, _, disk)| {
+    let disks = notable_disks(status).map(|(peer, _, disk)| {
         [
             elide(name(peer), 18),
             elide(&disk.path, 44),
@@ -87,13 +87,15 @@ pub(crate) fn block_sizes(status: &Status) -> Option<[u64; 2]> {
     (stored < logical || stats().any(|stats| stats.compresses)).then_some([logical, stored])
 }
 
-/// Lists the disks of the peers that have several.
-pub(crate) fn several_disks(
+/// Lists the disks of the peers that have several, or a faulty one.
+pub(crate) fn notable_disks(
     status: &Status,
 ) -> impl Iterator<Item = (&Peer, &PeerStats, &DiskStatus)> {
     let peers =
         status.peers.iter().filter_map(|member| Some((&member.peer, member.stats.as_ref()?)));
-    let peers = peers.filter(|(_, stats)| stats.disks.len() > 1);
+    let is_faulty = |disk: &DiskStatus| disk.error.is_some();
+    let peers =
+        peers.filter(move |(_, stats)| stats.disks.len() > 1 || stats.disks.iter().any(is_faulty));
     peers.flat_map(|(peer, stats)| stats.disks.iter().map(move |disk| (peer, stats, disk)))
 }
 

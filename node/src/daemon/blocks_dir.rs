@@ -58,9 +58,6 @@ pub(super) fn write_records(data_dir: &Path, records: &[Record]) -> anyhow::Resu
 /// The verified location of a peer's segments, for as long as the value lives.
 #[derive(Debug, Default)]
 pub(crate) struct BlocksDir {
-    /// The peer's only blocks directory, if it has one.
-    segments: Option<PathBuf>,
-    /// Its blocks directories, if it has several or one that is read-only.
     volumes: Vec<VolumeOptions>,
     /// The locked marker of each directory that is not missing.
     locks: Vec<File>,
@@ -72,33 +69,15 @@ impl BlocksDir {
         let data_dir = data_dir.path();
         leftovers::clean_up(data_dir, &config.blocks_dirs)?;
         let (records, found) = verify(config)?;
-        let taken = match (config.blocks_dirs.as_slice(), records.first()) {
+        let found = match (config.blocks_dirs.as_slice(), records.first()) {
             ([], _) => return Ok(Self::default()),
-            ([path], Some(record)) if write_problem(path).is_some() => {
-                let found = vec![Found::Present(record.clone())];
-                let (volumes, locks) = disks::take(config, records, found)?;
-                Self { segments: None, volumes, locks }
-            }
-            ([path], record) => {
-                let absolute = std::path::absolute(path)?;
-                match record {
-                    None => write_records(data_dir, &[claim(data_dir, path)?])?,
-                    Some(record) if record.path != absolute => {
-                        write_records(data_dir, &[Record { path: absolute, ..record.clone() }])?;
-                    }
-                    Some(_) => {}
-                }
-                let segments = Some(path.join(SEGMENTS));
-                Self { segments, volumes: Vec::new(), locks: vec![lock(path)?] }
-            }
-            _ => {
-                let (volumes, locks) = disks::take(config, records, found)?;
-                Self { segments: None, volumes, locks }
-            }
+            ([_], record) => vec![record.cloned().map_or(Found::New, Found::Present)],
+            _ => found,
         };
+        let (volumes, locks) = disks::take(config, records, found)?;
         place_guard(data_dir)?;
         leftovers::clean_up(data_dir, &config.blocks_dirs)?;
-        Ok(taken)
+        Ok(Self { volumes, locks })
     }
 
     /// Returns the locks by the index of their volume.
@@ -111,7 +90,6 @@ impl BlocksDir {
     /// Returns the options that open the disk with these segments.
     pub(crate) fn disk_options(&self, config: &Config, cipher: Option<Cipher>) -> DiskOptions {
         let mut options = DiskOptions::default();
-        options.segments_dir.clone_from(&self.segments);
         options.volumes.clone_from(&self.volumes);
         options.memory = config.memory;
         options.cipher = cipher;

@@ -1,7 +1,7 @@
 //! Holds the locks on a running peer's blocks directories.
 //!
-//! A lock is an open file, which keeps its disk from being unmounted. A disk that the store has taken
-//! out of use therefore loses its lock until it works again.
+//! A lock is an open file, which keeps its disk from being unmounted. A disk that the store cannot
+//! write to therefore loses its lock until it works again.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -30,7 +30,7 @@ pub(super) async fn follow(
         tokio::time::sleep(POLL_INTERVAL).await;
         let disks = store.disk_report().await.disks;
         for (volume, (path, disk)) in paths.iter().zip(disks).enumerate() {
-            if disk.state.is_absent() {
+            if disk.error.is_some() {
                 if let Some(lock) = locks.remove(&volume) {
                     // Closing a file on a hung disk can block.
                     spawn_blocking(move || drop(lock));

@@ -92,6 +92,7 @@ pub(super) fn take(
     found: Vec<Found>,
 ) -> anyhow::Result<(Vec<VolumeOptions>, Vec<File>)> {
     let data_dir = &config.settings.data_dir;
+    let are_several = config.blocks_dirs.len() > 1;
     let (mut disks, mut locks) = (Vec::new(), Vec::new());
     for (path, found) in config.blocks_dirs.iter().zip(found) {
         let (mut record, mut missing) = match found {
@@ -114,6 +115,7 @@ pub(super) fn take(
                     locks.push(lock);
                     device = Some(found);
                 }
+                Err(error) if !are_several => return Err(error),
                 Err(error) => missing = Some(format!("{error:#}")),
             }
         }
@@ -125,7 +127,7 @@ pub(super) fn take(
         let mut options = VolumeOptions::default();
         if let Some((id, total_bytes)) = device {
             options.sharers = ids.iter().filter(|other| **other == id).count() as u64;
-            record.size_bytes = total_bytes / options.sharers;
+            record.size_bytes = if are_several { total_bytes / options.sharers } else { 0 };
             options.volume.read_only = blocks_dir::write_problem(path);
         }
         if let Some(reason) = &options.volume.read_only {

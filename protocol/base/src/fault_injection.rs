@@ -57,6 +57,8 @@ pub enum Bug {
     AckBeforeDelivery,
     /// Recovery indexes records that a failed sync left only in the page cache.
     TrustPageCache,
+    /// The store forgets a record that it fails to read, so that its bytes become garbage.
+    ForgetUnreadable,
     /// A restore deletes newer objects although an earlier version is gone.
     DeleteDespiteLoss,
     /// A restore to an earlier time trims versions that its other steps may need.

@@ -3,7 +3,7 @@
 #![no_main]
 
 use protocol_base::{Instant};
-use protocol_base::index::{BlockEntry, Segment, Totals, block_in, block_key, decode_number, encode_number, reference_in, reference_keys, segment_in, segment_key};
+use protocol_base::index::{BlockEntry, Gap, Segment, Totals, block_in, block_key, decode_number, encode_number, reference_in, reference_keys, segment_in, segment_key};
 use protocol_blocks::repair::{Scrub, ScrubSettings};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -15,6 +15,10 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     }
     if let Some(number) = segment_in(input) {
         assert_eq!(segment_key(number), input);
+    }
+    let (key, value) = input.split_at(input.len().min(13));
+    if let Some(gap) = Gap::decode(key, value) {
+        assert_eq!([gap.key(), gap.encode()], [key, value]);
     }
     let values = [
         BlockEntry::decode(input).map(BlockEntry::encode),

@@ -25,6 +25,13 @@ struct NamedBug {
 
 const NAMED_BUGS: &[NamedBug] = &[
     NamedBug {
+        name: "forget-unreadable",
+        help: "A record that cannot be read becomes garbage (faults)",
+        bug: Bug::ForgetUnreadable,
+        scenario: ScenarioName::Faults,
+        property: Property::Kept,
+    },
+    NamedBug {
         name: "ignore-deny",
         help: "The Deny statements of bucket policies have no effect (storage)",
         bug: Bug::IgnoreDeny,

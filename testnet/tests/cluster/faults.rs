@@ -98,3 +98,13 @@ fn detects_recovery_from_the_page_cache() {
         .find(|seed| outcome(*seed, &options).violations.iter().any(detects_bug));
     assert!(found.is_some(), "the bug was not detected within {SEARCH_SEEDS} seeds");
 }
+
+#[test]
+fn detects_forgotten_unreadable_records() {
+    let _bugs = inject([Bug::ForgetUnreadable]);
+    let options = Options::default();
+    let detects_bug = |violation: &Violation| violation.detail.contains("is lost");
+    let found = seeds_from(1, SEARCH_SEEDS)
+        .find(|seed| outcome(*seed, &options).violations.iter().any(detects_bug));
+    assert!(found.is_some(), "the bug was not detected within {SEARCH_SEEDS} seeds");
+}

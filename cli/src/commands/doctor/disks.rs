@@ -5,10 +5,10 @@ use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::{Check, Finding};
-use crate::output::status::{name, several_disks};
+use crate::output::status::{name, notable_disks};
 
 pub(super) fn check(status: &Status) -> Vec<Finding> {
-    let findings = several_disks(status).flat_map(|(peer, stats, disk)| {
+    let findings = notable_disks(status).flat_map(|(peer, stats, disk)| {
         let mut check = Check::new("disks");
         let state = format!("{} on {} is {}", disk.path, name(peer), disk.state.name());
         let free = disk.free_bytes.map(|free| format!(", {} free", bytes(free)));
@@ -19,11 +19,16 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
                 0 => "Nothing is left to refill".to_owned(),
                 left => format!("{} is left to refill", bytes(left)),
             };
-            let remedy = "Mount or repair the disk and restart the peer. If it is lost for good, run `shoal cluster replace PEER --disk DIR`, or stop the peer and run `shoald remove-disk DIR --lost`, which gives up the copies on it.";
+            let remedy = "Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace PEER --disk DIR`";
+            let command = match stats.disks.len() {
+                1 => "move-blocks --source-lost --to NEW_DIR",
+                _ => "remove-disk DIR --lost",
+            };
+            let remedy = &format!("{remedy}, or stop the peer and run `shoald {command}`, which gives up the copies on it.");
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy);
         } else if disk.state == DiskState::ReadOnly {
             let reason = disk.error.as_deref().unwrap_or("no reason is known");
-            let remedy = "Its blocks are still served. Make it writable and restart the peer, or empty it with --drain-dir.";
+            let remedy = "Its blocks are still served. Check its file system and make it writable, or empty it with --drain-dir.";
             check.report(Failure, format!("{state}: {reason}"), remedy);
         } else if disk.state == DiskState::Full {
             let remedy = "New blocks go to the peer's other disks. Free space on it, or add a disk.";

@@ -36,7 +36,7 @@ export function storage(stats) {
   if (logical !== null && stored !== null && (stats.compresses || stored < logical)) {
     parts.push(html`<small>Blocks: ${bytes(logical)} logical, ${bytes(stored)} stored</small>`);
   }
-  if (disks.length > 1) {
+  if (disks.length > 1 || disks.some((disk) => disk.error)) {
     parts.push(
       html`<ul class="peer-disks" aria-label="Disks">
         ${disks.map(diskRow)}

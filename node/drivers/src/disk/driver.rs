@@ -45,18 +45,18 @@ pub(super) struct DiskThreads {
     inner: Arc<Inner>,
     /// The volume that file calls use.
     volume: usize,
+    /// For an open file: the volume as it was attached when the file was opened.
+    attachment: Option<Arc<VolumeDir>>,
 }
 
 impl std::fmt::Debug for DiskThreads {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("DiskThreads")
-            .field("dir", &self.inner.volumes[self.volume].dir)
-            .finish_non_exhaustive()
+        f.debug_struct("DiskThreads").field("dir", &self.volume_dir().dir).finish_non_exhaustive()
     }
 }
 
 pub(super) struct Inner {
-    volumes: Vec<Arc<VolumeDir>>,
+    volumes: Vec<RwLock<Arc<VolumeDir>>>,
     /// The data directory, unless the segments are in it.
     separate_data_dir: Option<PathBuf>,
     health: Health,
@@ -192,8 +192,8 @@ impl RealDisk {
             &mut threads,
         )?;
         let only = is_single.then(|| VolumeDir::only(files_dir, health.clone()));
-        let volumes = options.volumes.iter().map(VolumeDir::one_of_several).chain(only);
-        let volumes: Vec<_> = volumes.map(Arc::new).collect();
+        let volumes = options.volumes.iter().map(VolumeDir::separate).chain(only);
+        let volumes: Vec<_> = volumes.map(Arc::new).map(RwLock::new).collect();
         let mut pools = Vec::new();
         for _ in &volumes {
             let reads = match is_single {
@@ -210,7 +210,7 @@ impl RealDisk {
         let running = RwLock::new(Some(Running { senders, cache: resources.cache, threads }));
         let cipher = options.cipher.clone();
         let inner = Inner { volumes, separate_data_dir, health, cipher, cut_records, running };
-        Ok(Self { opened: DiskThreads { inner: Arc::new(inner), volume: 0 } })
+        Ok(Self { opened: DiskThreads { inner: Arc::new(inner), volume: 0, attachment: None } })
     }
 
     /// Adds the disk's metrics to `registry`.
@@ -246,13 +246,17 @@ impl RealDisk {
 }
 
 impl DiskThreads {
+    fn volume_dir(&self) -> Arc<VolumeDir> {
+        self.attachment.clone().unwrap_or_else(|| self.inner.attached(self.volume))
+    }
+
     /// Runs a call on the thread that writes files.
     pub(super) async fn write_files<T: Send + 'static>(
         &self,
         call: impl FnOnce(&VolumeDir) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let pool = self.pick(|senders| senders.volumes[self.volume].writes.clone())?;
-        self.inner.volumes[self.volume].run(&pool, call).await
+        self.volume_dir().run(&pool, call).await
     }
 
     /// Runs a call that reads files on a reader thread.
@@ -261,7 +265,7 @@ impl DiskThreads {
         call: impl FnOnce(&VolumeDir) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let pool = self.pick(|senders| senders.volumes[self.volume].reads.clone())?;
-        self.inner.volumes[self.volume].run(&pool, call).await
+        self.volume_dir().run(&pool, call).await
     }
 
     /// Runs a call on a reader thread of one database.
@@ -297,6 +301,10 @@ impl DiskThreads {
 }
 
 impl Inner {
+    fn attached(&self, volume: usize) -> Arc<VolumeDir> {
+        Arc::clone(&self.volumes[volume].read().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Returns the bytes used by the write buffers and by the block cache, or `None` once closed.
     pub(super) fn index_memory(&self) -> Option<(u64, u64)> {
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
@@ -424,19 +432,38 @@ impl Disk for RealDisk {
     }
 
     fn volumes(&self) -> Vec<Volume> {
-        self.opened.inner.volumes.iter().map(|dir| dir.volume.clone()).collect()
+        let inner = &self.opened.inner;
+        (0..inner.volumes.len()).map(|index| inner.attached(index).volume.clone()).collect()
     }
 
     fn volume(&self, index: usize) -> Self {
-        Self { opened: DiskThreads { inner: Arc::clone(&self.opened.inner), volume: index } }
+        Self {
+            opened: DiskThreads {
+                inner: Arc::clone(&self.opened.inner),
+                volume: index,
+                attachment: None,
+            },
+        }
     }
 
     async fn open(&self, name: &str, create: bool) -> Result<RealFile, DiskError> {
         let name = name.to_owned();
         let open = move |volume: &VolumeDir| volume.open(name, create);
-        let file =
-            if create { self.opened.write_files(open).await } else { self.opened.read(open).await };
-        Ok(RealFile::new(file?, self.opened.clone()))
+        let opened =
+            DiskThreads { attachment: Some(self.opened.volume_dir()), ..self.opened.clone() };
+        let file = if create { opened.write_files(open).await } else { opened.read(open).await };
+        Ok(RealFile::new(file?, opened))
+    }
+
+    async fn reattach(&self) -> Result<Option<String>, DiskError> {
+        let index = self.opened.volume;
+        // This fails for good once a volume has failed together with the databases.
+        let writes = self.opened.pick(|senders| senders.volumes[index].writes.clone())?;
+        let tested = self.opened.volume_dir().reattach(&writes).await?;
+        let read_only = tested.volume.read_only.clone();
+        let slot = &self.opened.inner.volumes[index];
+        *slot.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(tested);
+        Ok(read_only)
     }
 
     async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {

@@ -3,13 +3,15 @@
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{DiskError, DiskFile, Space};
 use rustix::buffer::spare_capacity;
-use rustix::fs::Advice;
+use rustix::fs::{Advice, FallocateFlags};
+use rustix::io::Errno;
 
 use super::direct::{DirectFile, aligned_middle};
 use super::driver::DiskThreads;
@@ -21,6 +23,9 @@ const PARTS_MAX: usize = 1024;
 
 /// Bytes to write before starting writeback: two blocks, or an eighth of a write group.
 const RUN_BYTES: usize = 2 << 20;
+
+/// A hole covers only whole pages, so that punching it rewrites no sector of a live record.
+const PAGE_BYTES: u64 = 4096;
 
 /// An open segment file.
 #[derive(Clone, Debug)]
@@ -74,6 +79,24 @@ impl DiskFile for RealFile {
         self.opened.read(evict).await
     }
 
+    async fn punch_hole(&self, range: Range<u64>) -> Result<bool, DiskError> {
+        let from = range.start.next_multiple_of(PAGE_BYTES);
+        let bytes = (range.end / PAGE_BYTES * PAGE_BYTES).saturating_sub(from);
+        if bytes == 0 {
+            return Ok(true);
+        }
+        let file = Arc::clone(&self.file);
+        let mode = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let punch = move |VolumeDir { health, .. }: &VolumeDir| match rustix::fs::fallocate(
+            &*file, mode, from, bytes,
+        ) {
+            Ok(()) => Ok(true),
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::INTR) => Ok(false),
+            Err(error) => Err(health.write_error("free part of a segment file", &error.into())),
+        };
+        self.opened.write_files(punch).await
+    }
+
     async fn sync(&self) -> Result<(), DiskError> {
         let file = Arc::clone(&self.file);
         // Any sync failure is fatal, even on a full disk, because dirty pages may have been
@@ -124,10 +147,17 @@ pub(super) fn space_at(path: &Path, health: &Health) -> Result<Space, DiskError>
     })
 }
 
-/// Classifies a read error. A bad sector is corruption, because the rest of the disk stays
-/// readable.
+/// Returns whether an error may concern only one sector or file, so that the rest of the disk stays readable.
+pub(super) fn is_unreadable(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::IO | Errno::BADMSG | Errno::UCLEAN | Errno::NODATA)
+    )
+}
+
+/// Classifies a read error.
 fn read_error(health: &Health, error: &io::Error) -> DiskError {
-    if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
+    if is_unreadable(error) {
         return DiskError::Corrupt { detail: error.to_string() };
     }
     health.fail(format!("cannot read a segment file: {error}"))
@@ -211,7 +241,7 @@ fn write_run(file: &File, offset: u64, parts: &[Bytes]) -> io::Result<u64> {
                 at += written as u64;
                 IoSlice::advance_slices(&mut rest, written);
             }
-            Err(rustix::io::Errno::INTR) => {}
+            Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -233,7 +263,7 @@ pub(super) fn read_part(file: &File, offset: u64, len: usize) -> io::Result<Byte
         let at = offset + bytes.len() as u64;
         match rustix::io::pread(file, spare_capacity(&mut bytes), at) {
             Ok(0) => break,
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
     }

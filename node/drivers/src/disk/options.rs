@@ -14,7 +14,7 @@ use super::index::TABLE_FILES_MAX;
 pub struct DiskOptions {
     /// An existing directory for segment files, instead of `segments/` in the data directory.
     pub segments_dir: Option<PathBuf>,
-    /// Several directories for segment files. Unless it is empty, this replaces `segments_dir`.
+    /// Separate directories for segment files. Unless it is empty, this replaces `segments_dir`.
     pub volumes: Vec<VolumeOptions>,
     /// Table files that each of the two databases keeps open.
     pub table_files: usize,
@@ -36,7 +36,7 @@ impl Default for DiskOptions {
     }
 }
 
-/// One of several directories for segment files.
+/// A directory for segment files that can fail and return while the databases keep working.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct VolumeOptions {

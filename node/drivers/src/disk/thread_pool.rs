@@ -34,11 +34,7 @@ impl Health {
 
     /// Classifies a write error. A full disk or an exceeded quota is not fatal.
     pub(super) fn write_error(&self, what: &str, error: &io::Error) -> DiskError {
-        if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
-            DiskError::Full
-        } else {
-            self.fail(format!("cannot {what}: {error}"))
-        }
+        if is_full(error) { DiskError::Full } else { self.fail(format!("cannot {what}: {error}")) }
     }
 
     /// Returns the error of opening a file. A shortage of descriptors or memory changed nothing on
@@ -50,6 +46,10 @@ impl Health {
             self.write_error(&format!("open {}", path.display()), error)
         }
     }
+}
+
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// A thread pool with a bounded queue. When the last clone is dropped, the threads drain the queue

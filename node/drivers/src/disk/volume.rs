@@ -1,10 +1,10 @@
 //! A directory of segment files, and the threads that access it.
 //!
-//! A peer's only volume shares its fate and its reader threads with the databases. Each of several
-//! volumes has its own, so a device that fails or hangs affects no other.
+//! A volume in the data directory shares its fate and its reader threads with the databases. A separate
+//! volume has its own, so a device that fails or hangs affects no other.
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +13,19 @@ use node_runtime::env::{DiskError, Space, Volume};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::direct::DirectFile;
-use super::file::{read_part, read_uncached, space_at};
+use super::file::{is_unreadable, read_part, read_uncached, space_at};
 use super::options::VolumeOptions;
-use super::thread_pool::{Health, ThreadPool};
+use super::thread_pool::{Health, ThreadPool, is_full};
 
-/// One of several volumes fails if a call takes this many times [`STALL_POLL`]. That is longer than
+/// A separate volume fails if a call takes this many times [`STALL_POLL`]. That is longer than
 /// a spin-up or a driver reset, and shorter than the watchdog's limit for the whole peer.
 const STALL_POLLS_MAX: u32 = 18;
 const STALL_POLL: Duration = Duration::from_secs(5);
 
 /// Bytes read from a volume's marker file, which is more than any marker holds.
 const MARKER_BYTES_MAX: usize = 64;
+
+const WRITE_TEST_FILE: &str = "write-test";
 
 /// The threads of one volume.
 #[derive(Clone)]
@@ -32,27 +34,29 @@ pub(super) struct VolumeThreads {
     pub(super) writes: ThreadPool,
 }
 
-/// One volume. Its methods block, except for [`Self::run`].
+/// One volume, from when it is attached until it fails. Its methods block, except for [`Self::run`].
+#[derive(Clone, Debug)]
 pub(super) struct VolumeDir {
     pub(super) volume: Volume,
     pub(super) health: Health,
     pub(super) dir: PathBuf,
-    /// The file that identifies one of several volumes, and its contents.
+    /// The file that identifies a separate volume, and its contents.
     marker: Option<(PathBuf, String)>,
     sharers: u64,
 }
 
 impl VolumeDir {
-    /// Returns a peer's only volume.
+    /// Returns a volume that shares the fate of the databases.
     pub(super) fn only(dir: PathBuf, health: Health) -> Self {
         let mut volume = Volume::default();
         volume.path = dir.parent().unwrap_or(&dir).display().to_string();
         Self { volume, health, dir, marker: None, sharers: 1 }
     }
 
-    /// Returns one of several volumes. It never creates the directory.
-    pub(super) fn one_of_several(options: &VolumeOptions) -> Self {
-        let VolumeOptions { volume, segments_dir, marker, id, sharers } = options.clone();
+    /// Returns a separate volume. It never creates the directory.
+    pub(super) fn separate(options: &VolumeOptions) -> Self {
+        let VolumeOptions { mut volume, segments_dir, marker, id, sharers } = options.clone();
+        volume.is_separate = true;
         let health = Health::default();
         if let Some(reason) = &volume.missing {
             health.fail(reason.clone());
@@ -74,9 +78,7 @@ impl VolumeDir {
             let result = call(&volume);
             if matches!(result, Err(DiskError::Corrupt { .. } | DiskError::Missing { .. })) {
                 // Tell a bad sector or a deleted file from a device that is gone.
-                volume.check_marker(|file| {
-                    read_uncached(file, 0, MARKER_BYTES_MAX, DirectFile::reopen)
-                })?;
+                volume.check_device()?;
             }
             result
         });
@@ -109,6 +111,45 @@ impl VolumeDir {
             return Err(self.health.fail(format!("{} names another disk", path.display())));
         }
         Ok(())
+    }
+
+    /// Like [`Self::check_marker`], from the device.
+    fn check_device(&self) -> Result<(), DiskError> {
+        self.check_marker(|file| read_uncached(file, 0, MARKER_BYTES_MAX, DirectFile::reopen))
+    }
+
+    /// Tests a separate volume, and returns what is to replace it. The files of a failed one stay unusable.
+    pub(super) async fn reattach(&self, writes: &ThreadPool) -> Result<Self, DiskError> {
+        let has_failed = self.health.check().is_err();
+        let health = if has_failed { Health::default() } else { self.health.clone() };
+        let test = move |volume: &Self| {
+            let mut tested = volume.clone();
+            let is_read_only = !has_failed && volume.volume.read_only.is_some();
+            // The test of a read-only volume repeats indefinitely, so it must let the device sleep.
+            if is_read_only { volume.check_mounted() } else { volume.check_device() }?;
+            if has_failed || is_read_only {
+                tested.volume.read_only = volume.write_problem();
+            }
+            Ok(tested)
+        };
+        // The only thread that writes runs the test, so a write that hung cannot finish after it.
+        Arc::new(Self { health, ..self.clone() }).run(writes, test).await
+    }
+
+    /// Writes and syncs a temporary file. Returns why that failed, unless the disk is only full.
+    fn write_problem(&self) -> Option<String> {
+        let write = || {
+            if let Some((marker, _)) = &self.marker {
+                OpenOptions::new().write(true).open(marker)?;
+            }
+            let path = self.dir.join(WRITE_TEST_FILE);
+            let mut file = File::create(&path)?;
+            fs::remove_file(&path)?;
+            file.write_all(&[0; 4096])?;
+            file.sync_all()
+        };
+        let error = write().err().filter(|error| !is_full(error))?;
+        Some(format!("cannot write to {}: {error}", self.dir.display()))
     }
 
     /// Like [`Self::check_marker`], from the page cache, so that an idle device can sleep.
@@ -155,6 +196,9 @@ fn open_file(volume: &VolumeDir, name: String, create: bool) -> Result<File, Dis
         Err(error) if error.kind() == io::ErrorKind::NotFound && create => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(DiskError::Missing { name });
+        }
+        Err(error) if is_unreadable(&error) && !create => {
+            return Err(DiskError::Corrupt { detail: format!("cannot open {name}: {error}") });
         }
         Err(error) => return Err(health.open_error(&path, &error)),
     }
@@ -220,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_volume_without_its_marker_fails_alone_and_is_not_written() {
+    async fn a_volume_without_its_marker_fails_alone_until_it_is_reattached() {
         let dir = tempfile::tempdir().unwrap();
         let paths = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
         let volumes = paths.iter().map(|path| options(path)).collect();
@@ -235,6 +279,19 @@ mod tests {
             assert!(matches!(opened, Err(DiskError::Failed { .. })), "{index}: {opened:?}");
             assert!(!paths[index].join("segments/file").exists());
         }
+        for index in 0..3 {
+            assert!(disk.volume(index).reattach().await.is_err(), "{index}");
+        }
+        fs::write(paths[0].join("id"), "own\n").unwrap();
+        assert_eq!(disk.volume(0).reattach().await.unwrap(), None);
+        let old = disk.volume(0).open("file", true).await.unwrap();
+        fs::rename(&paths[0], &paths[2]).unwrap();
+        assert!(disk.volume(0).space().await.is_err());
+        fs::rename(&paths[2], &paths[0]).unwrap();
+        disk.volume(0).reattach().await.unwrap();
+        assert!(old.sync().await.is_err(), "a file from before the failure works");
+        assert_eq!(disk.volume(0).list().await.unwrap(), [("file".to_owned(), 0)]);
+
         let working = disk.volume(3);
         assert!(matches!(working.open("file", false).await, Err(DiskError::Missing { .. })));
         working.open("file", true).await.unwrap().sync().await.unwrap();
@@ -248,7 +305,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_hung_volume_fails() {
         let dir = tempfile::tempdir().unwrap();
-        let volume = Arc::new(VolumeDir::one_of_several(&options(dir.path())));
+        let volume = Arc::new(VolumeDir::separate(&options(dir.path())));
         let pool = ThreadPool::start("test", 1, &mut Vec::new()).unwrap();
         let (_release, hung) = std::sync::mpsc::channel::<()>();
         let error = volume.run(&pool, move |_| Ok(hung.recv().ok())).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! Degraded writes: accepts one copy of a block while one of two storage peers is offline.
+//! Degraded writes: accepts one copy of a block while one of two storage peers is offline or has no working disk.
 //!
 //! A peer counts as offline only if the other members that the gateway reaches agree. Before the
 //! gateway acknowledges the write, it marks the holder in the metadata. Anti-entropy clears that mark.
@@ -83,6 +83,10 @@ pub(super) async fn unless_offline<E: Env, T: Send>(
         },
         () = &mut outage => return Ok(None),
     };
+    // The peer itself reports that it has no working disk, so no other member has to confirm that.
+    if fault.kind == Kind::Internal && is_allowed(context).await {
+        return Ok(None);
+    }
     let timeout = context.rpc.timeouts().scale(DETECTION_TIMEOUT);
     let is_offline = fault.kind == Kind::Unavailable
         && is_allowed(context).await

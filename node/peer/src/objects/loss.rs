@@ -223,8 +223,8 @@ async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) ->
     if !is_certain {
         let names: Vec<String> = presence.unreachable.into_iter().take(NAMES_MAX).collect();
         let detail = format!(
-            "cannot read block {block}: no reachable member has it; it may be on a member that \
-             did not respond ({})",
+            "cannot read block {block}: no reachable member has it; it may be on a failed disk, \
+             or on a member that did not respond ({})",
             names.join(", ")
         );
         return Some(Fault::new(Kind::Unavailable, detail));

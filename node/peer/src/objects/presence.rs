@@ -28,7 +28,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Presence {
     /// One entry per block.
     pub(crate) holders: Vec<Holders>,
-    /// Names of the members that did not respond.
+    /// Names of the members that did not respond, or whose failed disk has a block that no other member can supply.
     pub(crate) unreachable: BTreeSet<String>,
 }
 
@@ -121,14 +121,18 @@ async fn query_members<E: Env>(
     let mut responses = stream::iter(requests.collect::<Vec<_>>()).buffered(FANOUT_MAX);
     let mut presence =
         Presence { holders: vec![Holders::default(); cids.len()], unreachable: BTreeSet::new() };
+    let mut on_failed_disks = Vec::new();
     while let Some((held, member)) = responses.next().await {
         let Some(held) = held.filter(|held| held.len() == forms.len() * cids.len()) else {
             presence.unreachable.insert(member.name.to_string());
             continue;
         };
+        let awaited = held.iter().enumerate().filter(|(_, it)| **it == Holding::OnFailedDisk);
+        let awaited: Vec<usize> = awaited.map(|(at, _)| at % cids.len()).collect();
+        on_failed_disks.push((member.name, awaited));
         for (keys, held) in forms.iter().zip(held.chunks(cids.len().max(1))) {
             let blocks = presence.holders.iter_mut().zip(keys).zip(held);
-            for ((holders, key), _) in blocks.filter(|(_, is_held)| **is_held) {
+            for ((holders, key), _) in blocks.filter(|(_, it)| **it == Holding::Held) {
                 match key.class().coding() {
                     Some(coding) => holders.fragments.entry(coding).or_default().push(member.peer),
                     // An interior node has the same key in every class.
@@ -138,24 +142,44 @@ async fn query_members<E: Env>(
             }
         }
     }
+    for (name, awaited) in on_failed_disks {
+        if awaited.iter().any(|block| !presence.holders[*block].can_read()) {
+            presence.unreachable.insert(name.to_string());
+        }
+    }
     Ok(presence)
+}
+
+/// What one member reports about one block or fragment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Holding {
+    Held,
+    OnFailedDisk,
+    Missing,
 }
 
 async fn held_by<E: Env>(
     context: &ObjectContext<E>,
     peer: PeerId,
     cids: Vec<Cid>,
-) -> Option<Vec<bool>> {
+) -> Option<Vec<Holding>> {
     let view = context.peers.view();
-    if peer == view.own() {
-        return context.env.within(PROBE_TIMEOUT, context.store.has(cids)).await?.ok();
-    }
-    if !view.is_online(peer) {
+    let (held, awaited_bytes) = if peer == view.own() {
+        context.env.within(PROBE_TIMEOUT, context.store.has_or_awaits(cids)).await?.ok()?
+    } else if view.is_online(peer) {
+        let request = Request::HasBlocks { cids };
+        let reply = context.rpc.call(peer, Class::Control, request, PROBE_TIMEOUT).await;
+        let Ok(Reply::Held { held, bytes }) = reply else { return None };
+        (held, bytes)
+    } else {
         return None;
-    }
-    let reply =
-        context.rpc.call(peer, Class::Control, Request::HasBlocks { cids }, PROBE_TIMEOUT).await;
-    if let Ok(Reply::Held { held, .. }) = reply { Some(held) } else { None }
+    };
+    let holding = |(at, is_held)| match awaited_bytes.get(at) {
+        _ if is_held => Holding::Held,
+        Some(1..) => Holding::OnFailedDisk,
+        Some(0) | None => Holding::Missing,
+    };
+    Some(held.into_iter().enumerate().map(holding).collect())
 }
 
 fn members(state: &dyn Source) -> Result<Vec<Member>, SourceError> {

@@ -25,6 +25,8 @@ use super::survey::Survey;
 use super::{Heal, RepairContext};
 use crate::objects::loss::{LOST_ROOTS_MAX, find_roots, record_live};
 
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Shortest interval between attempts.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 
@@ -47,18 +49,26 @@ pub(super) fn retry_pause(cost: Duration) -> Duration {
     (cost * PAUSE_FACTOR).clamp(RETRY_MIN, RETRY_MAX)
 }
 
-/// Runs until the placeholder is released. Returns at once if there is none. A restart begins again.
+/// Runs until the peer stops. Records that a rebuild could not read get the placeholder whenever they return.
 pub(crate) async fn restore_references<E: Env>(context: RepairContext<E>, heal: Heal) {
-    if !context.store.has_unknown_references() {
-        return;
+    loop {
+        if context.store.has_unknown_references() {
+            release_placeholder(&context, &heal).await;
+        }
+        context.env.sleep_until(context.env.now().after(POLL_INTERVAL)).await;
     }
+}
+
+/// Runs until the placeholder is released. A restart begins again.
+async fn release_placeholder<E: Env>(context: &RepairContext<E>, heal: &Heal) {
     info!("restoring block references after an index rebuild");
     let env = &context.env;
     let mut last_session = None;
     let mut last_reason = String::new();
     loop {
         let started = env.now();
-        let Err(fault) = attempt(&context, &mut last_session).await else { break };
+        context.store.begin_reference_walk();
+        let Err(fault) = attempt(context, &mut last_session).await else { break };
         if fault.detail != last_reason {
             info!(reason = %fault, "recovered blocks cannot be freed yet");
             last_reason = fault.detail;

@@ -30,6 +30,7 @@ pub(crate) async fn refill<E: Env>(context: RepairContext<E>) {
     while store.has_several_disks() {
         env.sleep_until(env.now().after(POLL_INTERVAL)).await;
         let absent = store.absent_segments();
+        done.retain(|number| absent.contains(number));
         for number in absent.iter() {
             let is_replicated = peers.view().placement().topology().copies().get() > 1;
             if done.contains(number) || !is_replicated || !meta.has_leader_contact() {
@@ -47,7 +48,7 @@ async fn refill_segment<E: Env>(context: &RepairContext<E>, number: u32) -> Resu
     let env = &context.env;
     let store = &context.store;
     let mut from = 0;
-    loop {
+    while store.absent_segments().contains(&number) {
         let page = store.records_in(number, from).await?;
         let Some(&(last, _)) = page.last() else { return Ok(()) };
         while store.disk_report().await.free_bytes < Some(BLOCK_BYTES_MAX.into()) {
@@ -68,4 +69,5 @@ async fn refill_segment<E: Env>(context: &RepairContext<E>, number: u32) -> Resu
         }
         from = last + 1;
     }
+    Ok(())
 }

@@ -84,7 +84,8 @@ impl<E: Env> Handler for PeerHandler<E> {
             Request::GetBlocks { cids } => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
             Request::PutBlocks { blocks } => Ok(Reply::Stored(store.put_batch(blocks).await)),
             Request::HasBlocks { cids } => {
-                Ok(Reply::Held { held: store.has(cids).await?, bytes: Vec::new() })
+                let (held, bytes) = store.has_or_awaits(cids).await?;
+                Ok(Reply::Held { held, bytes })
             }
             Request::Referenced { cids, owners } => {
                 Ok(Reply::Held { held: store.referenced(cids, owners).await?, bytes: Vec::new() })

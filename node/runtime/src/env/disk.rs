@@ -8,10 +8,11 @@
 //! may end anywhere. A failed sync is never retried. Until the machine reboots, cached reads can
 //! return the bytes that it did not write, and a later sync succeeds without writing them.
 //!
-//! Files are on one or more [`Volume`]s. If there are several, a failed file operation concerns only
-//! its volume. Otherwise the peer must stop, as it must after a failure of a database.
+//! Files are on one or more [`Volume`]s. A failed file operation on a separate volume concerns only
+//! that volume, until [`Disk::reattach`] succeeds. Otherwise the peer must stop, as it must after a failure of a database.
 
 use std::future::Future;
+use std::ops::Range;
 
 use bytes::Bytes;
 use protocol_base::sealing::Cipher;
@@ -114,7 +115,7 @@ pub enum DiskError {
     /// The device or file system failed, possibly during a sync. It must not be used again.
     #[error("disk failed: {detail}")]
     Failed { detail: String },
-    /// Stored data is corrupt. Other entries and files are unaffected.
+    /// Stored data cannot be read at present. Other entries and files are unaffected.
     #[error("disk returned corrupt data: {detail}")]
     Corrupt { detail: String },
     /// The disk is unavailable but intact: the peer is shutting down, or is temporarily out of file
@@ -212,6 +213,8 @@ pub struct Volume {
     pub size_bytes: u64,
     /// Whether the volume's contents are to move to the other volumes.
     pub is_draining: bool,
+    /// Whether the volume can fail and return while the databases keep working.
+    pub is_separate: bool,
     /// Why the volume was unavailable at startup.
     pub missing: Option<String>,
     /// Why the volume cannot be written, although its files can be read.
@@ -373,6 +376,16 @@ pub trait Disk: Clone + Send + Sync + 'static {
         self.clone()
     }
 
+    /// Checks that this handle's volume reads correctly, and lets a failed one accept calls again. Returns why it
+    /// cannot be written, if so. Files that were open during a failure must be opened again.
+    ///
+    /// # Errors
+    /// [`DiskError`] if the volume does not work.
+    #[doc(hidden)]
+    fn reattach(&self) -> impl Future<Output = Result<Option<String>, DiskError>> + Send {
+        async { self.space().await.map(|_| None) }
+    }
+
     /// Opens a file. If it is missing and `create` is set, creates it and syncs its directory
     /// entry.
     ///
@@ -476,10 +489,22 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
         std::future::ready(Ok(()))
     }
 
+    /// Frees the space of a range, whose contents become undefined. Returns `false` if the file system cannot.
+    ///
+    /// # Errors
+    /// [`DiskError`]
+    #[doc(hidden)]
+    fn punch_hole(
+        &self,
+        _range: Range<u64>,
+    ) -> impl Future<Output = Result<bool, DiskError>> + Send {
+        std::future::ready(Ok(false))
+    }
+
     /// Makes everything written so far durable.
     ///
     /// # Errors
-    /// [`DiskError`]. The volume must not be used again, because the state of the unsynced data is
+    /// [`DiskError`]. The file must not be written again, because the state of the unsynced data is
     /// unknown.
     fn sync(&self) -> impl Future<Output = Result<(), DiskError>> + Send;
 

@@ -109,4 +109,10 @@ impl Peers {
     pub fn set_used_bytes(&self, used_bytes: u64) {
         drop(self.commands.try_send(Command::Used(used_bytes)));
     }
+
+    /// Makes all members discard what they know about this peer's blocks, as they do after its restart.
+    #[doc(hidden)]
+    pub async fn renew_incarnation(&self) {
+        drop(self.commands.send(Command::Renew).await);
+    }
 }

@@ -29,6 +29,8 @@ const SAVES_MAX: usize = 1_024;
 pub(super) enum Command {
     /// Sets this peer's disk usage, in bytes.
     Used(u64),
+    /// Starts a new incarnation.
+    Renew,
     /// Applies a roster, and replies when the view reflects it.
     Members(Roster, oneshot::Sender<()>),
 }
@@ -90,6 +92,10 @@ impl<E: Env> Task<E> {
                     Some(Command::Used(used_bytes)) => {
                         self.used_bytes = used_bytes;
                         self.own_changed().await;
+                    }
+                    Some(Command::Renew) => {
+                        self.membership.renew_incarnation();
+                        self.refresh();
                     }
                     Some(Command::Members(roster, done)) => {
                         self.set_members(roster).await;

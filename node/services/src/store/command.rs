@@ -1,7 +1,7 @@
 //! The commands that `Store` handles send to the writer task.
 
 use bytes::Bytes;
-use protocol_base::index::BlockLocation;
+use protocol_base::index::{BlockEntry, BlockLocation, Gap};
 use protocol_base::wire::BlockOutcome;
 use protocol_base::{Cid, OwnerId};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -9,6 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::delete::{ConfirmedRange, DeletionGuard, DeletionStep};
 use super::error::StoreError;
 use super::payload::Payload;
+use super::suspects::Evidence;
 
 /// The reply channel of a command. Its caller may have been cancelled.
 pub(super) type ReplyTo<T> = oneshot::Sender<Result<T, StoreError>>;
@@ -21,7 +22,10 @@ pub(super) enum Command {
     Release { owner: OwnerId, reply: ReplyTo<Released> },
     DeleteRanges { wanted: Vec<ConfirmedRange>, guard: DeletionGuard, reply: ReplyTo<DeletionStep> },
     SetAccepting { is_open: bool, reply: ReplyTo<()> },
-    MarkCorrupt { cid: Cid, seen: Option<BlockLocation>, reply: ReplyTo<()> },
+    MarkCorrupt { cid: Cid, evidence: Evidence, reply: ReplyTo<()> },
+    Reinstate { cid: Cid, verified: Option<BlockEntry>, reply: ReplyTo<()> },
+    RetryGap { after: Option<Gap>, reply: ReplyTo<Option<(Gap, bool)>> },
+    Reattach { volume: usize, read_only: Option<String>, reply: ReplyTo<()> },
     NoteVerified { cid: Cid, location: BlockLocation, checksum: u64 },
     NoteAbsent { reply: ReplyTo<()> },
     Stop { reply: oneshot::Sender<()> },

@@ -4,18 +4,21 @@
 //! idle, and lower still when a put needs the space. Each step copies a bounded number of bytes, so
 //! puts are delayed only briefly. The file is deleted only after the index durably records that it
 //! has no live blocks. The segments of a draining volume are compacted whatever their garbage.
+//!
+//! A segment that cannot be emptied keeps its file, and `holes` frees its garbage.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 use protocol_base::Cid;
-use protocol_base::index::{self, BlockEntry, BlockLocation, Segment, block_in, segment_key};
+use protocol_base::index::{self, BlockEntry, Segment, block_in, segment_key};
 use protocol_base::limits::{STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
 
 use super::error::StoreError;
 use super::read::ReadResult;
 use super::segment;
+use super::suspects::Located;
 use super::task::Writer;
 use super::update::IndexUpdate;
 
@@ -120,6 +123,10 @@ impl<E: Env> Writer<E> {
     /// reclaimed.
     pub(super) async fn make_room(&mut self, bytes: u64) -> Result<(), StoreError> {
         self.choose_volume(bytes).await?;
+        // A client that keeps retrying would keep the store from ever becoming idle.
+        if !self.fits(bytes) && self.needs_flush() {
+            self.flush_index().await;
+        }
         while !self.fits(bytes) {
             let has_advanced = match self.compaction_step(Urgency::Urgent).await {
                 Err(StoreError::Full { .. }) => false,
@@ -137,35 +144,63 @@ impl<E: Env> Writer<E> {
     /// Returns whether that made progress.
     async fn compaction_step(&mut self, urgency: Urgency) -> Result<bool, StoreError> {
         self.note_absent().await?;
-        let Some(victim) = self.victim.or_else(|| self.pick(urgency)) else { return Ok(false) };
+        let picked = self.victim.or_else(|| Some((self.pick(urgency)?, 0)));
+        let Some((victim, from)) = picked else { return Ok(false) };
         let live = self.table.segment(victim).live;
         self.choose_volume(live).await?;
-        let needs_no_room = live == 0 && self.table.draining.contains(&victim);
-        if self.victim.is_none() && !needs_no_room && !self.fits_moved(victim, live) {
+        let is_active = self.active.as_ref().is_some_and(|active| active.number == victim);
+        let needs_room = live > 0 || is_active;
+        // After an error, the next step picks a segment again.
+        if self.victim.take().is_none() && needs_room && !self.fits_moved(victim, live) {
             // A compaction that cannot finish would use space without freeing any.
-            return Ok(false);
+            return self.compact_in_place(victim).await;
         }
-        if self.active.as_ref().is_some_and(|active| active.number == victim) {
+        if is_active {
             self.rotate().await?;
         }
-        self.victim = Some(victim);
-        let candidates = self.candidates(victim).await?;
-        if candidates.is_empty() {
-            self.victim = None;
+        let candidates = self.candidates(victim, from).await?;
+        if !candidates.is_empty() {
+            self.victim = self.move_blocks(victim, candidates).await?.map(|next| (victim, next));
+            return Ok(self.victim.is_some());
+        }
+        let needed = self.needed_ranges(victim).await?;
+        if needed.is_empty() {
             self.remove_segment(victim).await?;
-            return Ok(true);
+        } else {
+            self.punch_holes(victim, &needed).await?;
+            self.exhausted.insert(victim, self.table.segment(victim));
         }
-        let moved = self.move_blocks(victim, candidates).await;
-        if !matches!(moved, Ok(true)) {
-            self.victim = None;
+        Ok(true)
+    }
+
+    /// Frees a segment's garbage without moving a block. Returns whether that made progress.
+    async fn compact_in_place(&mut self, number: u32) -> Result<bool, StoreError> {
+        if self.table.draining.contains(&number) {
+            return Ok(false);
         }
-        moved
+        let needed = self.needed_ranges(number).await?;
+        let is_done = self.punch_holes(number, &needed).await?;
+        if is_done {
+            self.exhausted.insert(number, self.table.segment(number));
+        }
+        Ok(is_done)
+    }
+
+    /// Lets compaction examine a segment from its start, because a part that was unreadable no longer is.
+    pub(super) fn reconsider(&mut self, number: u32) {
+        self.exhausted.remove(&number);
+        self.victim.take_if(|(victim, _)| *victim == number);
+    }
+
+    fn is_exhausted(&self, number: u32) -> bool {
+        self.exhausted.get(&number).is_some_and(|row| *row == self.table.segment(number))
     }
 
     /// Returns the next segment to compact.
     fn pick(&self, urgency: Urgency) -> Option<u32> {
         let (live, garbage) = self.table.live_and_garbage();
-        let draining = self.table.draining.first().copied().filter(|_| urgency != Urgency::Urgent);
+        let draining = self.table.draining.iter().copied().find(|it| !self.is_exhausted(*it));
+        let draining = draining.filter(|_| urgency != Urgency::Urgent);
         self.pick_sparse(urgency).or(draining).or_else(|| {
             if urgency != Urgency::Idle || garbage <= live / IDLE_STORE_DIVISOR {
                 return None;
@@ -180,7 +215,9 @@ impl<E: Env> Writer<E> {
 
     fn reclaimable_segments(&self) -> impl Iterator<Item = (&u32, &Segment)> {
         self.table.segments().iter().filter(|(number, _)| {
-            !self.table.absent().contains(**number) && !self.shared.volumes.is_read_only(**number)
+            !self.table.absent().contains(**number)
+                && !self.shared.volumes.is_read_only(**number)
+                && !self.is_exhausted(**number)
         })
     }
 
@@ -204,8 +241,9 @@ impl<E: Env> Writer<E> {
         candidates.min_by_key(|(_, segment)| segment.live).map(|(number, _)| *number)
     }
 
-    async fn candidates(&self, victim: u32) -> Result<Vec<RecordToMove>, StoreError> {
-        let (from, until) = index::range_of(&index::records_of(victim));
+    async fn candidates(&self, victim: u32, from: u64) -> Result<Vec<RecordToMove>, StoreError> {
+        let (_, until) = index::range_of(&index::records_of(victim));
+        let from = index::record_key(victim, from);
         let found =
             self.shared.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
         let found = found.map_err(|error| self.shared.disk_error(error))?;
@@ -222,28 +260,30 @@ impl<E: Env> Writer<E> {
         Ok(candidates.collect())
     }
 
-    /// Copies live blocks to the active segment and updates the index.
+    /// Copies live blocks to the active segment and updates the index. Returns the offset at which to continue, or
+    /// `None` if there was no room.
     async fn move_blocks(
         &mut self,
         victim: u32,
         candidates: Vec<RecordToMove>,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Option<u64>, StoreError> {
         self.ensure_active().await?;
         let Some(number) = self.active.as_ref().map(|active| active.number) else {
-            return Ok(false);
+            return Ok(None);
         };
         let start = self.table.segment(number).indexed;
         let mut update = IndexUpdate::new(&self.table);
         let mut parts = Vec::new();
         let mut moved_bytes = 0;
-        let mut corrupt = Vec::new();
+        let mut corrupt = None;
+        let mut next = None;
         for RecordToMove { key, cid, offset, verified } in candidates {
-            let entry = self.shared.lookup(&cid).await?;
-            let Some(entry) = entry.filter(|entry| {
-                matches!(entry.location(), BlockLocation::Segment { number, offset: at, .. }
-                    if (number, at) == (victim, offset))
-            }) else {
-                update.drop_record_key(key);
+            let block = self.shared.locate(cid).await?.filter(|it| it.is_at(victim, offset));
+            let Some(Located { entry, is_suspect: false }) = block else {
+                if block.is_none() {
+                    update.drop_record_key(key);
+                }
+                next = Some(offset + 1);
                 continue;
             };
             let taken = self.table.footprint(entry.stored_bytes());
@@ -254,9 +294,10 @@ impl<E: Env> Writer<E> {
             if !self.fits_moved(victim, moved_bytes + taken) {
                 break;
             }
-            update.vacate(&cid, entry);
+            next = Some(offset + 1);
             match self.shared.read_twice(&cid, entry).await? {
                 ReadResult::Intact((Some(mut header), payload)) => {
+                    update.vacate(&cid, entry.into());
                     header.record.moved = true;
                     parts.push(Bytes::from(header.encode()));
                     parts.push(payload);
@@ -268,14 +309,16 @@ impl<E: Env> Writer<E> {
                     moved_bytes += taken;
                 }
                 ReadResult::Intact((None, _)) | ReadResult::Corrupt => {
-                    corrupt.push(cid);
-                    update.set_location(&cid, BlockLocation::Corrupt.into());
+                    corrupt = Some(cid);
+                    self.suspect(&mut update, &cid, entry);
+                    // Reading a bad sector takes seconds, so let the puts in.
+                    break;
                 }
                 ReadResult::Absent => return Err(DiskError::Closed.into()),
             }
         }
         if update.is_empty() {
-            return Ok(false);
+            return Ok(next);
         }
         update.indexed(number, start + moved_bytes);
         let changes = update.finish();
@@ -287,7 +330,7 @@ impl<E: Env> Writer<E> {
         corrupt.into_iter().for_each(|cid| self.shared.found_corrupt(cid));
         self.count_written(moved_bytes);
         self.shared.metrics.moved_bytes.inc_by(moved_bytes);
-        Ok(true)
+        Ok(next)
     }
 
     /// Deletes a segment that has no live blocks.
@@ -300,6 +343,8 @@ impl<E: Env> Writer<E> {
         // deleted.
         self.write(batch, Durability::Synced).await?;
         self.table.remove(number);
+        self.exhausted.remove(&number);
+        let hole_bytes = self.table.holes.remove(&number).unwrap_or(0);
         // The last reference to a file frees its space, which is slow. Leave that to the disk thread.
         self.shared.open_files().pop(&number);
         let forgotten = self.delete_segment_file(number).await;
@@ -308,7 +353,7 @@ impl<E: Env> Writer<E> {
         forgotten?;
         self.room = None;
         self.publish_usage();
-        self.shared.metrics.reclaimed_bytes.inc_by(segment.indexed);
+        self.shared.metrics.reclaimed_bytes.inc_by(segment.indexed - hole_bytes);
         tracing::debug!(number, bytes = segment.indexed, "segment removed");
         Ok(())
     }

@@ -95,7 +95,7 @@ async fn a_corrupt_compressed_record_is_not_served_and_can_be_rewritten() {
     put(&store, 0, A).await;
     disk.corrupt(&segment::name_of(1), |bytes| bytes[1000] ^= 1);
     assert!(matches!(store.get_verified(block(0).0).await, Err(StoreError::Corrupt { .. })));
-    assert_eq!(assert_holds(&store, 0).await, 0);
+    assert_eq!(store.usage().blocks, 0);
     put(&store, 0, OwnerId::REPAIR).await;
     assert!(assert_holds(&store, 1).await < 25_000);
 }

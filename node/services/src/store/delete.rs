@@ -275,7 +275,7 @@ impl<E: Env> Writer<E> {
             }
             for (cid, entry) in blocks.iter().filter(|(cid, _)| !still_referenced.contains(cid)) {
                 let location = &entry.location();
-                update.vacate(cid, *entry);
+                update.vacate(cid, (*entry).into());
                 update.delete_block(cid);
                 step.deleted.blocks += 1;
                 step.deleted.bytes += location.block_bytes();

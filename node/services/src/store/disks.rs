@@ -50,7 +50,11 @@ impl<E: Env> Shared<E> {
     }
 
     /// Returns a page of the live records of a segment from offset `from` on, with their offsets.
-    async fn records_in(&self, number: u32, from: u64) -> Result<Vec<(u64, Cid)>, StoreError> {
+    pub(super) async fn records_in(
+        &self,
+        number: u32,
+        from: u64,
+    ) -> Result<Vec<(u64, Cid)>, StoreError> {
         let (_, until) = index::range_of(&index::records_of(number));
         let from = index::record_key(number, from);
         let rows = self.env.disk().scan(Map::Segments, from, until, STORE_STEP_RECORDS).await;
@@ -107,17 +111,17 @@ impl<E: Env> Store<E> {
             disk.path.clone_from(&volume.path);
             disk.error = volumes.failure(index);
             disk.state = match space {
-                _ if volume.missing.is_some() => DiskState::Missing,
+                _ if disk.error.is_some() && disk.error == volume.missing => DiskState::Missing,
                 _ if disk.error.is_some() => DiskState::Failed,
                 None => DiskState::Unknown,
                 Some(_) if volume.is_draining && own.segments == 0 => DiskState::Drained,
                 Some(_) if volume.is_draining => DiskState::Draining,
-                Some(_) if volume.read_only.is_some() => DiskState::ReadOnly,
+                Some(_) if volumes.read_only(index).is_some() => DiskState::ReadOnly,
                 Some(space) if room_on(space) < BLOCK_BYTES_MAX.into() => DiskState::Full,
                 Some(_) => DiskState::Online,
             };
             disk.used_bytes = if disk.error.is_some() { 0 } else { own.indexed };
-            disk.error = disk.error.or_else(|| volume.read_only.clone());
+            disk.error = disk.error.or_else(|| volumes.read_only(index));
             disk.free_bytes = space.map(|space| space.free_bytes);
             disk.total_bytes = space.map(|space| space.total_bytes);
             disks.push(disk);
@@ -148,7 +152,7 @@ impl<E: Env> Store<E> {
         let volumes = &self.shared.volumes;
         let capacity_bytes = self.shared.settings.capacity_bytes;
         if !volumes.are_several() {
-            return (capacity_bytes, capacity_bytes);
+            return (if volumes.failure(0).is_none() { capacity_bytes } else { 0 }, capacity_bytes);
         }
         let capacity = |counts: &dyn Fn(usize) -> bool| {
             let counted = (0..volumes.list.len()).filter(|volume| counts(*volume));
@@ -188,6 +192,24 @@ impl<E: Env> Store<E> {
         self.shared.volumes.absent().0
     }
 
+    /// Like [`Self::has`], for a caller that may conclude that a block is lost, so it first retries the suspect ones.
+    /// While a volume is out of use, it also returns the length of each block that is on it, and 0 for the others.
+    #[doc(hidden)]
+    pub async fn has_or_awaits(&self, cids: Vec<Cid>) -> Result<(Vec<bool>, Vec<u32>), StoreError> {
+        let mut held = self.has(cids.clone()).await?;
+        if held.contains(&false) && Box::pin(self.retry_wanted(&cids)).await? {
+            held = self.has(cids.clone()).await?;
+        }
+        let absent = self.shared.volumes.absent();
+        let mut lengths = Vec::new();
+        for cid in cids.into_iter().take_while(|_| !absent.0.is_empty()) {
+            let location = self.shared.locate(cid).await?.map(|block| block.entry.location());
+            let bytes = location.filter(|it| absent.covers(*it)).map_or(0, |it| it.block_bytes());
+            lengths.push(u32::try_from(bytes).unwrap_or(u32::MAX));
+        }
+        Ok((held, lengths))
+    }
+
     /// Returns a page of a segment's blocks from offset `from` on, with their offsets. A block
     /// leaves its segment when it is freed or rewritten.
     #[doc(hidden)]
@@ -206,9 +228,9 @@ impl<E: Env> Writer<E> {
             return Ok(());
         }
         self.active.take_if(|active| absent.contains(active.number));
-        self.victim.take_if(|victim| absent.contains(*victim));
+        self.victim.take_if(|(victim, _)| absent.contains(*victim));
         let known = self.table.absent().clone();
-        let mut blocks = 0;
+        let mut blocks = self.table.absent_blocks;
         for number in absent.0.difference(&known.0) {
             let mut from = (self.table.segment(*number).live > 0).then_some(0);
             while let Some(offset) = from {
@@ -228,7 +250,13 @@ impl<E: Env> Writer<E> {
     pub(super) fn file_error(&self, volume: usize, error: DiskError) -> StoreError {
         let is_failure = !matches!(error, DiskError::Full | DiskError::Closed);
         if is_failure && self.shared.isolate(volume, &error) {
-            return DiskError::Closed.into();
+            return self
+                .shared
+                .volumes
+                .check_any_healthy()
+                .err()
+                .unwrap_or(DiskError::Closed)
+                .into();
         }
         self.fatal(error)
     }

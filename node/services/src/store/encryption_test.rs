@@ -144,8 +144,10 @@ async fn compaction_does_not_copy_an_altered_record() {
     while store.usage().used_bytes > 2 * RECORD_BYTES as u64 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(store.corrupt_found(), 1);
-    assert_holds(&store, 1).await;
+    assert_eq!((store.corrupt_found(), store.usage().blocks), (1, 1));
+    assert_eq!(store.metrics().moved_bytes.get(), RECORD_BYTES as u64);
+    put(&store, 1, OwnerId::REPAIR).await;
+    assert_holds(&store, 2).await;
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use protocol_base::{Cid, Fault, Kind, OwnerId};
 
 use super::command::Command;
 use super::read::PageCache;
+use super::suspects::{Evidence, Located};
 use super::{Store, StoreError};
 
 /// An upper bound on the stored forms of one block: its replica, and its fragments in any coding.
@@ -35,14 +36,14 @@ impl<E: Env> Store<E> {
             && let Ok(Some(held)) = self.load(key, PageCache::IfRepeated).await
             && held.bytes != bytes
         {
-            let seen = Some(held.location);
-            self.call_writer(|reply| Command::MarkCorrupt { cid: key, seen, reply }).await?;
+            let evidence = Evidence::WrongFragment(held.location);
+            self.call_writer(|reply| Command::MarkCorrupt { cid: key, evidence, reply }).await?;
         }
         Ok(self.put_verified(key, bytes, owner, false).await?)
     }
 
     /// Returns the key and length of every form in which each block is stored: its replica and its
-    /// fragments in any coding. That includes forms on an absent volume, which need their references
+    /// fragments in any coding. That includes suspect forms and those on an absent volume, which need their references
     /// too. Cost: one index seek each.
     #[doc(hidden)]
     pub async fn forms(&self, cids: Vec<Cid>) -> Result<Vec<Vec<(Cid, u64)>>, StoreError> {
@@ -57,10 +58,14 @@ impl<E: Env> Store<E> {
 fn forms_of(reader: &dyn MapReader, cid: &Cid) -> Result<Vec<(Cid, u64)>, DiskError> {
     let (from, until) = index::range_of(cid.digest());
     let rows = reader.scan(Map::Blocks, &from, until.as_deref(), FORMS_MAX)?;
-    let form = |(key, value): &(Bytes, Bytes)| {
-        let key = index::block_in(key).filter(|key| key.block() == *cid)?;
-        let location = BlockLocation::decode(value).filter(|location| location.is_held())?;
-        Some((key, location.block_bytes()))
-    };
-    Ok(rows.iter().filter_map(form).collect())
+    let mut forms = Vec::new();
+    for (key, value) in rows {
+        let Some(key) = index::block_in(&key).filter(|key| key.block() == *cid) else { continue };
+        let mut location = BlockLocation::decode(&value);
+        if location == Some(BlockLocation::Corrupt) {
+            location = Located::read(reader, &key)?.map(|block| block.entry.location());
+        }
+        forms.extend(location.filter(|it| it.is_held()).map(|it| (key, it.block_bytes())));
+    }
+    Ok(forms)
 }

@@ -20,6 +20,7 @@ use protocol_blocks::repair::RowKey;
 
 use super::command::{Claim, Put};
 use super::error::StoreError;
+use super::suspects::Located;
 use super::task::Writer;
 use super::update::{Changes, IndexUpdate};
 
@@ -62,7 +63,8 @@ struct GroupPlan {
 struct KnownBlocks {
     /// An absent block appears as corrupt.
     locations: BTreeMap<Cid, BlockLocation>,
-    absent: BTreeMap<Cid, BlockEntry>,
+    /// The bytes of the absent and suspect blocks.
+    unreadable: BTreeMap<Cid, Located>,
 }
 
 impl GroupWrite {
@@ -167,6 +169,7 @@ impl<E: Env> Writer<E> {
         if missing_bytes > 0 {
             let corrupt_before = self.shared.metrics.corrupt_blocks.get();
             self.make_room(missing_bytes).await?;
+            self.shared.volumes.check_any_healthy()?;
             // Compaction may have found that one of the group's blocks is corrupt.
             if self.shared.metrics.corrupt_blocks.get() != corrupt_before {
                 blocks = self.locations_of(group).await?;
@@ -220,8 +223,12 @@ impl<E: Env> Writer<E> {
         let mut blocks = KnownBlocks::default();
         for (cid, value) in cids.into_iter().zip(values) {
             let Some(entry) = value.and_then(|value| BlockEntry::decode(&value)) else { continue };
+            if !entry.location().is_held() {
+                let suspect = self.shared.locate(cid).await?.filter(|block| block.is_suspect);
+                blocks.unreadable.extend(suspect.map(|block| (cid, block)));
+            }
             if absent.covers(entry.location()) {
-                blocks.absent.insert(cid, entry);
+                blocks.unreadable.insert(cid, entry.into());
                 blocks.locations.insert(cid, BlockLocation::Corrupt);
             } else {
                 blocks.locations.insert(cid, entry.location());
@@ -293,8 +300,8 @@ impl<E: Env> Writer<E> {
                         // it.
                         let row = RowKey { cid: *cid, owner: claim.owner };
                         let is_known = !claim.root && known.contains(&row);
-                        // An absent block needs its references for when its volume returns.
-                        let is_restored = claim.is_restore && blocks.absent.contains_key(cid);
+                        // An unreadable block needs its references for when it returns.
+                        let is_restored = claim.is_restore && blocks.unreadable.contains_key(cid);
                         if (bytes.is_some() || is_restored)
                             && claim.owner != OwnerId::REPAIR
                             && !is_known
@@ -360,6 +367,9 @@ impl<E: Env> Writer<E> {
         };
         // Like a record moved by compaction, a repaired one adds no reference when it is replayed.
         header.record.moved = is_repair;
+        if let Some(replaced) = blocks.unreadable.remove(&put.cid) {
+            update.vacate(&put.cid, replaced);
+        }
         let entry = match &self.active {
             Some(active) if !self.is_small(bytes.into()) => {
                 let offset = self.table.segment(active.number).indexed + plan.segment_bytes;
@@ -376,9 +386,6 @@ impl<E: Env> Writer<E> {
                 BlockLocation::Small { bytes, checksum }.into()
             }
         };
-        if let Some(absent) = blocks.absent.remove(&put.cid) {
-            update.vacate(&put.cid, absent);
-        }
         update.set_location(&put.cid, entry);
         if put.is_verified {
             let sum = payload.original.map_or(header.record.payload_checksum, |(_, sum)| sum);

@@ -13,7 +13,7 @@ use protocol_base::limits::{
     STORE_QUEUE_COMMANDS_MAX,
 };
 use protocol_base::wire::BlockOutcome;
-use protocol_base::{Cid, OwnerId};
+use protocol_base::{Cid, Instant, OwnerId};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +25,7 @@ use super::progress::Progress;
 use super::recent::RecentBlocks;
 use super::segment::Figures;
 use super::settings::{StoreSettings, Usage};
+use super::suspects::Evidence;
 use super::task::Writer;
 use super::volumes::Volumes;
 
@@ -41,8 +42,14 @@ pub(super) struct Shared<E: Env> {
     pub(super) blocks: AtomicU64,
     /// Number of segment files that were missing at startup.
     pub(super) lost_files: AtomicU64,
+    /// When the budget covers the failed reads of [`Store::retry_wanted`] so far.
+    pub(super) retries_paid_at: Mutex<Instant>,
+    /// See [`Store::returns`].
+    pub(super) returns: AtomicU64,
     /// Whether blocks may lack references because the index was rebuilt.
     pub(super) has_unknown_references: AtomicBool,
+    /// See [`Store::begin_reference_walk`].
+    pub(super) has_late_placeholder: AtomicBool,
     /// Segments open for reading, by number.
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
@@ -148,7 +155,10 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         used_bytes: AtomicU64::new(0),
         blocks: AtomicU64::new(0),
         lost_files: AtomicU64::new(0),
+        retries_paid_at: Mutex::new(Instant::ZERO),
+        returns: AtomicU64::new(0),
         has_unknown_references: AtomicBool::new(false),
+        has_late_placeholder: AtomicBool::new(false),
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
         progress: Progress::default(),
@@ -162,6 +172,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
     });
     let writer = Box::pin(Writer::recover(Arc::clone(&shared), settings)).await?;
     shared.has_unknown_references.store(shared.has_placeholder().await?, Ordering::Release);
+    shared.has_late_placeholder.store(false, Ordering::Release);
     let (commands, queue) = mpsc::channel(STORE_QUEUE_COMMANDS_MAX);
     env.spawn("store", writer.run(queue));
     let room = Arc::new(Semaphore::new(STORE_QUEUE_BYTES_MAX as usize));
@@ -319,8 +330,9 @@ impl<E: Env> Store<E> {
     /// missing if it is corrupt.
     pub async fn mark_corrupt(&self, cid: Cid) {
         // Ignoring an error is safe, because a stopped store serves no blocks.
-        let marked =
-            self.call_writer(|reply| Command::MarkCorrupt { cid, seen: None, reply }).await;
+        let marked = self
+            .call_writer(|reply| Command::MarkCorrupt { cid, evidence: Evidence::Mismatch, reply })
+            .await;
         if let Err(error) = marked {
             tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }

@@ -5,7 +5,10 @@
 //! many puts into one sync. Readers go directly to the disk.
 //!
 //! Segments may be compressed and encrypted record by record, and spread over several volumes. The
-//! store runs on while at least one volume works.
+//! store runs on without a volume that is separate from the databases, and uses it again when it returns.
+//!
+//! **A referenced byte leaves the disk only when a verified replacement exists.** A failed or wrong read may come from
+//! the cable or the memory, so it never frees anything: see `suspects`, `gaps` and `reattach`.
 //!
 //! Acknowledged writes are durable. After a crash the index may lag behind a segment, so recovery
 //! replays the segment's tail. A failed sync is never retried. Callers must verify a block against
@@ -31,8 +34,10 @@ mod disks_test;
 mod encryption_test;
 mod error;
 mod fragments;
+mod gaps;
 mod group;
 mod handle;
+mod holes;
 mod inventory;
 #[cfg(test)]
 mod inventory_test;
@@ -47,10 +52,12 @@ mod progress;
 mod read;
 #[cfg(test)]
 mod real_test;
+mod reattach;
 mod recent;
 mod recovery;
 mod references;
 mod release;
+mod replay;
 mod scrub;
 #[cfg(test)]
 mod scrub_test;
@@ -60,9 +67,12 @@ mod space;
 #[cfg(test)]
 mod store_test;
 mod summary;
+mod suspects;
 mod task;
 #[cfg(test)]
 pub(crate) mod testing;
+#[cfg(test)]
+mod unreadable_test;
 mod update;
 mod verified;
 #[cfg(test)]

@@ -217,6 +217,14 @@ impl Run {
         }
         self.certain.clear();
         self.possible.clear();
+        // The gaps that the crashes left must read the same twice, with time in between.
+        for _ in 0..4 {
+            let mut after = None;
+            while let Some((gap, _)) = self.store.retry_gap(after).await.unwrap() {
+                after = Some(gap);
+            }
+            self.env.advance(std::time::Duration::from_secs(3600));
+        }
         for _ in 0..2000 {
             tokio::task::yield_now().await;
         }

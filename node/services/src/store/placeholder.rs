@@ -26,6 +26,17 @@ impl<E: Env> Store<E> {
     #[doc(hidden)]
     pub fn has_unknown_references(&self) -> bool {
         self.shared.has_unknown_references.load(Ordering::Acquire)
+            || self.shared.has_late_placeholder.load(Ordering::Acquire)
+    }
+
+    /// Records that a walk begins which will restore the references. If a replay adds the placeholder owner to a block
+    /// after this call, releasing that owner has no effect until the next one.
+    #[doc(hidden)]
+    pub fn begin_reference_walk(&self) {
+        if self.shared.has_late_placeholder.load(Ordering::Acquire) {
+            self.shared.has_unknown_references.store(true, Ordering::Release);
+            self.shared.has_late_placeholder.store(false, Ordering::Release);
+        }
     }
 
     /// Records that the references are complete again. This lasts until the next start.

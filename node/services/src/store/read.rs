@@ -13,6 +13,7 @@ use super::error::StoreError;
 use super::handle::{Shared, Store};
 use super::recent::RecentBlocks;
 use super::segment;
+use super::suspects::{Evidence, Located};
 
 /// Read attempts before a block that keeps moving is reported as corrupt.
 const MOVES_MAX: usize = 8;
@@ -33,7 +34,7 @@ pub(super) enum PageCache {
 #[derive(Debug)]
 pub(super) enum ReadResult<T> {
     Intact(T),
-    /// The data is missing or fails its checksum.
+    /// The read failed, or returned data that fails its checksum.
     Corrupt,
     /// The volume is out of use. The data may well be intact.
     Absent,
@@ -55,7 +56,7 @@ impl<E: Env> Store<E> {
     /// probability, but verifying the CID is left to the caller.
     ///
     /// # Errors
-    /// [`StoreError::Corrupt`] until the block is rewritten, [`StoreError::Disk`] or
+    /// [`StoreError::Corrupt`] until the block is readable or rewritten, [`StoreError::Disk`] or
     /// [`StoreError::Stopped`].
     pub async fn get(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         Ok(self.load(cid, PageCache::IfRepeated).await?.map(|block| block.bytes))
@@ -81,14 +82,19 @@ impl<E: Env> Store<E> {
     pub(super) async fn load(
         &self,
         cid: Cid,
-        cache: PageCache,
+        mut cache: PageCache,
     ) -> Result<Option<LoadedBlock>, StoreError> {
         self.shared.check()?;
         let mut seen = None;
         for _ in 0..MOVES_MAX {
-            let Some(entry) = self.shared.lookup(&cid).await? else { return Ok(None) };
+            let Some(Located { entry, is_suspect }) = self.shared.locate(cid).await? else {
+                return Ok(None);
+            };
             let location = entry.location();
-            if !location.is_held() {
+            if is_suspect && let Some(block) = self.load_suspect(cid, entry).await? {
+                return Ok(Some(block));
+            }
+            if is_suspect || !location.is_held() {
                 return Err(StoreError::Corrupt { cid });
             }
             match self.shared.read(&cid, entry, cache).await? {
@@ -97,15 +103,17 @@ impl<E: Env> Store<E> {
                     return Ok(Some(block));
                 }
                 ReadResult::Absent => return Ok(None),
-                ReadResult::Corrupt => {}
+                // The page cache would repeat a wrong read.
+                ReadResult::Corrupt => cache = PageCache::Bypass,
             }
             // The block may have been moved or freed since the lookup, or the read error may be
-            // transient. Treat it as corrupt only after two failures at the same location.
+            // transient. Treat it as suspect only after two failures at the same location.
             if seen.replace(location) == Some(location) {
                 break;
             }
         }
-        let marked = self.call_writer(|reply| Command::MarkCorrupt { cid, seen, reply }).await;
+        let evidence = seen.map_or(Evidence::Mismatch, Evidence::Unreadable);
+        let marked = self.call_writer(|reply| Command::MarkCorrupt { cid, evidence, reply }).await;
         if let Err(error) = marked {
             tracing::debug!(%cid, err = %error, "cannot mark a block as corrupt");
         }
@@ -174,7 +182,12 @@ impl<E: Env> Shared<E> {
             }
             BlockLocation::Segment { number, offset, .. } => {
                 let volume = self.volumes.home(number);
-                (self.read_record(cid, number, offset, entry, cache).await, volume)
+                let read = self.read_record(cid, number, offset, entry, cache).await;
+                if !matches!(read, Ok(Some(_))) {
+                    // The handle stays broken if the disk was mounted again or the file was replaced.
+                    self.open_files().pop(&number);
+                }
+                (read, volume)
             }
             BlockLocation::Corrupt => (Ok(None), None),
         };
@@ -195,15 +208,14 @@ impl<E: Env> Shared<E> {
         }
     }
 
-    /// Reads a block as it is stored. Retries once, so that a transient error does not condemn a
-    /// good replica.
+    /// Reads a block as it is stored. Retries once, so that a single error does not start a repair.
     pub(super) async fn read_twice(
         &self,
         cid: &Cid,
         entry: BlockEntry,
     ) -> Result<ReadResult<StoredBlock>, StoreError> {
-        for _ in 0..2 {
-            let read = self.read_stored(cid, entry, PageCache::IfRepeated).await?;
+        for cache in [PageCache::IfRepeated, PageCache::Bypass] {
+            let read = self.read_stored(cid, entry, cache).await?;
             let is_corrupt = match &read {
                 ReadResult::Intact((Some(header), payload)) if header.seal.is_some() => {
                     self.unpack(*header, payload.clone()).await.is_none()
@@ -274,8 +286,9 @@ impl<E: Env> Shared<E> {
         };
         let file = self.env.disk().volume(volume).open(&name, false).await?;
         self.open_files().put(number, file.clone());
-        // An open handle would keep the space of a segment that was deleted meanwhile.
-        if self.volumes.home(number).is_none() {
+        // An open handle would keep the space of a segment that was deleted meanwhile. It would also keep the
+        // operator from unmounting a faulty disk.
+        if self.volumes.home(number).is_none() || !self.volumes.is_healthy(volume) {
             self.open_files().pop(&number);
         }
         Ok(file)

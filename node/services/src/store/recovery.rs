@@ -2,7 +2,8 @@
 //!
 //! After a crash, the index holds a prefix of its writes and the segments hold at least every
 //! acknowledged record. Recovery replays each segment from its indexed length, verifies each record
-//! against its CID and indexes it. A torn tail after the last intact record is truncated.
+//! against its CID and indexes it. It truncates a record that the end of the file cuts short, and keeps
+//! any other invalid range as a gap.
 //!
 //! A segment that is absent from the index means that the index was lost. Its blocks then get a
 //! placeholder owner until repair has restored the real references.
@@ -16,14 +17,11 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
-use protocol_base::fault_injection::Bug;
+use protocol_base::Instant;
 use protocol_base::index::{
-    self, BlockEntry, BlockLocation, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals,
-    block_in, block_key, segment_in,
+    self, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals, segment_in,
 };
-use protocol_base::limits::{STORE_FALSE_RECORDS_MAX, STORE_STEP_RECORDS};
-use protocol_base::record::{RECORD_HEADER_BYTES, RECORD_MAGIC, SEALED_HEADER_BYTES, StoredHeader};
-use protocol_base::{Cid, Instant, OwnerId};
+use protocol_base::limits::STORE_STEP_RECORDS;
 
 use super::error::StoreError;
 use super::handle::Shared;
@@ -32,35 +30,11 @@ use super::settings::StoreSettings;
 use super::task::{ActiveSegment, Writer, segments_range};
 use super::update::IndexUpdate;
 
-/// The placeholder owner, which protects blocks whose references were lost.
-const PLACEHOLDER_OWNER: OwnerId = OwnerId::from_bytes([0; 16]);
-
-/// Bytes read at a time when searching for the next record header.
-const SEARCH_BYTES: usize = 1 << 20;
-
-/// An intact record found during replay.
+/// A segment file that was found on a volume.
 #[derive(Clone, Copy, Debug)]
-struct ReplayedRecord {
-    offset: u64,
-    header: StoredHeader,
-}
-
-/// A segment file found at startup.
-#[derive(Clone, Copy, Debug)]
-struct SegmentFile {
-    volume: usize,
-    length: u64,
-}
-
-/// The range of a segment file to replay.
-struct Tail<F> {
-    number: u32,
-    volume: usize,
-    file: F,
-    from: u64,
-    until: u64,
-    /// Whether references to its blocks may have been lost with the index.
-    index_lost: bool,
+pub(super) struct SegmentFile {
+    pub(super) volume: usize,
+    pub(super) length: u64,
 }
 
 impl<E: Env> Writer<E> {
@@ -82,10 +56,12 @@ impl<E: Env> Writer<E> {
             table: SegmentTable::new(Arc::clone(&shared.volumes), shared.header_bytes()),
             target: None,
             avoid_until: vec![Instant::ZERO; shared.volumes.list.len()],
+            gaps_changed_at: shared.env.now(),
             shared,
             active: None,
             next_number: 1,
             victim: None,
+            exhausted: BTreeMap::new(),
             blocked: false,
             is_idle: false,
             is_draining: false,
@@ -152,17 +128,6 @@ impl<E: Env> Writer<E> {
                 self.shared.check().map(|()| None)
             }
             result => result.map(Some),
-        }
-    }
-
-    /// Like [`Self::file_error`], for a read. Only a failure takes the volume out of use.
-    fn read_error(&self, volume: usize, error: DiskError) -> StoreError {
-        match error {
-            DiskError::Failed { .. } => self.file_error(volume, error),
-            DiskError::Full
-            | DiskError::Missing { .. }
-            | DiskError::Corrupt { .. }
-            | DiskError::Closed => error.into(),
         }
     }
 
@@ -246,7 +211,7 @@ impl<E: Env> Writer<E> {
 
     /// Reconciles the index with one segment file. Returns `false` if the file is shorter than its
     /// indexed length.
-    async fn recover_segment(
+    pub(super) async fn recover_segment(
         &mut self,
         number: u32,
         SegmentFile { volume, length }: SegmentFile,
@@ -256,190 +221,61 @@ impl<E: Env> Writer<E> {
         let from = known.map_or(0, |segment| segment.indexed);
         if length < from {
             tracing::error!(number, length, indexed = from, "segment file is truncated");
-            self.mark_lost_after(number, length).await?;
-            let mut update = IndexUpdate::new(&self.table);
-            update.indexed(number, length);
-            let changes = update.finish();
-            self.commit(changes, Durability::Buffered).await?;
+            self.mark_lost_after(number, Some(length)).await?;
             return Ok(false);
         }
         if length > from {
-            let file = self.shared.segment_file(number).await;
-            let file = file.map_err(|error| self.read_error(volume, error))?;
-            // After a process kill the tail may exist only in the page cache. Once it is indexed, a
-            // retried put is acknowledged without another write, so it must be durable first.
-            file.sync().await.map_err(|error| self.file_error(volume, error))?;
-            // Some file systems serve even direct reads from the page cache.
-            file.evict().await.map_err(|error| self.read_error(volume, error))?;
             let index_lost = known.is_none() || is_rebuilding;
-            let tail = Tail { number, volume, file, from, until: length, index_lost };
-            self.recover_tail(&tail).await?;
+            self.recover_tail(number, SegmentFile { volume, length }, index_lost).await?;
         }
         if !self.table.segments().contains_key(&number) {
-            // The file was created just before a crash, or has no intact record.
+            // The file was created just before a crash, and is too short to hold a record.
             self.shared.open_files().pop(&number);
             self.delete_segment_file(number).await?;
         }
         Ok(true)
     }
 
-    /// Indexes every intact record in a segment's tail, and truncates anything after the last one.
-    async fn recover_tail<F: DiskFile>(&mut self, tail: &Tail<F>) -> Result<(), StoreError> {
-        let mut at = tail.from;
-        let mut end = tail.from;
+    /// Indexes the records and gaps after a segment's indexed length, and truncates a torn record.
+    async fn recover_tail(
+        &mut self,
+        number: u32,
+        found: SegmentFile,
+        index_lost: bool,
+    ) -> Result<(), StoreError> {
+        let replay = self.start_replay(number, found, index_lost).await;
+        let mut replay = replay.map_err(|error| self.file_error(found.volume, error))?;
+        let mut end = self.table.segment(number).indexed;
         let mut records = 0;
-        let mut false_records = 0;
-        loop {
-            let mut step = Vec::new();
-            let mut ended = false;
-            while step.len() < STORE_STEP_RECORDS {
-                if let Some(header) = self.record_at(tail, at).await? {
-                    step.push(ReplayedRecord { offset: at, header });
-                    at += header.record_bytes();
-                    end = at;
-                    continue;
-                }
-                // Skip to the next header, so that corruption does not lose the acknowledged
-                // records after it.
-                false_records += 1;
-                match self.next_header(tail, at + 1).await? {
-                    Some(next) if false_records < STORE_FALSE_RECORDS_MAX => at = next,
-                    Some(_) | None => {
-                        ended = true;
-                        break;
-                    }
-                }
+        let mut gaps = 0;
+        while end < found.length {
+            let step = self.replay_step(&mut replay, end..found.length).await?;
+            if step.end > end {
+                let mut update = IndexUpdate::new(&self.table);
+                self.index_step(&mut update, &replay, &step).await?;
+                update.indexed(number, step.end);
+                let changes = update.finish();
+                self.commit(changes, Durability::Buffered).await?;
+                self.step_committed(&replay, &step);
             }
-            records += step.len();
-            self.index_replayed(tail, &step, end).await?;
-            if ended {
+            end = step.end;
+            records += step.records.len();
+            gaps += step.gaps.len();
+            if step.is_torn {
                 break;
             }
         }
-        let torn = tail.until - end;
-        if torn > 0 && !self.shared.volumes.is_read_only(tail.number) {
-            tail.file.truncate(end).await.map_err(|error| self.file_error(tail.volume, error))?;
+        let torn = found.length - end;
+        if torn > 0 && !self.shared.volumes.is_read_only(number) {
+            replay
+                .file
+                .truncate(end)
+                .await
+                .map_err(|error| self.file_error(found.volume, error))?;
             self.shared.metrics.torn_bytes.inc_by(torn);
         }
-        tracing::info!(number = tail.number, records, torn, "segment recovered");
+        tracing::info!(number, records, gaps, torn, "segment recovered");
         Ok(())
-    }
-
-    /// Returns the header of the record at `offset`, if the record is intact.
-    async fn record_at<F: DiskFile>(
-        &self,
-        tail: &Tail<F>,
-        offset: u64,
-    ) -> Result<Option<StoredHeader>, StoreError> {
-        let head = self.read_tail(tail, offset, SEALED_HEADER_BYTES).await?;
-        let Ok(header) = StoredHeader::decode(&head) else { return Ok(None) };
-        // Only the first header is certain not to be part of a block.
-        if offset == 0 && header.seal.is_some() != self.shared.env.is_encrypted() {
-            let name = segment::name_of(tail.number);
-            let state = header.seal.map_or("not ", |_| "");
-            let detail = format!(
-                "the segment {name} is {state}encrypted, so it does not belong to this data \
-                 directory; move it away"
-            );
-            return Err(DiskError::Failed { detail }.into());
-        }
-        let record = header.record;
-        if offset + header.record_bytes() > tail.until {
-            return Ok(None);
-        }
-        let payload_at = offset + header.header_bytes() as u64;
-        let payload = self.read_tail(tail, payload_at, record.payload_bytes as usize).await?;
-        let Some((block, _)) = self.shared.unpack(header, payload.clone()).await else {
-            return Ok(None);
-        };
-        // Verify the CID too, because after a gap the data inside a block can look like a record.
-        let whole = move || header.fits(&payload) && record.cid.matches(&block);
-        Ok(self.shared.env.compute(whole).await.then_some(header))
-    }
-
-    /// Returns the offset of the first valid header at or after `from`.
-    async fn next_header<F: DiskFile>(
-        &self,
-        tail: &Tail<F>,
-        from: u64,
-    ) -> Result<Option<u64>, StoreError> {
-        let mut at = from;
-        while at + RECORD_HEADER_BYTES as u64 <= tail.until {
-            let window = self.read_tail(tail, at, SEARCH_BYTES + SEALED_HEADER_BYTES - 1).await?;
-            let starts = window.windows(RECORD_MAGIC.len()).enumerate();
-            for (index, _) in starts.filter(|(_, bytes)| **bytes == RECORD_MAGIC) {
-                if StoredHeader::decode(&window[index..]).is_ok() {
-                    return Ok(Some(at + index as u64));
-                }
-            }
-            at += SEARCH_BYTES as u64;
-        }
-        Ok(None)
-    }
-
-    /// Reads part of the tail. An unreadable range is returned as empty.
-    async fn read_tail<F: DiskFile>(
-        &self,
-        tail: &Tail<F>,
-        offset: u64,
-        bytes: usize,
-    ) -> Result<Bytes, StoreError> {
-        // After a failed sync, the page cache can hold records that never reached the device. The
-        // kernel considers them clean, so no later sync writes them.
-        let read = if self.bugs.has(Bug::TrustPageCache) {
-            tail.file.read_at(offset, bytes).await
-        } else {
-            tail.file.read_uncached_at(offset, bytes).await
-        };
-        match read {
-            Ok(bytes) => Ok(bytes),
-            Err(DiskError::Corrupt { .. }) => Ok(Bytes::new()),
-            Err(error) => Err(self.read_error(tail.volume, error)),
-        }
-    }
-
-    /// Adds replayed records to the index, and sets the segment's indexed length to `end`.
-    async fn index_replayed<F>(
-        &mut self,
-        tail: &Tail<F>,
-        records: &[ReplayedRecord],
-        end: u64,
-    ) -> Result<(), StoreError> {
-        if records.is_empty() {
-            return Ok(());
-        }
-        let keys = records.iter().map(|record| block_key(&record.header.record.cid)).collect();
-        let values = self.shared.env.disk().get_many(Map::Blocks, keys).await;
-        let values = values.map_err(|error| self.shared.disk_error(error))?;
-        let known = records.iter().zip(values).filter_map(|(record, value)| {
-            Some((record.header.record.cid, BlockEntry::decode(&value?)?))
-        });
-        let mut locations: BTreeMap<Cid, BlockEntry> = known.collect();
-        let mut update = IndexUpdate::new(&self.table);
-        for ReplayedRecord { offset, header: stored } in records {
-            let header = &stored.record;
-            let old = locations.get(&header.cid).copied();
-            if header.moved && old.is_none() && !tail.index_lost {
-                // The block was freed while it was being moved.
-                continue;
-            }
-            if let Some(old) = old {
-                update.vacate(&header.cid, old);
-            }
-            // The later record wins, because it replaced one that was corrupt or being compacted.
-            let entry = BlockEntry::of_record(tail.number, *offset, stored);
-            update.set_location(&header.cid, entry);
-            locations.insert(header.cid, entry);
-            if !header.moved || tail.index_lost {
-                update.add_reference(&header.cid, &header.owner, header.root);
-            }
-            if tail.index_lost {
-                update.add_reference(&header.cid, &PLACEHOLDER_OWNER, false);
-            }
-        }
-        update.indexed(tail.number, end);
-        let changes = update.finish();
-        self.commit(changes, Durability::Buffered).await
     }
 
     /// Marks the blocks of missing segment files as corrupt, unless a volume may bring them back.
@@ -462,7 +298,7 @@ impl<E: Env> Writer<E> {
                     bytes,
                     "segment file is missing; check that its disk is mounted"
                 );
-                self.mark_lost_after(number, 0).await?;
+                self.mark_lost_after(number, None).await?;
             }
             if indexed > 0 {
                 // Keep the row so that the number is not reused. If the file returns, it is
@@ -476,43 +312,39 @@ impl<E: Env> Writer<E> {
         Ok(())
     }
 
-    /// Marks a segment's blocks that extend past offset `end` as corrupt, so that repair restores
-    /// them and no peer counts them as replicas.
-    async fn mark_lost_after(&mut self, number: u32, end: u64) -> Result<(), StoreError> {
-        let (mut from, until) = index::range_of(&index::records_of(number));
-        let mut given_up = 0;
-        loop {
-            let disk = self.shared.env.disk();
-            let page = disk.scan(Map::Segments, from, until.clone(), STORE_STEP_RECORDS).await;
-            let page = page.map_err(|error| self.shared.disk_error(error))?;
+    /// Takes blocks out of the inventory, so that repair restores them: those that extend past the `length` of a
+    /// segment's file, or all of them if it has no file.
+    async fn mark_lost_after(
+        &mut self,
+        number: u32,
+        length: Option<u64>,
+    ) -> Result<(), StoreError> {
+        let mut blocks = 0;
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let page = self.shared.records_in(number, from).await?;
+            next = page.last().map(|(offset, _)| offset + 1);
             let mut update = IndexUpdate::new(&self.table);
-            for (key, value) in &page {
-                let (Some(cid), Some(at)) = (block_in(value), index::offset_in(key)) else {
-                    continue;
-                };
-                if let Some(entry) = self.shared.lookup(&cid).await?
-                    && let BlockLocation::Segment { number: its, offset, .. } = entry.location()
-                    && (its, offset) == (number, at)
-                    && at + self.table.footprint(entry.stored_bytes()) > end
-                {
-                    update.vacate(&cid, entry);
-                    update.set_location(&cid, BlockLocation::Corrupt.into());
-                    given_up += 1;
+            for (offset, cid) in page {
+                let block = self.shared.locate(cid).await?.filter(|it| it.is_at(number, offset));
+                let Some(block) = block else { continue };
+                let end = offset + self.table.footprint(block.entry.stored_bytes());
+                match length {
+                    Some(length) if end <= length || block.is_suspect => continue,
+                    Some(_) => self.suspect(&mut update, &cid, block.entry),
+                    None => update.forget(&cid, block),
                 }
+                blocks += 1;
             }
-            let changes = update.finish();
-            self.commit(changes, Durability::Buffered).await?;
-            match page.last() {
-                Some((last, _)) if page.len() == STORE_STEP_RECORDS => {
-                    from = index::key_after(last)
-                }
-                Some(_) | None => break,
+            if !update.is_empty() {
+                let changes = update.finish();
+                self.commit(changes, Durability::Buffered).await?;
             }
         }
-        self.shared.metrics.corrupt_blocks.inc_by(given_up);
+        self.shared.metrics.corrupt_blocks.inc_by(blocks);
         tracing::error!(
             number,
-            blocks = given_up,
+            blocks,
             "blocks of a segment were lost and will be repaired from other replicas"
         );
         Ok(())
@@ -531,7 +363,7 @@ impl<E: Env> Writer<E> {
         {
             let file = self.shared.segment_file(number).await;
             let file =
-                self.unless_absent(number, file.map_err(|it| self.read_error(volume, it)))?;
+                self.unless_absent(number, file.map_err(|it| self.file_error(volume, it)))?;
             self.active = file.map(|file| ActiveSegment { number, volume, file });
         }
         Ok(())

@@ -3,6 +3,8 @@
 //! Each step removes some references and frees the blocks that have no others. It is one synced
 //! batch, so a crash cannot undo it.
 
+use std::sync::atomic::Ordering;
+
 use node_runtime::env::{Disk, Durability, Env, Map};
 use protocol_base::OwnerId;
 use protocol_base::index::{self, BlockLocation, block_in, owner_in};
@@ -17,6 +19,10 @@ impl<E: Env> Writer<E> {
     /// Removes at most [`STORE_RELEASE_STEP`] references of an owner.
     pub(super) async fn release_step(&mut self, owner: &OwnerId) -> Result<Released, StoreError> {
         self.shared.check()?;
+        if *owner == OwnerId::REPAIR && self.shared.has_late_placeholder.load(Ordering::Acquire) {
+            // The walk that restored the references may have missed those blocks.
+            return Ok(Released::default());
+        }
         let roots = self.keys_of(index::rooted_by(owner), STORE_RELEASE_STEP).await?;
         let references = self.keys_of(index::owned_by(owner), STORE_RELEASE_STEP).await?;
         let mut step = Released {
@@ -34,9 +40,9 @@ impl<E: Env> Writer<E> {
             if referrers.iter().any(|key| owner_in(key) != Some(*owner)) {
                 continue;
             }
-            let Some(entry) = self.shared.lookup(&cid).await? else { continue };
-            let location = entry.location();
-            update.vacate(&cid, entry);
+            let Some(block) = self.shared.locate(cid).await? else { continue };
+            let location = block.entry.location();
+            update.vacate(&cid, block);
             update.delete_block(&cid);
             step.blocks += u64::from(location.is_held());
             step.bytes += location.block_bytes();

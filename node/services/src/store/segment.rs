@@ -33,6 +33,8 @@ pub(super) struct SegmentTable {
     /// The absent segments that the sums account for. It can lag behind [`Volumes::absent`].
     absent: AbsentSegments,
     pub(super) absent_blocks: u64,
+    /// The bytes that holes have freed in each segment since the store started.
+    pub(super) holes: BTreeMap<u32, u64>,
     /// One sum per volume, followed by one for the segments that are on no working volume.
     sums: Vec<SegmentSum>,
 }
@@ -68,6 +70,7 @@ impl SegmentTable {
             draining: BTreeSet::new(),
             absent: AbsentSegments::default(),
             absent_blocks: 0,
+            holes: BTreeMap::new(),
         }
     }
 
@@ -118,10 +121,10 @@ impl SegmentTable {
         &self.absent
     }
 
-    /// Accounts for more absent segments, which hold `blocks` blocks.
+    /// Replaces the absent segments, which hold `blocks` blocks.
     pub(super) fn set_absent(&mut self, absent: AbsentSegments, blocks: u64) {
         self.absent = absent;
-        self.absent_blocks += blocks;
+        self.absent_blocks = blocks;
         self.sums.fill(SegmentSum::default());
         self.draining.clear();
         for (number, segment) in std::mem::take(&mut self.segments) {
@@ -135,7 +138,13 @@ impl SegmentTable {
 
     /// Returns the store's disk usage in bytes.
     pub(super) fn used_bytes(&self) -> u64 {
-        self.present().iter().map(|sum| sum.indexed).sum::<u64>() + self.totals.small_bytes
+        let indexed: u64 = self.present().iter().map(|sum| sum.indexed).sum();
+        indexed.saturating_sub(self.hole_bytes()) + self.totals.small_bytes
+    }
+
+    fn hole_bytes(&self) -> u64 {
+        let present = self.holes.iter().filter(|(number, _)| !self.absent.contains(**number));
+        present.map(|(_, bytes)| bytes).sum()
     }
 
     /// Returns the size of the segments on one volume.
@@ -145,10 +154,10 @@ impl SegmentTable {
 
     /// Returns the bytes of live records and of garbage on the volumes that can free space.
     pub(super) fn live_and_garbage(&self) -> (u64, u64) {
-        let sums = self.sums.iter().zip(&self.volumes.list);
-        let sums = sums.filter(|(_, volume)| volume.read_only.is_none()).map(|(sum, _)| sum);
-        let live = sums.clone().map(|sum| sum.live).sum();
-        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live))
+        let healthy = (0..self.volumes.list.len()).filter(|it| self.volumes.is_healthy(*it));
+        let sums = healthy.map(|volume| self.sums[volume]);
+        let live: u64 = sums.clone().map(|sum| sum.live).sum();
+        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live + self.hole_bytes()))
     }
 
     pub(super) fn figures(&self) -> Figures {

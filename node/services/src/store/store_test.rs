@@ -11,20 +11,20 @@ use protocol_base::{Cid, OwnerId, Prng};
 use super::testing::{MemoryDisk, TestEnv};
 use super::{Store, StoreError, StoreSettings, start};
 
-type TestStore = Store<TestEnv<MemoryDisk>>;
+pub(super) type TestStore = Store<TestEnv<MemoryDisk>>;
 
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
-const FIRST: &str = "0000000001.segment";
+pub(super) const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
+pub(super) const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
+pub(super) const FIRST: &str = "0000000001.segment";
 
-struct Fixture {
-    disk: MemoryDisk,
-    env: TestEnv<MemoryDisk>,
-    settings: StoreSettings,
+pub(super) struct Fixture {
+    pub(super) disk: MemoryDisk,
+    pub(super) env: TestEnv<MemoryDisk>,
+    pub(super) settings: StoreSettings,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let disk = MemoryDisk::new(10 << 20);
         let mut settings = StoreSettings::with_capacity(1 << 20);
         settings.segment_bytes = 16 << 10;
@@ -33,23 +33,27 @@ impl Fixture {
         Self { env: TestEnv::new(disk.clone()), disk, settings }
     }
 
-    async fn start(&self) -> TestStore {
+    pub(super) async fn start(&self) -> TestStore {
         start(self.env.clone(), self.settings.clone()).await.unwrap()
     }
 
-    async fn restart(&self) -> TestStore {
+    pub(super) async fn restart(&self) -> TestStore {
         self.env.kill().await;
         self.start().await
     }
 }
 
-fn block(seed: u64, length: usize) -> (Cid, Bytes) {
+pub(super) fn block(seed: u64, length: usize) -> (Cid, Bytes) {
     let mut prng = Prng::new(seed);
     let bytes: Bytes = (0..length).map(|_| prng.next_u64().to_le_bytes()[0]).collect();
     (Cid::of(Codec::Raw, &bytes), bytes)
 }
 
-async fn put(store: &TestStore, block: &(Cid, Bytes), owner: OwnerId) -> Result<(), StoreError> {
+pub(super) async fn put(
+    store: &TestStore,
+    block: &(Cid, Bytes),
+    owner: OwnerId,
+) -> Result<(), StoreError> {
     store.put(block.0, block.1.clone(), owner, false).await.map(|_| ())
 }
 
@@ -67,7 +71,7 @@ async fn fill(store: &TestStore) -> Vec<(Cid, Bytes)> {
     panic!("the store does not fill up");
 }
 
-async fn assert_all_intact(store: &TestStore, blocks: &[(Cid, Bytes)]) {
+pub(super) async fn assert_all_intact(store: &TestStore, blocks: &[(Cid, Bytes)]) {
     for (cid, bytes) in blocks {
         assert_eq!(store.get(*cid).await.unwrap().as_ref(), Some(bytes), "{cid}");
     }

@@ -4,14 +4,14 @@
 //! steps between them. It owns the segment table and the active segment. After a fatal error it
 //! does not touch the disk again.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map};
-use protocol_base::Cid;
 use protocol_base::Instant;
 use protocol_base::fault_injection::Bugs;
-use protocol_base::index::{self, BlockEntry, BlockLocation, SEGMENT_KEYS, Segment, segment_key};
+use protocol_base::index::{self, SEGMENT_KEYS, Segment, segment_key};
 use protocol_base::limits::{STORE_GROUP_BYTES_MAX, STORE_QUEUE_COMMANDS_MAX};
 use tokio::sync::{mpsc, oneshot};
 
@@ -20,7 +20,6 @@ use super::command::Command;
 use super::error::StoreError;
 use super::group::GroupWrite;
 use super::handle::Shared;
-use super::read::ReadResult;
 use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
 use super::space::FreeSpace;
@@ -42,8 +41,12 @@ pub(super) struct Writer<E: Env> {
     pub(super) active: Option<ActiveSegment<<E::Disk as Disk>::File>>,
     /// Greater than every number used so far, so that no number names two files.
     pub(super) next_number: u32,
-    /// The segment being compacted.
-    pub(super) victim: Option<u32>,
+    /// The segment being compacted, and the offset at which its next step starts.
+    pub(super) victim: Option<(u32, u64)>,
+    /// The segments from which compaction can gain nothing more for as long as they have this row.
+    pub(super) exhausted: BTreeMap<u32, Segment>,
+    /// When the store started, or a gap last read differently.
+    pub(super) gaps_changed_at: Instant,
     /// Compaction could not proceed. It is retried after the next command.
     pub(super) blocked: bool,
     /// No command has arrived for a while.
@@ -84,8 +87,17 @@ impl<E: Env> Writer<E> {
                     self.is_draining = !is_open;
                     reply.send(Ok(())).ok();
                 }
-                Command::MarkCorrupt { cid, seen, reply } => {
-                    reply.send(self.mark_corrupt(&cid, seen).await).ok();
+                Command::MarkCorrupt { cid, evidence, reply } => {
+                    reply.send(self.mark_corrupt(cid, evidence).await).ok();
+                }
+                Command::Reinstate { cid, verified, reply } => {
+                    reply.send(self.reinstate(cid, verified).await).ok();
+                }
+                Command::RetryGap { after, reply } => {
+                    reply.send(Box::pin(self.retry_gap(after)).await).ok();
+                }
+                Command::Reattach { volume, read_only, reply } => {
+                    reply.send(Box::pin(self.reattach(volume, read_only)).await).ok();
                 }
                 Command::NoteVerified { cid, location, checksum } => {
                     // After an error, the next read hashes the block again.
@@ -162,15 +174,7 @@ impl<E: Env> Writer<E> {
             let member = match queue.try_recv() {
                 Ok(Command::Put(put)) => GroupWrite::Put(put),
                 Ok(Command::Claim(claim)) => GroupWrite::Claim(claim),
-                Ok(
-                    other @ (Command::Release { .. }
-                    | Command::DeleteRanges { .. }
-                    | Command::SetAccepting { .. }
-                    | Command::MarkCorrupt { .. }
-                    | Command::NoteVerified { .. }
-                    | Command::NoteAbsent { .. }
-                    | Command::Stop { .. }),
-                ) => {
+                Ok(other) => {
                     next = Some(other);
                     break;
                 }
@@ -258,48 +262,6 @@ impl<E: Env> Writer<E> {
         self.active = Some(ActiveSegment { number, volume, file });
         tracing::debug!(number, volume, "segment created");
         Ok(())
-    }
-
-    /// Marks a block as corrupt. With `seen`, it does so only if the block is still at that
-    /// location. Otherwise it verifies the block first.
-    async fn mark_corrupt(
-        &mut self,
-        cid: &Cid,
-        seen: Option<BlockLocation>,
-    ) -> Result<(), StoreError> {
-        let Some(entry) = self.shared.lookup(cid).await? else { return Ok(()) };
-        let location = entry.location();
-        if !self.shared.volumes.absent().is_held(location)
-            || seen.is_some_and(|seen| seen != location)
-        {
-            return Ok(());
-        }
-        // The caller saw a CID mismatch, but those bytes may not be the ones stored here now.
-        if seen.is_none() && !self.is_corrupt(*cid, entry).await? {
-            return Ok(());
-        }
-        let mut update = IndexUpdate::new(&self.table);
-        update.vacate(cid, entry);
-        update.set_location(cid, BlockLocation::Corrupt.into());
-        let changes = update.finish();
-        // No sync is needed: if a crash loses the mark, the next read finds the corruption again.
-        self.commit(changes, Durability::Buffered).await?;
-        self.shared.found_corrupt(*cid);
-        Ok(())
-    }
-
-    /// Reads a block and verifies it against its CID.
-    async fn is_corrupt(&self, cid: Cid, entry: BlockEntry) -> Result<bool, StoreError> {
-        let bytes = match self.shared.read_twice(&cid, entry).await? {
-            ReadResult::Intact((Some(header), payload)) => {
-                self.shared.unpack(header, payload).await.map(|(bytes, _)| bytes)
-            }
-            ReadResult::Intact((None, bytes)) => Some(bytes),
-            ReadResult::Corrupt => None,
-            ReadResult::Absent => return Ok(false),
-        };
-        let Some(bytes) = bytes else { return Ok(true) };
-        Ok(!self.shared.env.compute(move || cid.matches(&bytes)).await)
     }
 
     /// Syncs the index and makes later calls fail.

@@ -2,7 +2,9 @@
 //! a crash.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{
@@ -18,17 +20,28 @@ use protocol_federation::catalog::ProviderKey;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// An `Env` with a disk, a frozen clock and no network. Clones share it.
+/// An `Env` with a disk, a clock that only the test moves and no network. Clones share it.
 #[derive(Clone)]
 pub(crate) struct TestEnv<D: Disk> {
     disk: D,
     tasks: Arc<Mutex<Vec<JoinHandle<()>>>>,
     computations: Arc<Mutex<usize>>,
+    now: Arc<Mutex<Instant>>,
 }
 
 impl<D: Disk> TestEnv<D> {
     pub(crate) fn new(disk: D) -> Self {
-        Self { disk, tasks: Arc::default(), computations: Arc::default() }
+        Self {
+            disk,
+            tasks: Arc::default(),
+            computations: Arc::default(),
+            now: Arc::new(Mutex::new(Instant::ZERO)),
+        }
+    }
+
+    pub(crate) fn advance(&self, by: Duration) {
+        let mut now = self.now.lock().unwrap();
+        *now = now.after(by);
     }
 
     /// Returns the calls of [`Env::compute`] since the last call of this method.
@@ -51,7 +64,7 @@ impl<D: Disk> Env for TestEnv<D> {
     type Disk = D;
 
     fn now(&self) -> Instant {
-        Instant::ZERO
+        *self.now.lock().unwrap()
     }
 
     fn wall(&self) -> WallTime {
@@ -168,8 +181,16 @@ struct DiskState {
     device_bytes: u64,
     sync_fails: bool,
     settled: usize,
+    misread: Option<(Misread, Range<u64>)>,
     /// Empty for a disk with one volume.
     volumes: Vec<MemoryVolume>,
+}
+
+/// How a read goes wrong although the stored bytes are intact.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Misread {
+    Error,
+    Zeros,
 }
 
 /// One of several volumes of a [`MemoryDisk`].
@@ -303,6 +324,11 @@ impl MemoryDisk {
     /// Makes all later file syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.lock().sync_fails = true;
+    }
+
+    /// Makes the reads of the first file that touch a range go wrong, or with `None` work again.
+    pub(crate) fn misread(&self, fault: Option<(Misread, Range<u64>)>) {
+        self.lock().misread = fault;
     }
 
     /// Erases all maps and keeps the files.
@@ -530,7 +556,22 @@ impl DiskFile for MemoryFile {
         let bytes = &state.contents[&self.id].now;
         let from = usize::try_from(offset).unwrap().min(bytes.len());
         let until = from.saturating_add(len).min(bytes.len());
-        Ok(Bytes::copy_from_slice(&bytes[from..until]))
+        let is_hit =
+            |range: &Range<u64>| self.id == 0 && offset < range.end && range.start < until as u64;
+        match state.misread.as_ref().filter(|(_, range)| is_hit(range)) {
+            Some((Misread::Error, _)) => Err(DiskError::Corrupt { detail: "I/O error".into() }),
+            Some((Misread::Zeros, _)) => Ok(vec![0; until - from].into()),
+            None => Ok(Bytes::copy_from_slice(&bytes[from..until])),
+        }
+    }
+
+    async fn punch_hole(&self, range: Range<u64>) -> Result<bool, DiskError> {
+        let state = &mut *self.disk.lock();
+        let file = state.contents.get_mut(&self.id).unwrap();
+        for bytes in [&mut file.now, &mut file.durable] {
+            (0..).zip(bytes).filter(|(at, _)| range.contains(at)).for_each(|(_, byte)| *byte = 0);
+        }
+        Ok(true)
     }
 
     async fn sync(&self) -> Result<(), DiskError> {

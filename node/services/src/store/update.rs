@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use node_runtime::env::{Batch, Map};
 use protocol_base::index::{
-    self, BlockEntry, BlockLocation, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals, block_key,
+    self, BlockEntry, BlockLocation, Gap, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals, block_key,
     record_key, segment_key,
 };
 use protocol_base::{Cid, OwnerId};
 
 use super::segment::SegmentTable;
+use super::suspects::Located;
 
 /// Pending changes on top of `table`.
 #[derive(Debug)]
@@ -84,9 +85,39 @@ impl<'a> IndexUpdate<'a> {
         self.batch.put(Map::Small, block_key(cid), bytes);
     }
 
-    /// Turns the bytes of `entry` into garbage. The caller must then relocate or delete the
-    /// block.
-    pub(super) fn vacate(&mut self, cid: &Cid, entry: BlockEntry) {
+    /// Takes a held block out of the inventory, and keeps its bytes.
+    pub(super) fn suspect(&mut self, cid: &Cid, entry: BlockEntry) {
+        self.batch.put(Map::Blocks, block_key(cid), BlockLocation::Corrupt.encode());
+        self.batch.put(Map::Segments, index::suspect_key(cid), entry.encode());
+        self.totals.blocks = self.totals.blocks.saturating_sub(1);
+    }
+
+    /// Undoes [`Self::suspect`].
+    pub(super) fn reinstate(&mut self, cid: &Cid, entry: BlockEntry) {
+        self.batch.put(Map::Blocks, block_key(cid), entry.encode());
+        self.batch.delete(Map::Segments, index::suspect_key(cid));
+        self.totals.blocks += 1;
+    }
+
+    /// Turns a block's bytes into garbage, and keeps its references.
+    pub(super) fn forget(&mut self, cid: &Cid, block: Located) {
+        self.vacate(cid, block);
+        self.set_location(cid, BlockLocation::Corrupt.into());
+    }
+
+    pub(super) fn put_gap(&mut self, gap: Gap) {
+        self.batch.put(Map::Segments, gap.key(), gap.encode());
+    }
+
+    pub(super) fn delete_gap(&mut self, gap: Gap) {
+        self.batch.delete(Map::Segments, gap.key());
+    }
+
+    /// Turns a block's bytes into garbage. The caller must then relocate or delete the block.
+    pub(super) fn vacate(&mut self, cid: &Cid, Located { entry, is_suspect }: Located) {
+        if is_suspect {
+            self.reinstate(cid, entry);
+        }
         match entry.location() {
             BlockLocation::Small { bytes, .. } => {
                 self.batch.delete(Map::Small, block_key(cid));

@@ -1,7 +1,7 @@
 //! Tracks which volume holds each segment, and which volumes have failed.
 //!
 //! The segments of a failed or missing volume are *absent*. The index still points at them, so their
-//! blocks are back as soon as the peer restarts with that volume. Until then, everything that asks
+//! blocks are back as soon as that volume is. Until then, everything that asks
 //! whether a block is held must consult [`AbsentSegments`].
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use super::handle::Shared;
 /// The volumes of one store.
 #[derive(Debug)]
 pub(super) struct Volumes {
+    /// The volumes as they were at startup.
     pub(super) list: Vec<Volume>,
     state: RwLock<VolumesState>,
 }
@@ -24,12 +25,14 @@ pub(super) struct Volumes {
 struct VolumesState {
     /// Why each volume is out of use.
     failures: Vec<Option<String>>,
+    /// Why each volume cannot be written.
+    read_only: Vec<Option<String>>,
     /// The volume of each segment file that was found or created.
     homes: BTreeMap<u32, usize>,
     absent: AbsentSegments,
 }
 
-/// A snapshot of the absent segments. The set only grows while the store runs.
+/// A snapshot of the absent segments. Only the writer removes any.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AbsentSegments(pub(super) Arc<BTreeSet<u32>>);
 
@@ -93,8 +96,13 @@ impl MapReader for Masked<'_> {
 impl Volumes {
     pub(super) fn new(list: Vec<Volume>) -> Self {
         let failures = list.iter().map(|volume| volume.missing.clone()).collect();
-        let state =
-            VolumesState { failures, homes: BTreeMap::new(), absent: AbsentSegments::default() };
+        let read_only = list.iter().map(|volume| volume.read_only.clone()).collect();
+        let state = VolumesState {
+            failures,
+            read_only,
+            homes: BTreeMap::new(),
+            absent: AbsentSegments::default(),
+        };
         Self { list, state: RwLock::new(state) }
     }
 
@@ -121,18 +129,53 @@ impl Volumes {
         (0..self.list.len()).filter(|volume| state.failures[*volume].is_none()).collect()
     }
 
+    /// Returns why a volume cannot be written.
+    pub(super) fn read_only(&self, volume: usize) -> Option<String> {
+        self.read().read_only[volume].clone()
+    }
+
+    /// Returns whether a volume can be read and written.
+    pub(super) fn is_healthy(&self, volume: usize) -> bool {
+        let state = self.read();
+        state.failures[volume].is_none() && state.read_only[volume].is_none()
+    }
+
+    /// Fails, naming a disk, if none can be written.
+    pub(super) fn check_any_healthy(&self) -> Result<(), DiskError> {
+        if (0..self.list.len()).any(|volume| self.is_healthy(volume)) {
+            return Ok(());
+        }
+        let reason = self.failure(0).or_else(|| self.read_only(0)).unwrap_or_default();
+        Err(DiskError::Failed { detail: format!("{}: {reason}", self.list[0].path) })
+    }
+
     /// Returns whether a volume takes new records, space permitting.
     pub(super) fn is_writable(&self, volume: usize) -> bool {
-        let Volume { is_draining, read_only, .. } = &self.list[volume];
-        !is_draining && read_only.is_none() && self.read().failures[volume].is_none()
+        !self.list[volume].is_draining && self.is_healthy(volume)
     }
 
     /// Returns whether a segment is on a read-only volume.
     pub(super) fn is_read_only(&self, number: u32) -> bool {
-        self.list
-            .iter()
-            .enumerate()
-            .any(|(index, volume)| volume.read_only.is_some() && self.home(number) == Some(index))
+        let state = self.read();
+        state.read_only.iter().any(Option::is_some)
+            && state.homes.get(&number).is_some_and(|home| state.read_only[*home].is_some())
+    }
+
+    /// Puts a volume back in use with the segments that were `found` on it. Returns all that it should have.
+    pub(super) fn restore(
+        &self,
+        volume: usize,
+        read_only: Option<String>,
+        found: impl Iterator<Item = u32>,
+    ) -> Vec<u32> {
+        let state = &mut *self.write();
+        (state.failures[volume], state.read_only[volume]) = (None, read_only);
+        for number in found {
+            state.homes.entry(number).or_insert(volume);
+        }
+        let is_own = |number: &u32| state.homes.get(number) == Some(&volume);
+        Arc::make_mut(&mut state.absent.0).retain(|number| !is_own(number));
+        state.homes.keys().copied().filter(is_own).collect()
     }
 
     /// Returns the first volume that is out of use.
@@ -169,14 +212,15 @@ impl Volumes {
 
 impl<E: Env> Shared<E> {
     /// Takes a volume out of use after `error`. Returns `false` if the store cannot do without it,
-    /// because it is the last one that works.
+    /// because it is the last one and shares the fate of the databases.
     pub(super) fn isolate(&self, volume: usize, error: &DiskError) -> bool {
         let absent = {
-            let VolumesState { failures, homes, absent } = &mut *self.volumes.write();
+            let VolumesState { failures, homes, absent, .. } = &mut *self.volumes.write();
             if failures[volume].is_some() {
                 return true;
             }
-            if failures.iter().filter(|failure| failure.is_none()).count() == 1 {
+            let is_last = failures.iter().filter(|failure| failure.is_none()).count() == 1;
+            if is_last && !self.volumes.list[volume].is_separate {
                 return false;
             }
             failures[volume] = Some(match error {
@@ -197,7 +241,7 @@ impl<E: Env> Shared<E> {
         tracing::error!(
             path = self.volumes.list[volume].path,
             err = %error,
-            "a disk failed; the peer continues without it and refills its blocks"
+            "a disk failed; the peer continues without it until it works again"
         );
         true
     }

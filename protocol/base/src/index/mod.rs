@@ -14,6 +14,8 @@
 //! | `References` | `r` block owner, and `s` owner block | Empty; a reference to a root |
 //! | `Segments` | `s` number | [`Segment`] |
 //! | `Segments` | `p` number offset | The block in that record, or a [`verified_record`] |
+//! | `Segments` | `q` block | The [`BlockEntry`] of a suspect block |
+//! | `Segments` | `g` number offset | [`Gap`] |
 //! | `Segments` | `t` | [`Totals`] |
 //! | `Segments` | `z` | The bytes that compression saves |
 //! | `Segments` | `d` | Empty; the index knows the segments of every disk |
@@ -26,6 +28,7 @@
 
 mod key;
 mod row_key;
+mod unreadable;
 mod value;
 
 pub use key::{
@@ -35,6 +38,7 @@ pub use key::{
     rooted_by, roots_of, segment_in, segment_key,
 };
 pub use row_key::RowKey;
+pub use unreadable::{GAP_KEYS, Gap, SUSPECT_KEYS, gaps_of, suspect_key};
 pub use value::{
     BlockEntry, BlockLocation, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, Totals, WEIGHT_KEY,
     decode_number, encode_number, footprint, small_checksum, verified_checksum, verified_record,

@@ -22,7 +22,7 @@ pub enum BlockLocation {
     Small { bytes: u32, checksum: u64 },
     /// In a segment file. `bytes` is the block's length, even if its record is compressed.
     Segment { number: u32, offset: u64, bytes: u32 },
-    /// The block's data was found corrupt and discarded. The entry remains because references to it do.
+    /// The block's data could not be read. The entry remains because references to it do.
     Corrupt,
 }
 

@@ -33,7 +33,7 @@ pub const STORE_FILES_OPEN_MAX: usize = 128;
 /// Owners reported per root.
 pub const STORE_OWNERS_MAX: usize = 64;
 
-/// False record headers tolerated in a segment's tail before recovery discards the rest. Each may
+/// False record headers tolerated in a segment's tail before recovery skips the rest. Each may
 /// cost a block read, and a crafted block can contain thousands.
 pub const STORE_FALSE_RECORDS_MAX: usize = 1024;
 

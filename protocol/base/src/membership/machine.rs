@@ -220,6 +220,14 @@ impl Membership {
         }
     }
 
+    /// Starts a new incarnation, which other peers treat like a restart.
+    #[doc(hidden)]
+    pub fn renew_incarnation(&mut self) {
+        let Some(record) = self.table.records.get_mut(&self.own) else { return };
+        let own = &mut record.info;
+        own.incarnation = (own.incarnation + 1).min(INCARNATION_MAX);
+    }
+
     /// Raises this peer's incarnation above a gossiped entry for it that it did not produce.
     fn refute(&mut self, gossiped: &GossipEntry) {
         let Some(record) = self.table.records.get_mut(&self.own) else { return };

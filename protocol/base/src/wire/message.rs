@@ -132,8 +132,9 @@ pub enum Reply {
     Held {
         /// Whether the receiver has each block.
         held: Vec<bool>,
-        /// For a claim, each block's length, or 0 if it is absent. Empty for other requests and
-        /// from older builds.
+        /// For a claim, each block's length, or 0 if it is absent. For [`Request::HasBlocks`], the length of
+        /// each block that is on a failed disk, or else 0. Empty for other requests, from older builds, and for
+        /// [`Request::HasBlocks`] while no disk has failed.
         bytes: Vec<u32>,
     },
     /// The reply to [`Request::GetBlock`], sent as the frame's body. The requester verifies the bytes.

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use super::encryption::DeviceKey;
 use super::file::FileContent;
 use super::maps::Maps;
+use super::outage::Outage;
 use super::volumes::SimVolume;
 use crate::lock::lock;
 use crate::rng::SharedRng;
@@ -108,6 +109,9 @@ pub(super) struct State {
     /// Set by a failed sync. Every operation then fails until the process restarts.
     pub(super) has_failed: bool,
     pub(super) fails_next_file_sync: bool,
+    pub(super) outage: Option<Outage>,
+    /// Whether even a single volume is on another disk than the databases.
+    pub(super) has_blocks_disk: bool,
 }
 
 impl State {
@@ -122,6 +126,8 @@ impl State {
             unlinked: BTreeMap::new(),
             has_failed: false,
             fails_next_file_sync: false,
+            outage: None,
+            has_blocks_disk: false,
         }
     }
 

@@ -113,6 +113,15 @@ impl FileContent {
         });
     }
 
+    /// Durably replaces a range with zeros.
+    pub(super) fn zero(&mut self, range: std::ops::Range<u64>) {
+        for content in [&mut self.visible, &mut self.durable] {
+            let clamp = |at: u64| usize::try_from(at).unwrap_or(usize::MAX).min(content.len());
+            let inside = clamp(range.start)..clamp(range.end);
+            content[inside].fill(0);
+        }
+    }
+
     /// Simulates a power cut.
     pub(super) fn cut_power(&mut self, rng: &SharedRng) {
         let pending = std::mem::take(&mut self.pending);

@@ -3,6 +3,7 @@
 //! Once the process has ended, its handles return [`DiskError::Closed`]. A queued batch is written
 //! even if the caller stops waiting, as with the real driver's thread.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -94,10 +95,11 @@ impl SimDisk {
     }
 
     /// Like [`Self::delay_sync`] for a file. A failure spares the other volumes and the databases,
-    /// if there are other volumes.
+    /// if the volume is separate.
     async fn delay_file_sync(&self) -> Result<(), DiskError> {
         let is_doomed = std::mem::take(&mut lock(&self.device.state).fails_next_file_sync);
-        self.delay_sync(Some(self.volume).filter(|_| self.configured.len() > 1), is_doomed).await?;
+        let is_separate = lock(&self.device.state).are_volumes_separate();
+        self.delay_sync(is_separate.then_some(self.volume), is_doomed).await?;
         self.check_volume()
     }
 
@@ -172,7 +174,12 @@ impl Disk for SimDisk {
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
         self.delay_read().await?;
-        self.opened(&lock(&self.device.state).database(map.database()).maps).get(map, &key)
+        let stored = lock(&self.device.state).database(map.database()).maps.get(map, &key)?;
+        let read = match stored {
+            Some(block) if map == Map::Small => Some(self.device.deliver(block)?),
+            stored => stored,
+        };
+        self.values.open_found(map, &key, read)
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
@@ -255,6 +262,16 @@ impl Disk for SimDisk {
 
     fn volume(&self, index: usize) -> Self {
         Self { volume: self.configured[index], ..self.clone() }
+    }
+
+    async fn reattach(&self) -> Result<Option<String>, DiskError> {
+        self.delay_read().await?;
+        let mut state = lock(&self.device.state);
+        state.volumes[self.volume].has_failed = false;
+        if !state.is_working(self.volume) || state.outage.is_some() {
+            return Err(failed("the volume failed"));
+        }
+        Ok(state.describe(self.volume).read_only)
     }
 
     async fn open(&self, name: &str, create: bool) -> Result<SimFile, DiskError> {
@@ -353,13 +370,28 @@ impl DiskFile for SimFile {
     async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         self.disk.delay_read().await?;
         self.disk.check_volume()?;
-        Ok(lock(&self.content).read(offset, len))
+        let stored = lock(&self.content).read(offset, len);
+        self.disk.device.deliver(stored)
     }
 
     async fn read_uncached_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         self.disk.delay_read().await?;
         self.disk.check_volume()?;
-        Ok(lock(&self.content).read_uncached(offset, len))
+        let stored = lock(&self.content).read_uncached(offset, len);
+        self.disk.device.deliver(stored)
+    }
+
+    /// The hole takes effect at once and durably, which is the worst case. It frees no space.
+    async fn punch_hole(&self, range: Range<u64>) -> Result<bool, DiskError> {
+        self.disk.check_volume()?;
+        self.disk.assert_writable();
+        self.disk.record(
+            "hole",
+            &self.name,
+            &[&range.start.to_le_bytes(), &range.end.to_le_bytes()],
+        );
+        lock(&self.content).zero(range);
+        self.disk.delay_write().await.map(|()| true)
     }
 
     async fn sync(&self) -> Result<(), DiskError> {

@@ -6,6 +6,7 @@ mod file;
 mod handle;
 mod inspect;
 mod maps;
+pub(crate) mod outage;
 #[cfg(test)]
 mod tests;
 mod volumes;

@@ -21,7 +21,7 @@ pub(super) struct SimVolume {
     is_lost: bool,
     pub(super) is_read_only: bool,
     is_removed: bool,
-    /// Set by an error. Every operation then fails until the process restarts.
+    /// Set by an error. Every operation then fails until the process restarts or reattaches the volume.
     pub(super) has_failed: bool,
 }
 
@@ -63,10 +63,15 @@ impl State {
         !(is_unplugged || is_lost || has_failed)
     }
 
+    pub(super) fn are_volumes_separate(&self) -> bool {
+        self.has_blocks_disk || self.configured().len() > 1
+    }
+
     pub(super) fn describe(&self, index: usize) -> Volume {
         let mut volume = Volume::default();
         volume.path = format!("/disk{index}");
         volume.size_bytes = VOLUME_BYTES;
+        volume.is_separate = self.are_volumes_separate();
         volume.is_draining = self.volumes[index].is_draining;
         volume.read_only = self.volumes[index].is_read_only.then(|| "read-only".to_owned());
         // The other volumes look fine at startup, and fail during recovery.
@@ -80,6 +85,11 @@ impl Device {
     /// Adds a volume for the next process.
     pub fn add_volume(&self) {
         lock(&self.state).volumes.push(SimVolume::default());
+    }
+
+    /// Lets the next process outlive a failure of its only volume.
+    pub(crate) fn use_blocks_disk(&self) {
+        lock(&self.state).has_blocks_disk = true;
     }
 
     /// Returns the volumes that are meant to hold data: those not lost, draining or removed.
@@ -130,15 +140,14 @@ impl Device {
         spent.len()
     }
 
-    /// Ends the temporary faults of all volumes. Returns whether the process must restart to use
-    /// one of them again.
+    /// Ends the temporary faults of all volumes. Returns whether one was failed or read-only.
     pub fn repair_volumes(&self) -> bool {
-        let mut needs_restart = false;
+        let mut was_faulty = false;
         for volume in &mut lock(&self.state).volumes {
-            needs_restart |= (volume.is_unplugged || volume.has_failed) && !volume.is_lost;
-            needs_restart |= std::mem::take(&mut volume.is_read_only);
+            was_faulty |= (volume.is_unplugged || volume.has_failed) && !volume.is_lost;
+            was_faulty |= std::mem::take(&mut volume.is_read_only);
             (volume.limit_bytes, volume.is_unplugged) = (None, false);
         }
-        needs_restart
+        was_faulty
     }
 }

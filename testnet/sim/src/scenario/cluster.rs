@@ -103,6 +103,9 @@ impl Cluster {
             host.invite(operator::founding_entry(&self.plan));
         }
         (1..self.plan.disks).for_each(|_| host.machine.device().add_volume());
+        if number % 2 == 1 {
+            host.machine.device().use_blocks_disk();
+        }
         host.set_compressing(self.plan.compresses && number != 1);
         host.reset_disk();
         hosts.push(Arc::clone(&host));

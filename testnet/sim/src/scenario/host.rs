@@ -200,14 +200,12 @@ impl Host {
         self.machine.crash(loss);
     }
 
-    /// Restores the disk's default latency, failure rate and capacity. Stops a process that lacks a
-    /// working volume, so that its restart brings the volume back.
+    /// Restores the disk's default latency, failure rate and capacity, and plugs its volumes back in.
     pub fn reset_disk(&self) {
         self.machine.device().set_profile(DiskProfile::default());
         self.machine.device().set_capacity(DEVICE_BYTES);
-        if self.machine.device().repair_volumes() {
-            self.crash(CrashKind::Process);
-        }
+        self.machine.device().set_outage(None);
+        self.machine.device().repair_volumes();
     }
 
     /// Runs a request inside the daemon's process, like an API handler.

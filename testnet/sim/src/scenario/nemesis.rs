@@ -1,7 +1,7 @@
 //! Injects random network, disk and process faults into a cluster.
 //!
 //! Temporary faults are undone on a schedule or when the fault phase ends. Only the peers in
-//! `Plan::damageable` suffer disk damage.
+//! `Plan::damageable` suffer lasting disk damage.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use protocol_base::Prng;
 
 use super::cluster::{Cluster, Host};
 use super::plan::{random_link_profile, slow_disk};
+use crate::disk::outage::Outage;
 use crate::{CrashKind, DiskProfile};
 
 /// The largest wall clock jump, which models a wrong time zone.
@@ -106,7 +107,7 @@ impl Nemesis {
         }
         let oracle = self.cluster.oracle.clone();
         let secs = Duration::from_secs;
-        match self.prng.below(16) {
+        match self.prng.below(18) {
             0..=2 => {
                 oracle.fault("power cut");
                 host.crash(CrashKind::Power);
@@ -161,7 +162,27 @@ impl Nemesis {
                 let is_backwards = self.prng.chance(1, 2);
                 host.machine.jump_clock(if is_backwards { -millis } else { millis });
             }
+            14 | 15 => self.interrupt_all_disks(),
             _ => self.damage_disk(),
+        }
+    }
+
+    /// Makes the disks of all peers fail or misread at once. No stored byte changes, so nothing may be lost.
+    fn interrupt_all_disks(&mut self) {
+        let (name, outage) = match self.prng.below(4) {
+            0 => ("all reads fail", Some(Outage::Errors)),
+            1 => ("all reads return zeros", Some(Outage::Zeros)),
+            2 => ("all reads flip bits", Some(Outage::Flips)),
+            _ => ("all volumes unplugged", None),
+        };
+        self.cluster.oracle.fault(name);
+        for host in self.cluster.hosts() {
+            let device = host.machine.device();
+            device.set_outage(outage);
+            if outage.is_none() {
+                device.regular_volumes().into_iter().for_each(|it| device.unplug_volume(it));
+            }
+            self.schedule(Duration::from_secs(12), Undo::ResetDisk(host.number));
         }
     }
 

@@ -28,7 +28,6 @@ impl<E: Env> UploadTask<E> {
         };
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
-        let is_own = peer == self.context.peers.view().own();
         let turn = self.spread.request(cid, self.context.peers.view().candidate(peer, true));
         let is_large = copy.bytes.as_ref().is_some_and(|it| it.len() >= Uplink::MEASURED_BYTES_MIN);
         let listed = is_large.then(|| self.context.state.in_flight.list(cid, peer));
@@ -43,9 +42,8 @@ impl<E: Env> UploadTask<E> {
             }
             relay::write(copy, peer, forwarder).await
         };
-        let may_degrade = self.has_default_replicas
-            && !is_own
-            && self.context.peers.view().storage_pair().is_some();
+        let may_degrade =
+            self.has_default_replicas && self.context.peers.view().storage_pair().is_some();
         let context = may_degrade.then(|| self.context.clone());
         let write = Box::pin(write);
         let write = async move {

@@ -94,6 +94,7 @@ async fn try_to_clear<E: Env>(
 async fn is_inventory_complete<E: Env>(context: &RepairContext<E>) -> Result<bool, Fault> {
     Ok(!context.store.has_unknown_references()
         && context.store.disk_report().await.missing_bytes == 0
+        && context.store.next_suspect(None).await?.is_none()
         && recovered::may_hand_over(context).await?)
 }
 
@@ -119,7 +120,9 @@ async fn pass<E: Env>(
     let committed = context.meta.read(Freshness::Latest, query::topologies).await?;
     let epoch = topology.epoch();
     let is_current = committed.first().is_some_and(|newest| newest.epoch() == epoch);
-    let absent_segments = context.store.absent_segments().len();
+    let store = &context.store;
+    let disk_events = || (store.absent_segments().len(), store.corrupt_found(), store.returns());
+    let events_before = disk_events();
     if !is_current || !is_inventory_complete(context).await? {
         return Ok(false);
     }
@@ -148,8 +151,8 @@ async fn pass<E: Env>(
                     break;
                 }
             };
-            // The blocks of a disk that failed during the pass were not compared.
-            if context.store.absent_segments().len() != absent_segments {
+            // Blocks that were unreadable during the pass were not compared.
+            if disk_events() != events_before {
                 return Ok(false);
             }
             for partition in part.iter().filter(|partition| !lacking.contains(partition)) {

@@ -46,6 +46,13 @@ pub(super) async fn pass<E: Env>(
     if !recovered::may_hand_over(context).await? {
         return Err(Fault::new(Kind::Unavailable, recovered::PENDING));
     }
+    let has_only_copies = context.peers.view().placement().topology().copies().get() == 1;
+    if has_only_copies && context.store.has_gaps().await? {
+        let detail = "part of a segment is unreadable and may hold the only copy of a block; after \
+                      a power cut this ends within two hours, and otherwise check the disk";
+        return Err(Fault::new(Kind::Unavailable, detail));
+    }
+    let returns_before = context.store.returns();
     let mut drain = DrainPass {
         context,
         epoch: context.peers.view().placement().topology().epoch(),
@@ -82,6 +89,9 @@ pub(super) async fn pass<E: Env>(
         full.clear();
     }
     full.extend(refused);
+    if context.store.returns() != returns_before {
+        return Err(Fault::new(Kind::Unavailable, "blocks became readable during the pass"));
+    }
     outcome
 }
 
@@ -168,7 +178,7 @@ impl<E: Env> DrainPass<'_, E> {
             biased; // finished jobs make room for those that claims create
             Some(FinishedJob { peer, spec, ended }) = self.jobs.next(), if !self.jobs.is_empty() => match ended {
                 Ok(()) => self.copied += 1,
-                Err(fault) => self.on_job_failed(peer, &spec, fault),
+                Err(fault) => self.on_job_failed(peer, &spec, fault).await,
             },
             Some((peer, response)) = self.claims.next(), if !self.claims.is_empty() => match response {
                 Ok(missing) => self.missing.extend(missing.into_iter().map(|spec| (peer, spec))),
@@ -184,23 +194,26 @@ impl<E: Env> DrainPass<'_, E> {
 
     /// Records a failed job. The peer that ran it may be at fault, so this peer retries directly,
     /// once per target and pass, to learn whether the target is full.
-    fn on_job_failed(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
+    async fn on_job_failed(&mut self, peer: PeerId, spec: &JobSpec, mut fault: Fault) {
         let context = self.context;
         let job = Restore::of(spec);
         if let Some((cid, job)) = &job
             && !job.sources.contains(&context.peers.view().own())
         {
             let lost_files = context.store.lost_files();
-            if lost_files == 0 {
-                // The local replica is corrupt, so removing this peer loses nothing. Do not wait
-                // for a block that may be lost everywhere.
+            let remedy = if lost_files > 0 {
+                format!(
+                    "{lost_files} segment files are missing: mount their disk and restart this peer"
+                )
+            } else if context.store.is_suspect(*cid).await.unwrap_or(true) {
+                "this peer cannot read its own copy: check its disk, or run `shoal fsck`".to_owned()
+            } else {
+                // This peer has no bytes of the block, so removing it loses nothing.
                 warn!(%cid, %peer, err = %fault, "drain skipped a block that is corrupt locally and could not be copied from another peer");
                 return;
-            }
-            // The block may be on an unmounted disk.
+            };
             fault.detail = format!(
-                "{}; {lost_files} segment files are missing: mount their disk and restart this \
-             peer, or remove it with --force, which loses the blocks that only it has",
+                "{}; {remedy}, or remove it with --force, which loses the blocks that only it has",
                 fault.detail
             );
         }

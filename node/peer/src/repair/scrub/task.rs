@@ -220,7 +220,8 @@ impl<E: Env> Scrubber<E> {
         let store = &self.context.store;
         let cid = next.cid;
         if next.bytes.is_none() {
-            // Already known to be corrupt. Retry the rewrite.
+            // The block is already known to be unreadable. A read that succeeds reinstates it.
+            store.get_uncached(cid).await.ok();
             store.report_corrupt(cid).await?;
             return Ok(BlockCondition::Intact);
         }

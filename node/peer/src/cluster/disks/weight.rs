@@ -1,4 +1,4 @@
-//! Watches a peer's disks and keeps its placement weight in step with them.
+//! Keeps a peer's placement weight in step with its disks.
 //!
 //! The weight is set only when the capacity of the disks changes, so a weight that an operator set
 //! lasts until then. A failed or missing disk still counts for as long as an offline peer would.
@@ -12,10 +12,7 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::{Actor, Op, Source, query};
 use tracing::{debug, info};
 
-use super::ClusterContext;
-
-/// How often the disks are checked. A check does not wake a sleeping device.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+use super::{ClusterContext, POLL_INTERVAL};
 
 /// Timeout for committing a weight.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,8 +20,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Changes below this fraction are ignored, because the size of some file systems fluctuates.
 const TOLERANCE_DIVISOR: u64 = 100;
 
-/// Runs for as long as the peer has several disks, and once more after it has gone down to one.
-pub(crate) async fn follow_disks<E: Env>(
+/// Runs until the peer stops.
+pub(super) async fn follow<E: Env>(
     context: ClusterContext<E>,
     store: Store<E>,
     offline_timeout: Duration,
@@ -33,11 +30,7 @@ pub(crate) async fn follow_disks<E: Env>(
     let mut saved = store.saved_weight().await.ok().flatten();
     let mut seen = None;
     let mut changed_at = env.now();
-    let is_several = store.has_several_disks();
-    while is_several || saved.is_some() {
-        if let Err(err) = store.check_disks().await {
-            debug!(%err, "cannot check the disks");
-        }
+    loop {
         let (working, all) = store.disk_capacity();
         if seen.replace(working) != Some(working) {
             changed_at = env.now();
@@ -45,12 +38,15 @@ pub(crate) async fn follow_disks<E: Env>(
         let most = if env.now().since(changed_at) < offline_timeout { all } else { working };
         let weight = saved.unwrap_or(most).clamp(working, most);
         let is_changed = saved.is_none_or(|saved| differs(saved, weight));
-        if is_changed || !is_several {
+        // The weight of a peer with one disk is derived only while that disk is out, and once more afterwards.
+        let is_derived = store.has_several_disks() || weight < all;
+        let is_due = if is_derived { is_changed } else { saved.is_some() };
+        if is_due {
             let update = async {
                 if is_changed && all > 0 {
                     set_weight(&context, weight).await?;
                 }
-                let kept = is_several.then_some(weight);
+                let kept = is_derived.then_some(weight);
                 store.save_weight(kept).await?;
                 Ok::<_, Fault>(kept)
             };

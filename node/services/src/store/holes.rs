@@ -1,0 +1,88 @@
+//! Frees a segment's garbage in place, by punching holes in its file.
+//!
+//! Compaction falls back on this when it cannot empty a segment: because the disk has no room for the live records,
+//! or because the segment has suspect records or gaps.
+
+use std::ops::Range;
+
+use node_runtime::env::{DiskError, DiskFile, Durability, Env};
+use protocol_base::index;
+
+use super::error::StoreError;
+use super::task::Writer;
+use super::update::IndexUpdate;
+
+impl<E: Env> Writer<E> {
+    /// Returns the ranges of a segment that must stay, ordered by their start. They can overlap.
+    pub(super) async fn needed_ranges(&self, number: u32) -> Result<Vec<Range<u64>>, StoreError> {
+        let mut ranges = Vec::new();
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let page = self.shared.records_in(number, from).await?;
+            next = page.last().map(|(offset, _)| offset + 1);
+            for (offset, cid) in page {
+                let block = self.shared.locate(cid).await?.filter(|it| it.is_at(number, offset));
+                let bytes = block.map(|block| self.table.footprint(block.entry.stored_bytes()));
+                ranges.extend(bytes.map(|bytes| offset..offset + bytes));
+            }
+            self.shared.progress.advance();
+        }
+        let mut last = None;
+        while let Some(gap) = self.shared.next_gap(index::gaps_of(number), last).await? {
+            ranges.push(gap.from..gap.until);
+            last = Some(gap);
+        }
+        ranges.sort_unstable_by_key(|range| range.start);
+        Ok(ranges)
+    }
+
+    /// Frees everything in a segment but its [`Self::needed_ranges`]. Returns `false` if that is not possible.
+    pub(super) async fn punch_holes(
+        &mut self,
+        number: u32,
+        needed: &[Range<u64>],
+    ) -> Result<bool, StoreError> {
+        let home = self.shared.volumes.home(number);
+        let Some(volume) = home.filter(|it| self.shared.volumes.is_healthy(*it)) else {
+            return Ok(false);
+        };
+        // The new locations of moved blocks must be durable before their old records go.
+        self.commit(IndexUpdate::new(&self.table).finish(), Durability::Synced).await?;
+        let freed = match self.punch_between(number, needed).await {
+            Ok(Some(freed)) => freed,
+            Ok(None) | Err(DiskError::Corrupt { .. } | DiskError::Missing { .. }) => {
+                return Ok(false);
+            }
+            Err(error) => return Err(self.file_error(volume, error)),
+        };
+        let earlier = self.table.holes.insert(number, freed).unwrap_or(0);
+        self.shared.metrics.reclaimed_bytes.inc_by(freed.saturating_sub(earlier));
+        self.room = None;
+        self.publish_usage();
+        Ok(true)
+    }
+
+    /// Returns the total size of the holes, or `None` if the file system cannot punch any.
+    async fn punch_between(
+        &self,
+        number: u32,
+        needed: &[Range<u64>],
+    ) -> Result<Option<u64>, DiskError> {
+        let file = self.shared.segment_file(number).await?;
+        let end = self.table.segment(number).indexed;
+        let mut at = 0;
+        let mut freed = 0;
+        for range in needed.iter().chain([&(end..end)]) {
+            if at < range.start {
+                if !file.punch_hole(at..range.start).await? {
+                    return Ok(None);
+                }
+                freed += range.start - at;
+                self.shared.progress.advance();
+            }
+            at = at.max(range.end);
+        }
+        file.sync().await?;
+        Ok(Some(freed))
+    }
+}
