@@ -1,7 +1,7 @@
-//! Sets disk space aside, so that a peer can start after its data disk has filled up.
+//! Sets disk space aside, so that a peer can start and delete after its data disk has filled up.
 //!
-//! A start must write: RocksDB turns its write-ahead logs into tables, and Raft holds an election.
-//! Merely leaving space free does not keep other programs from taking it, so a file holds it. The
+//! A start must write: RocksDB turns its write-ahead logs into tables, and Raft holds an election. A deletion must
+//! write too. Merely leaving space free does not keep other programs from taking it, so a file holds it for each. A
 //! file's length stays zero, which keeps copies of the data directory small.
 
 use std::fs::{self, File};
@@ -10,63 +10,79 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_drivers::disk::deletion_floor_bytes;
 use node_runtime::env::Space;
 use node_services::store::StoreSettings;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
 use tracing::{debug, warn};
 
-const FILE: &str = "startup-reserve";
+const STARTUP_FILE: &str = "startup-reserve";
+const DELETION_FILE: &str = "deletion-reserve";
 
-/// How often a reserve that is incomplete tries to grow.
-const REFILL_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the free space is read. That does not wake a sleeping disk.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Frees the reserve of a locked data directory if its disk is nearly full.
+/// Frees the startup reserve of a locked data directory if its disk is nearly full.
 pub(super) fn release_if_needed(dir: &Path) {
-    let release = || -> io::Result<()> {
-        if space_at(dir)?.free_bytes < 2 * DISK_RESERVE_BYTES_MAX && dir.join(FILE).exists() {
-            fs::remove_file(dir.join(FILE))?;
-            // Some file systems reuse the space only after their next commit.
-            syncfs(File::open(dir)?)?;
-        }
-        Ok(())
-    };
-    if let Err(error) = release() {
+    if let Err(error) = release_below(dir, STARTUP_FILE, 2 * DISK_RESERVE_BYTES_MAX) {
         warn!(err = %error, "cannot free the startup reserve on a nearly full disk");
     }
 }
 
-/// Grows the reserve as space allows, until it is complete.
+fn release_below(dir: &Path, name: &str, free_bytes: u64) -> io::Result<()> {
+    if space_at(dir)?.free_bytes < free_bytes && dir.join(name).exists() {
+        fs::remove_file(dir.join(name))?;
+        // Some file systems reuse the space only after their next commit.
+        syncfs(File::open(dir)?)?;
+    }
+    Ok(())
+}
+
+/// Grows both reserves as space allows, and frees the one for deletions when the block index would refuse them.
 pub(super) async fn refill(dir: PathBuf) {
     loop {
         let dir = dir.clone();
-        match tokio::task::spawn_blocking(move || grow(&dir)).await {
-            Ok(Ok(true)) | Err(_) => return,
-            Ok(Ok(false)) => {}
+        match tokio::task::spawn_blocking(move || adjust(&dir)).await {
+            Ok(Ok(())) => {}
             Ok(Err(error)) if error.kind() == io::ErrorKind::Unsupported => {
                 warn!("this file system cannot reserve space, so a start needs free space on it");
                 return;
             }
-            Ok(Err(error)) => debug!(err = %error, "cannot grow the startup reserve"),
+            Ok(Err(error)) => debug!(err = %error, "cannot adjust the reserved space"),
+            Err(_) => return,
         }
-        tokio::time::sleep(REFILL_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Takes only space that new blocks could take, because compaction needs the rest. Returns whether
-/// the reserve is complete.
-fn grow(dir: &Path) -> io::Result<bool> {
+fn adjust(dir: &Path) -> io::Result<()> {
     let space = space_at(dir)?;
-    let wanted_bytes = DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8);
+    let floor_bytes = deletion_floor_bytes(space.total_bytes);
+    release_below(dir, DELETION_FILE, floor_bytes)?;
+    grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))?;
+    // Freeing any more than this would let new blocks take the space.
+    let bytes = StoreSettings::with_capacity(0).reserve_on(space).saturating_sub(floor_bytes);
+    grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))
+}
+
+/// Takes only space that new blocks could take, because compaction needs the rest.
+fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<()> {
+    let space = space_at(dir)?;
     let store_reserve = StoreSettings::with_capacity(0).reserve_on(space);
-    let file = File::options().create(true).append(true).mode(0o600).open(dir.join(FILE))?;
-    let held_bytes = file.metadata()?.blocks() * 512;
+    let path = dir.join(name);
+    let held_bytes = fs::metadata(&path).map_or(0, |file| file.blocks() * 512);
     let bytes = wanted_bytes.min(held_bytes + space.free_bytes.saturating_sub(store_reserve));
     if bytes > held_bytes {
+        let file = File::options().create(true).append(true).mode(0o600).open(path)?;
         fallocate(&file, FallocateFlags::KEEP_SIZE, held_bytes, bytes - held_bytes)?;
         file.sync_all()?;
+        // ZFS accepts the call and reserves nothing.
+        if file.metadata()?.blocks() * 512 < bytes / 2 {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
     }
-    Ok(bytes == wanted_bytes)
+    Ok(())
 }
 
 fn space_at(dir: &Path) -> io::Result<Space> {

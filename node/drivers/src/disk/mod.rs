@@ -5,7 +5,7 @@
 //! group many writes into one sync. One more thread per volume writes segment files.
 //!
 //! A failed sync is never retried. After a fatal error, every call fails, unless the error
-//! concerns only one of several volumes.
+//! concerns only a separate volume.
 
 mod direct;
 mod driver;
@@ -31,3 +31,4 @@ pub use index::TABLE_FILES_MAX;
 pub use options::{DiskOptions, VolumeOptions};
 pub use rebuild::index_marked_corrupt;
 pub use view::RealView;
+pub use writer::deletion_floor_bytes;

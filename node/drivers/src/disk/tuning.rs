@@ -105,7 +105,11 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
     options.set_block_based_table_factory(&table);
     options.set_max_write_buffer_number(2);
     let table_bytes_max = table_bytes_max(resources.device_bytes);
-    options.set_target_file_size_base(table_bytes_max.min(16 << 20) as u64);
+    let table_bytes = table_bytes_max.min(16 << 20) as u64;
+    options.set_target_file_size_base(table_bytes);
+    // One table of deletions can overlap a whole level. RocksDB splits it so that no compaction exceeds this size,
+    // which by default is 25 tables.
+    options.set_max_compaction_bytes((25 * table_bytes).min(12 * table_bytes_max as u64));
     let buffer_bytes =
         resources.write_buffer_bytes(Database::Blocks) / if is_small { 2 } else { 4 };
     let buffer_bytes = buffer_bytes.min(table_bytes_max);

@@ -179,7 +179,7 @@ fn has_room_for(batch: &Batch, database: Database, space: Space) -> bool {
     space.free_bytes
         >= match database {
             Database::Blocks if !is_small => reserve,
-            Database::Blocks => reserve / 2,
+            Database::Blocks => deletion_floor_bytes(space.total_bytes),
             // Metadata is refused last, because deleting anything needs Raft.
             Database::Metadata => reserve / 4,
         }
@@ -190,6 +190,12 @@ fn has_room_for(batch: &Batch, database: Database, space: Space) -> bool {
 /// resume call, so only reopening would clear that sooner.
 fn reserve_bytes(device_bytes: u64) -> u64 {
     (device_bytes / 128).clamp(DISK_RESERVE_BYTES_MIN, DISK_RESERVE_BYTES_MAX)
+}
+
+/// Returns the free space below which the block index refuses even the small batches that free space.
+#[must_use]
+pub fn deletion_floor_bytes(device_bytes: u64) -> u64 {
+    reserve_bytes(device_bytes) / 2
 }
 
 fn put_bytes(batch: &Batch) -> usize {
