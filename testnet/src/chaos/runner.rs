@@ -10,6 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::context::Ctx;
 use super::mid_upload::{self, Role};
+use super::real_disks::disk::FileSystem;
 use super::wait::Stopwatch;
 use super::{
     appends, asked, backlog, cached, catalogs, crash, crowd, drops, edit, folders, full, heal,
@@ -337,6 +338,36 @@ const SCENARIOS: &[Scenario] = &[
         name: "stuck-single",
         shows: "a single peer serves reads from a frozen or full disk, and starts on a full one",
         run: |ctx| super::real_disks::full_disk::filled_by_others(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "cable-one",
+        shows: "all blocks disks of one peer fail and return, and no byte is lost",
+        run: |ctx| super::real_disks::loose_cable::run(ctx, 1).boxed_local(),
+    },
+    Scenario {
+        name: "cable-pair",
+        shows: "all blocks disks of two peers with a witness fail and return, and no byte is lost",
+        run: |ctx| super::real_disks::loose_cable::run(ctx, 2).boxed_local(),
+    },
+    Scenario {
+        name: "cable-coded",
+        shows: "all blocks disks of a 2+1 bucket fail and return, and no byte is lost",
+        run: |ctx| super::real_disks::loose_cable::run(ctx, 3).boxed_local(),
+    },
+    Scenario {
+        name: "delete-ext4",
+        shows: "deleting objects lets writes resume on a full ext4 disk",
+        run: |ctx| super::real_disks::deletion::run(ctx, FileSystem::Ext4).boxed_local(),
+    },
+    Scenario {
+        name: "delete-xfs",
+        shows: "deleting objects lets writes resume on a full xfs disk",
+        run: |ctx| super::real_disks::deletion::run(ctx, FileSystem::Xfs).boxed_local(),
+    },
+    Scenario {
+        name: "delete-btrfs",
+        shows: "deleting objects lets writes resume on a full btrfs disk",
+        run: |ctx| super::real_disks::deletion::run(ctx, FileSystem::Btrfs).boxed_local(),
     },
     Scenario {
         name: "self-filled",

@@ -12,6 +12,7 @@ use anyhow::{Context, ensure};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use super::cable::Cable;
 use crate::chaos::wait::{TIMEOUT, until};
 
 /// The file that takes up the free space.
@@ -19,7 +20,7 @@ const BALLAST: &str = "ballast";
 const BLOCK_BYTES: u64 = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FileSystem {
+pub(in crate::chaos) enum FileSystem {
     Ext4,
     Xfs,
     Btrfs,
@@ -67,6 +68,15 @@ impl Disk {
         let disk = Self { image, mount_point };
         disk.mount()?;
         Ok(disk)
+    }
+
+    /// Mounts the disk again behind a cable.
+    pub(super) async fn insert_cable(&mut self) -> anyhow::Result<Cable> {
+        self.unmount().await?;
+        let served = self.mount_point.with_extension("cable");
+        let cable = Cable::mount(&self.image, &served)?;
+        self.image = served;
+        self.mount().map(|()| cable)
     }
 
     /// Returns the mount point.
@@ -140,6 +150,14 @@ impl Disk {
             }
         }
         Ok(())
+    }
+
+    /// Takes all but `free_bytes` of the free space.
+    pub(super) fn leave(&self, free_bytes: u64) -> anyhow::Result<()> {
+        let space = rustix::fs::statvfs(self.verified_path()?)?;
+        let surplus = (space.f_bavail * space.f_frsize).saturating_sub(free_bytes);
+        let ballast = File::create_new(self.path().join(BALLAST))?;
+        Ok(fallocate(&ballast, FallocateFlags::empty(), 0, surplus.max(BLOCK_BYTES))?)
     }
 
     /// Frees the space that [`Self::fill`] took.

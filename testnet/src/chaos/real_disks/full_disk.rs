@@ -20,9 +20,9 @@ const CLIENTS: u32 = 12;
 const WRITES_PER_PHASE: usize = 50;
 
 /// Close to the smallest XFS, so that the peer fills it quickly.
-const SMALL_DISK_BYTES: u64 = 320 << 20;
+pub(super) const SMALL_DISK_BYTES: u64 = 320 << 20;
 /// Just small enough to be stored in the block index.
-const SMALL_OBJECT_BYTES: u64 = 60_000;
+pub(super) const SMALL_OBJECT_BYTES: u64 = 60_000;
 /// Refusals after which a client gives up. The first ones may be due to a compaction in progress.
 const REFUSALS_MAX: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -92,7 +92,8 @@ async fn fill_with_small_objects(
 ) -> anyhow::Result<String> {
     let url = peer.url();
     let pinned = http.upload(&url, Content { seed: 0, size: 1 }).await?.cid;
-    let writers = (0..CLIENTS).map(|first| write_until_full(http, &url, first));
+    let writers = (0..CLIENTS)
+        .map(|seed| write_until_full(http, &url, Content { seed, size: SMALL_OBJECT_BYTES }));
     let stored = try_join_all(writers).await?;
     let count: usize = stored.iter().map(Vec::len).sum();
     ensure!(count > 0, "nothing was stored");
@@ -110,7 +111,7 @@ async fn fill_with_small_objects(
     Ok(format!("{count} objects filled the disk and survived a cut"))
 }
 
-async fn read_back(http: &Http, url: &str, stored: &[Content]) -> anyhow::Result<()> {
+pub(super) async fn read_back(http: &Http, url: &str, stored: &[Content]) -> anyhow::Result<()> {
     for content in stored {
         let name = name_of(*content);
         let body = get(http, url, &name).await?.expect(200)?.body;
@@ -120,9 +121,13 @@ async fn read_back(http: &Http, url: &str, stored: &[Content]) -> anyhow::Result
 }
 
 /// Writes one client's share of the objects, and returns those that were acknowledged.
-async fn write_until_full(http: &Http, url: &str, first: u32) -> anyhow::Result<Vec<Content>> {
+pub(super) async fn write_until_full(
+    http: &Http,
+    url: &str,
+    first: Content,
+) -> anyhow::Result<Vec<Content>> {
     let mut stored = Vec::new();
-    let mut content = Content { seed: first, size: SMALL_OBJECT_BYTES };
+    let mut content = first;
     let mut refusals = 0;
     while refusals < REFUSALS_MAX {
         let response = put(http, url, &name_of(content), content, &[]).await?;
@@ -138,6 +143,6 @@ async fn write_until_full(http: &Http, url: &str, first: u32) -> anyhow::Result<
     Ok(stored)
 }
 
-fn name_of(content: Content) -> String {
+pub(super) fn name_of(content: Content) -> String {
     format!("small/{}", content.seed)
 }

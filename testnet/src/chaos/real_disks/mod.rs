@@ -1,12 +1,16 @@
 //! Power cuts, failed syncs, and full or frozen disks on loop-mounted ext4, XFS and btrfs.
 //!
 //! A `Pool` holds the images and cuts their power, a `Disk` fills or freezes one of them, a `Peer`
-//! is a daemon on such a disk, and a `SyncShim` stops, fails or skips that daemon's syncs.
+//! is a daemon on such a disk, and a `SyncShim` stops, fails or skips that daemon's syncs. A `Cable` fails a
+//! disk's requests for a while.
 
+mod cable;
 pub(super) mod controls;
-mod disk;
+pub(super) mod deletion;
+pub(super) mod disk;
 pub(super) mod failed_syncs;
 pub(super) mod full_disk;
+pub(super) mod loose_cable;
 pub(super) mod mounts;
 mod peer;
 mod pool;
