@@ -70,6 +70,9 @@ fn main() -> ExitCode {
     if args.extracts_text() {
         return exit_status(daemon::extraction::print_text(&config, config_file));
     }
+    if let Some(request) = args.export() {
+        return exit_status(daemon::export::run(&config, &request));
+    }
     if let Some(request) = args.block_move() {
         return exit_status(daemon::move_blocks::run(&config, &request));
     }

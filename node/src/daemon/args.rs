@@ -12,7 +12,7 @@ use protocol_base::invite::Ticket;
 use toml::Value;
 
 use super::setup::{self, SetupRequest};
-use super::{move_blocks, print_line, recover, remove_disk};
+use super::{export, move_blocks, print_line, recover, remove_disk};
 
 const ABOUT: &str = "Run a Shoal storage peer.
 
@@ -34,7 +34,14 @@ The other survivors then start with --rejoin TICKET and keep their blocks.
 
 If the voters are only offline, start them instead. To read data meanwhile, use --stale-reads true.";
 
-const MOVE_BLOCKS_HELP: &str = "The segments are copied and synced before the originals are deleted. If the command is \
+const EXPORT_HELP: &str = "The directories are only read, so their disks may be mounted read-only. Give all disks of a \
+peer, and those of enough peers to hold every block. Each current object is verified and written to OUT/BUCKET/KEY. The \
+command lists what it renamed or could not restore, and exits with status 1 if anything is missing.
+
+Example:
+  shoald export /mnt/disk1 /mnt/disk2 --to restored";
+
+const MOVE_BLOCKS_HELP: &str = "The segments are copied and verified before the originals are deleted. If the command is \
 interrupted, run it again.";
 
 const REMOVE_DISK_HELP: &str = "First run the peer with --drain-dir DIR until `shoal doctor` shows the disk as \
@@ -90,7 +97,7 @@ fn command() -> Command {
         .long("from")
         .value_name("FILE")
         .value_parser(value_parser!(PathBuf))
-        .help("Restore the metadata from a backup or snapshot instead of using this peer's");
+        .help("Restore the metadata from a backup, a snapshot or a blocks directory instead of using this peer's");
     let backup_key = Arg::new("backup-key-file")
         .long("backup-key-file")
         .value_name("FILE")
@@ -117,8 +124,31 @@ fn command() -> Command {
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .subcommand(setup::command())
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
-        .subcommands([rotate_key_command(), extract_text])
+        .subcommands([export_command(), rotate_key_command(), extract_text])
         .subcommands(documentation_commands())
+}
+
+fn export_command() -> Command {
+    let path = |name, value_name| {
+        Arg::new(name).value_name(value_name).value_parser(value_parser!(PathBuf))
+    };
+    let directories = path("directories", "DIR")
+        .required(true)
+        .num_args(1..)
+        .help("Blocks directories or data directories of one cluster");
+    let to =
+        path("to", "OUT").long("to").required(true).help("New or empty directory for the files");
+    let from = path("from", "FILE")
+        .long("from")
+        .help("Take the names from this metadata backup instead of the newest on the disks");
+    let keys = path("key-file", "FILE")
+        .long("key-file")
+        .action(ArgAction::Append)
+        .help("Key of an encrypted disk or backup, besides encryption-key-file. Repeat it for several keys");
+    Command::new("export")
+        .about("Copy the files off the disks of stopped peers, without a cluster")
+        .after_help(EXPORT_HELP)
+        .args([directories, to, from, keys])
 }
 
 fn move_blocks_command() -> Command {
@@ -242,6 +272,18 @@ impl Args {
         Some(recover::Request { from, backup_key_file, is_confirmed: matches.get_flag("yes") })
     }
 
+    /// The arguments of `shoald export`, if that is the command.
+    pub(crate) fn export(&self) -> Option<export::Request> {
+        let matches = self.0.subcommand_matches("export")?;
+        let paths = |name| matches.get_many(name).into_iter().flatten().cloned().collect();
+        Some(export::Request {
+            directories: paths("directories"),
+            to: matches.get_one::<PathBuf>("to")?.clone(),
+            from: matches.get_one("from").cloned(),
+            key_files: paths("key-file"),
+        })
+    }
+
     /// The arguments of `shoald move-blocks`, if that is the command.
     pub(crate) fn block_move(&self) -> Option<move_blocks::Request> {
         let matches = self.0.subcommand_matches("move-blocks")?;
@@ -294,8 +336,8 @@ impl Args {
         layers.extend([config::environment(variables), self.flags()]);
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let home = etcetera::choose_base_strategy().ok().map(|dirs| dirs.data_dir().join("shoal"));
-        // `extract-text` needs no data directory.
-        let home = home.or_else(|| self.extracts_text().then(PathBuf::new));
+        let needs_no_data_dir = matches!(self.0.subcommand_name(), Some("extract-text" | "export"));
+        let home = home.or_else(|| needs_no_data_dir.then(PathBuf::new));
         let mut config = Config::read(layers, &host, home)?;
         config.settings.moved = self.0.get_flag("moved");
         config.reset_admin_token = self.0.get_flag("reset-admin-token");
@@ -305,7 +347,8 @@ impl Args {
             (config.rejoin, config.settings.join) = (true, Some(ticket));
         }
         if let Some(
-            name @ ("recover" | "move-blocks" | "remove-disk" | "rotate-key" | "extract-text"),
+            name @ ("recover" | "export" | "move-blocks" | "remove-disk" | "rotate-key"
+            | "extract-text"),
         ) = self.0.subcommand_name()
             && (config.rejoin || config.reset_admin_token)
         {

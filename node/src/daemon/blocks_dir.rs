@@ -21,6 +21,7 @@ use super::disk_list::{self, ID_DIGITS, Record};
 use super::disks::{self, Found};
 use super::file_system::{is_missing, may_exist};
 use super::leftovers::{self, ADDING};
+use super::rescue::manifest::Manifest;
 
 /// In a data directory or a blocks directory: the directory of the segment files.
 pub(super) const SEGMENTS: &str = "segments";
@@ -198,11 +199,21 @@ pub(super) fn check_unused(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
 
 fn check_unclaimed(path: &Path) -> anyhow::Result<()> {
     ensure!(
+        !has_rescue_copy(path),
+        "the blocks directory {0} belongs to another peer, and may have the only copy of its files. If that peer lost its data directory, adopt the disk with an empty one: use --join TICKET if the cluster still runs, or else `shoald recover --from {0} --blocks-dir {0}`. `shoald export` copies the files out. Otherwise choose an empty directory",
+        path.display()
+    );
+    ensure!(
         read_id(path)?.is_none(),
         "the blocks directory {} belongs to another peer or is already in use; choose an empty directory",
         path.display()
     );
     check_empty(path)
+}
+
+/// Returns whether a peer with an empty data directory could adopt `path`.
+pub(super) fn has_rescue_copy(path: &Path) -> bool {
+    matches!(Manifest::read(path), Ok(Some(_)))
 }
 
 /// Refuses a directory with contents other than those of a new file system.

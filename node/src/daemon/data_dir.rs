@@ -104,9 +104,14 @@ impl DataDir {
             return Ok(key);
         }
         let key = identity::generate();
-        let sealed = cipher.map(|cipher| cipher.seal_value(FILE_TABLE, name, key.as_bytes()));
-        self.write_new(PEER_KEY, sealed.as_deref().unwrap_or(key.as_bytes()))?;
+        self.save_key(&key, cipher)?;
         Ok(key)
+    }
+
+    pub(super) fn save_key(&self, key: &SecretKey, cipher: Option<&Cipher>) -> anyhow::Result<()> {
+        let sealed =
+            cipher.map(|it| it.seal_value(FILE_TABLE, PEER_KEY.as_bytes(), key.as_bytes()));
+        self.write_new(PEER_KEY, sealed.as_deref().unwrap_or(key.as_bytes()))
     }
 
     /// Returns the admin token for a cluster founded in this directory, generating it on first use.

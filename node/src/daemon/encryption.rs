@@ -162,6 +162,20 @@ pub(super) fn write_copies(dir: &Path, wrapped: &[u8]) -> anyhow::Result<()> {
     COPIES.iter().try_for_each(|name| write_atomically(dir, name, wrapped))
 }
 
+/// Makes the copies of the data key in `to` equal to that of an unlocked data directory.
+pub(super) fn copy_data_key(data_dir: &Path, to: &Path) -> anyhow::Result<()> {
+    let wrapped = fs::read(data_dir.join(COPIES[0])).context("cannot read the data key")?;
+    // A failing system disk must not overwrite the copies that would outlive it.
+    ensure!(
+        holds(data_dir, COPIES[1], &wrapped),
+        "the copies of the data key differ; restart the peer"
+    );
+    match COPIES.iter().all(|name| holds(to, name, &wrapped)) {
+        true => Ok(()),
+        false => write_copies(to, &wrapped),
+    }
+}
+
 fn holds(dir: &Path, name: &str, wrapped: &[u8]) -> bool {
     fs::read(dir.join(name)).is_ok_and(|found| found == wrapped)
 }

@@ -57,7 +57,12 @@ pub(crate) fn check(dir: &Path) -> anyhow::Result<Option<FeatureLevel>> {
 
 /// Whether the directory's peer has finished creating or joining a cluster.
 pub(super) fn has_cluster_id(dir: &Path) -> anyhow::Result<bool> {
-    Ok(read(dir, CLUSTER_ID)?.is_some())
+    Ok(read(dir, CLUSTER_ID)?.is_some() && !super::adoption::is_pending(dir))
+}
+
+/// Returns the directory's cluster, if the file that names it is intact.
+pub(super) fn cluster_of(dir: &Path) -> Option<ClusterId> {
+    read(dir, CLUSTER_ID).ok()??.parse().ok()
 }
 
 /// Refuses a ticket or backup (`source`) of another cluster than the directory's.

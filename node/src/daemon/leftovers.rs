@@ -15,6 +15,7 @@ use super::blocks_dir::{self, MARKER, SEGMENTS};
 use super::data_dir::write_atomically;
 use super::disk_list::{self, Record};
 use super::file_system::{is_missing, may_exist};
+use super::rescue::RESCUE;
 
 /// In the data directory: the note of the directory that is being added.
 pub(super) const ADDING: &str = "blocks-adding";
@@ -86,8 +87,9 @@ pub(super) fn clean_up(data_dir: &Path, paths: &[PathBuf]) -> anyhow::Result<boo
     Ok(true)
 }
 
-/// Durably deletes a directory's segments, and then the marker that identifies it. A segment may be the
-/// last copy unless a directory `in_use` has it at its full length. It is then kept, with the marker.
+/// Durably deletes a directory's segments and rescue copy, and then the marker that identifies it.
+/// A segment may be the last copy unless a directory `in_use` has it at its full length. It is then
+/// kept, and so are the rescue copy and the marker.
 fn empty(path: &Path, in_use: &[&Path]) -> io::Result<()> {
     let segments = path.join(SEGMENTS);
     match fs::read_dir(&segments) {
@@ -108,6 +110,11 @@ fn empty(path: &Path, in_use: &[&Path]) -> io::Result<()> {
         }
         Err(error) if is_missing(&error) => {}
         Err(error) => return Err(error),
+    }
+    // The data directory has the originals; see `move_blocks::check_originals`.
+    if may_exist(&path.join(RESCUE)) {
+        fs::remove_dir_all(path.join(RESCUE))?;
+        File::open(path)?.sync_all()?;
     }
     remove_if_present(&path.join(MARKER))?;
     File::open(path)?.sync_all()

@@ -20,7 +20,7 @@ const CONCURRENT_MEMBERS: usize = 16;
 const CONNECTIONS_MAX: u32 = 1024;
 
 /// Starts a network that only dials, under a temporary identity.
-fn start_network() -> anyhow::Result<RealNet> {
+pub(super) fn start_network() -> anyhow::Result<RealNet> {
     let settings = NetSettings {
         key: SecretKey::from_bytes(random()),
         listen: Vec::new(),

@@ -2,6 +2,7 @@
 //! directory, its encryption keys, upgrades, snapshots and offline recovery.
 
 pub(crate) mod admin_token;
+mod adoption;
 pub(crate) mod args;
 mod backup_file;
 pub(crate) mod blocks_dir;
@@ -10,6 +11,7 @@ mod disk_list;
 mod disk_locks;
 mod disks;
 mod encryption;
+pub(crate) mod export;
 pub(crate) mod extraction;
 mod file_budget;
 mod file_system;
@@ -24,6 +26,7 @@ mod ports;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
 pub(crate) mod remove_disk;
+mod rescue;
 pub(crate) mod restart;
 pub(crate) mod rotate_key;
 pub(crate) mod run;

@@ -12,12 +12,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use node_api::config::Config;
+use node_drivers::disk::index_marked_corrupt;
 
 use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
 use super::disk_list::Record;
 use super::leftovers::{self, ADDING, REMOVING};
-use super::{file_system, format, print_line};
+use super::rescue::RESCUE;
+use super::{adoption, file_system, format, print_line};
 
 /// Bytes of a file and its copy that are compared at a time.
 const COMPARE_BYTES: u64 = 1 << 20;
@@ -64,6 +66,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     let source = find_source(config, record.as_ref(), request.is_source_lost)?;
     let old_blocks_dir = source.as_deref().filter(|_| record.is_some());
     let _lock = old_blocks_dir.map(blocks_dir::lock).transpose()?;
+    old_blocks_dir.map(|old| check_originals(dir, old)).transpose()?;
     let from = source.as_ref().map(|source| source.join(SEGMENTS));
     let names = from.as_deref().map(file_names).transpose()?.unwrap_or_default();
 
@@ -109,6 +112,21 @@ pub(super) fn check_owner(dir: &Path) -> anyhow::Result<()> {
         fs::metadata(dir)?.uid() == rustix::process::geteuid().as_raw(),
         "run this command as the owner of {}, so that the daemon can read the files that it writes",
         dir.display()
+    );
+    Ok(())
+}
+
+/// Refuses to empty the blocks directory `path` while its rescue copy may have the only small blocks or
+/// names. The next start writes a new copy from the data directory.
+pub(super) fn check_originals(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
+    let has_originals =
+        ["index/CURRENT", "metadata/CURRENT"].iter().all(|it| data_dir.join(it).is_file())
+            && index_marked_corrupt(data_dir).is_none()
+            && !adoption::is_pending(data_dir);
+    ensure!(
+        has_originals || !file_system::may_exist(&path.join(RESCUE)),
+        "{} may have the only copy of small files and names; start the peer once, so that it restores its data directory",
+        path.display()
     );
     Ok(())
 }

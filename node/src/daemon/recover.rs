@@ -6,17 +6,25 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
 use node_api::config::{Config, Settings};
-use node_drivers::disk::RealDisk;
+use node_drivers::disk::{OfflineDatabase, RealDisk};
+use node_drivers::env::real::fill;
 use node_drivers::net::identity::peer_id_of;
+use node_runtime::env::Database;
 use node_services::meta::recovery::{self, Inspection, Survivor};
 use protocol_base::PeerId;
+use protocol_base::sealing::Cipher;
 use protocol_metadata::backup::{BackupHeader, Rows};
+use protocol_metadata::metadata::rescue::reissue_secrets;
 use protocol_metadata::metadata::{DisplayName, FeatureLevel, Member, MemberState};
+use rustix::fs::Access;
+use rustix::io::Errno;
 
+use super::adoption::{self, Adoption};
 use super::backup_file::{self, BackupKeys};
 use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::DataDir;
 use super::encryption::{Encryption, KeyFile};
+use super::rescue::{self, RESCUE};
 use super::run::capacity_of;
 use super::{format, live_members, now, print_line, random, rejoin, snapshots, time_text};
 
@@ -27,11 +35,18 @@ Recovery makes this peer the only member and permanently locks out all others.
   - Garbage collection is paused until you run `shoal gc --resume`.
 Stop any old peer that still runs: it may keep serving, or accepting writes, on its own.";
 
+const LOST_SECRETS: &str = "\
+An unencrypted blocks disk has no secrets, so prefer a metadata backup that is as recent.
+  - Passwords, S3 keys, webhooks and single sign-on must be set up again. Tokens stay valid.
+  - Links get new addresses, and devices must trust a new certificate authority.
+  - The cluster can no longer publish to other clusters.
+";
+
 const NEXT_STEPS: &str = "\
 Recovered. Next:
   1. Start this peer as usual. Add --reset-admin-token if your token is lost or newer than the recovered metadata.
   2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
-     Replace each lost peer in the same way, with --join TICKET.
+     Replace each lost peer in the same way, with --join TICKET. It adopts surviving blocks disks.
   3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
      rest for good with `shoal fsck --delete-lost`.
   4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.";
@@ -49,7 +64,6 @@ pub(crate) async fn run(config: &Config, request: &Request) -> anyhow::Result<()
     let dir = &config.settings.data_dir;
     format::check(dir)?;
     let encryption = Encryption::check(config)?;
-    blocks_dir::check(config)?;
     match &request.from {
         Some(file) => from_backup(config, &encryption, file, request).await?,
         None => from_survivor(config, &encryption, request.is_confirmed).await?,
@@ -66,6 +80,10 @@ async fn from_survivor(
     is_confirmed: bool,
 ) -> anyhow::Result<()> {
     let (settings, dir) = (&config.settings, &config.settings.data_dir);
+    if rustix::fs::access(dir, Access::WRITE_OK) == Err(Errno::ROFS) {
+        return describe_read_only(dir, encryption, is_confirmed);
+    }
+    blocks_dir::check(config)?;
     let unusable = |reason: &dyn std::fmt::Display| {
         let snapshot = snapshots::list(dir).pop();
         let hint = snapshot.map(|path| format!(", such as the snapshot {}", path.display()));
@@ -101,6 +119,36 @@ async fn from_survivor(
     outcome
 }
 
+/// Prints what the operator needs to choose a survivor, without locking its directory.
+fn describe_read_only(
+    dir: &Path,
+    encryption: &Encryption,
+    is_confirmed: bool,
+) -> anyhow::Result<()> {
+    let advice = format!(
+        "{0} is read-only. Mount it for writing to recover it, or copy its files out with `shoald export {0} --to OUT`",
+        dir.display()
+    );
+    ensure!(!is_confirmed, advice);
+    let cipher = encryption.existing_data_key(dir)?.map(|key| Cipher::new(key, random()));
+    let database = OfflineDatabase::read_only(dir, Database::Metadata, cipher)?;
+    let last_index = recovery::read_latest(&database, |_, last_index| last_index)?;
+    print_line(&format!("Last log index:    {last_index}\n\n{advice}.\n"))
+}
+
+/// Returns the newest names in a blocks directory.
+fn names_in(config: &Config, path: &Path) -> anyhow::Result<PathBuf> {
+    let shown = path.display();
+    let (_, file) = rescue::names::list(&path.join(RESCUE))?.pop().with_context(|| {
+        format!("{shown} is neither a backup nor a blocks directory with a rescue copy")
+    })?;
+    ensure!(
+        !config.blocks_dirs.is_empty(),
+        "add --blocks-dir {shown} and this peer's other disks, so that it keeps their blocks"
+    );
+    Ok(file)
+}
+
 async fn from_backup(
     config: &Config,
     encryption: &Encryption,
@@ -108,12 +156,18 @@ async fn from_backup(
     request: &Request,
 ) -> anyhow::Result<()> {
     let (settings, dir) = (&config.settings, &config.settings.data_dir);
+    let adoption = Adoption::find(config, encryption)?;
+    if adoption.is_none() {
+        blocks_dir::check(config)?;
+    }
+    let is_rescue_copy = path.is_dir();
+    let path = &if is_rescue_copy { names_in(config, path)? } else { path.to_owned() };
     let unusable = || format!("cannot restore {}", path.display());
     let mut file = File::open(path).with_context(unusable)?;
     let backup_key = request.backup_key_file.as_deref().map(KeyFile::read).transpose()?;
     let keys = BackupKeys {
         secret: backup_key.as_ref().or(encryption.0.as_ref()).map(|key| key.secret.clone()),
-        data_key: encryption.existing_data_key(dir)?,
+        data_key: encryption.existing_data_key(dir)?.or_else(|| adoption.as_ref()?.data_key()),
         is_required: backup_key.is_some(),
     };
     let mut members = Vec::new();
@@ -124,13 +178,22 @@ async fn from_backup(
     };
     let header = backup_file::read(&file, &keys, check).await.with_context(unusable)?;
     format::check_cluster(dir, "backup", header.cluster)?;
-    live_members::check_stopped(&members, format::has_cluster_id(dir)?).await?;
+    adoption.iter().try_for_each(|it| it.check_cluster("backup", header.cluster))?;
+    let was_member =
+        adoption.is_some() || adoption::is_pending(dir) || format::has_cluster_id(dir)?;
+    live_members::check_stopped(&members, was_member).await?;
     print_line(&describe_backup(&header, dir))?;
+    if is_rescue_copy && keys.data_key.is_none() {
+        print_line(LOST_SECRETS)?;
+    }
     if !request.is_confirmed {
         return Ok(());
     }
     file.rewind().with_context(|| format!("{} must be a regular file", path.display()))?;
     let data_dir = DataDir::take(dir)?;
+    if let Some(adoption) = adoption {
+        adoption.commit(&data_dir, None)?;
+    }
     let (cipher, key) = encryption.unlock(&data_dir)?;
     // If the restore is interrupted, this keeps the next start from founding a new cluster.
     format::record(dir, header.cluster, FeatureLevel::LATEST)?;
@@ -141,7 +204,9 @@ async fn from_backup(
     }
     let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config, cipher))?;
     let outcome = async {
-        let store = async |rows: Rows| Ok(recovery::restore_rows(&disk, rows).await?);
+        let store = async |rows: Rows| {
+            Ok(recovery::restore_rows(&disk, reissue_secrets(rows, fill)?).await?)
+        };
         let restored = backup_file::read(&file, &keys, store).await.with_context(unusable)?;
         ensure!(restored == header, "{} changed while it was being read", path.display());
         recovery::finish_restore(&disk, &header, survivor(settings, &disk, peer).await?).await?;

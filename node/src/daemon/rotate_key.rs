@@ -8,7 +8,8 @@ use protocol_base::sealing::Cipher;
 
 use super::data_dir::DataDir;
 use super::encryption::{self, KeyFile};
-use super::{format, move_blocks, print_line, random};
+use super::rescue::RESCUE;
+use super::{blocks_dir, format, move_blocks, print_line, random};
 
 /// Rotates the key and tells the operator what to configure. It can be repeated.
 pub(crate) fn run(config: &Config, new_path: &Path) -> anyhow::Result<()> {
@@ -27,8 +28,22 @@ pub(crate) fn run(config: &Config, new_path: &Path) -> anyhow::Result<()> {
     // Never replace both copies with another peer's data key.
     data_dir.key(Some(&Cipher::new(data_key, random())))?;
     encryption::write_copies(dir, &wrapped)?;
+    for record in blocks_dir::read_records(dir)? {
+        let path = blocks_dir::locate(&record, &config.blocks_dirs).context("it is not mounted");
+        if let Err(error) = path.and_then(|path| rewrap(&path.join(RESCUE), &wrapped)) {
+            print_line(&format!(
+                "The old key still opens {}: {error:#}. Keep that key until the peer has run with this disk.",
+                record.path.display()
+            ))?;
+        }
+    }
     print_line(&format!(
         "The data directory now opens only with the key in {}.\nMake it the encryption-key-file, then start the peer.",
         new_path.display()
     ))
+}
+
+/// Replaces the data key in a rescue copy, if it has one.
+fn rewrap(dir: &Path, wrapped: &[u8]) -> anyhow::Result<()> {
+    if encryption::is_encrypted(dir) { encryption::write_copies(dir, wrapped) } else { Ok(()) }
 }

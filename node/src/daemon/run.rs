@@ -34,10 +34,12 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::adoption::{self, Adoption};
 use super::blocks_dir::{self, BlocksDir};
 use super::data_dir::{ADMIN_TOKEN, DataDir, new_cluster_name, warn_if_accessible};
 use super::encryption::Encryption;
 use super::file_budget::FileBudget;
+use super::rescue::{self, task::RescueCopies};
 use super::{
     admin_token, disk_locks, extraction, file_system, format, https, local_name, ports, rejoin,
     snapshots,
@@ -61,10 +63,13 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let Config { settings, tls, print_admin_token, sources, .. } = config.clone();
     format::check(&settings.data_dir)?;
     let encryption = Encryption::check(&config)?;
-    blocks_dir::check(&config)?;
     if let Some(ticket) = &settings.join {
         format::check_cluster(&settings.data_dir, "ticket", ticket.cluster)?;
+        if let Some(adoption) = Adoption::find(&config, &encryption)? {
+            Box::pin(adoption.join(&config, ticket)).await?;
+        }
     }
+    blocks_dir::check(&config)?;
     let FileBudget { http, s3, website, peer_connections, table_files } =
         FileBudget::acquire(config.s3.address != S3Address::Off, config.website.is_some());
     let mut server_options = [http, s3, website];
@@ -108,6 +113,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     disk_options.table_files = table_files;
     let disk = RealDisk::open_with(data_dir.path(), &disk_options)
         .with_context(|| format!("cannot open the data directory {}", data_dir.path().display()))?;
+    rescue::import::run(&disk, data_dir.path()).await?;
     let capacity_bytes = capacity_of(&settings, &disk).await?;
     let memory_bytes = (config.memory.total_bytes - config.memory.block_cache_bytes)
         .saturating_add(settings.cache_bytes);
@@ -115,7 +121,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     net_options.announce.clone_from(&config.announce);
     net_options.runtime = Some(tokio::runtime::Handle::current());
     let net_settings = NetSettings {
-        key,
+        key: key.clone(),
         listen: settings.listen.clone(),
         bootstrap: settings.bootstrap.clone(),
         mdns: settings.mdns,
@@ -182,7 +188,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         false => None,
     };
     let mut start_options = StartOptions::default();
-    start_options.rejoin = config.rejoin;
+    start_options.rejoin = config.rejoin || adoption::is_pending(data_dir.path());
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
     start_options.memory = config.memory;
@@ -218,10 +224,14 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         }
         (started, _) => started?,
     };
-    if format::update(&node, data_dir.path(), config.compress).await? < FeatureLevel::DATA_SAFETY
-        && config.compress
-        && is_member
-    {
+    adoption::complete(data_dir.path())?;
+    let level = format::update(&node, data_dir.path(), config.compress).await?;
+    if level < FeatureLevel::RESILIENCE && !config.blocks_dirs.is_empty() && is_member {
+        warn!(
+            "the blocks disks lack small files and names until `shoal cluster upgrade` raises the feature level to 5"
+        );
+    }
+    if level < FeatureLevel::DATA_SAFETY && config.compress && is_member {
         warn!(
             "blocks are not compressed until `shoal cluster upgrade` raises the feature level to 3"
         );
@@ -233,6 +243,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone()));
     let store = node.objects().store.clone();
     tokio::spawn(disk_locks::follow(store, config.blocks_dirs.clone(), blocks_dir.into_locks()));
+    let rescue_copies = RescueCopies::start(&node, &config, &key)?;
     if config.reset_admin_token {
         admin_token::reset(&node, data_dir.path()).await;
     }
@@ -310,15 +321,18 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let outcome = wait_for_shutdown(&node, &failed).await;
     api.stopping.store(true, Ordering::Relaxed);
     stop.cancel();
+    let stopping = tokio::time::Instant::now();
+    if let Ok(Err(error)) = tokio::time::timeout(STOP_TIMEOUT, server).await {
+        warn!(err = %error, "HTTP server task failed");
+    }
+    let time_left = STOP_TIMEOUT.saturating_sub(stopping.elapsed());
+    rescue_copies.stop(outcome.is_ok()).await;
     let clean = async {
-        if let Err(error) = server.await {
-            warn!(err = %error, "HTTP server task failed");
-        }
         node.stop().await;
         net.stop().await;
         disk.close().await;
     };
-    if tokio::time::timeout(STOP_TIMEOUT, clean).await.is_err() {
+    if tokio::time::timeout(time_left, clean).await.is_err() {
         warn!("graceful shutdown timed out");
         // A stalled disk can keep the process alive, so stop the network to appear offline to other
         // peers.

@@ -116,7 +116,7 @@ async fn next_chunk(
 }
 
 /// Returns a log position that stays the same while the leader only records the time.
-async fn last_change(node: &Node<RealEnv>) -> u64 {
+pub(super) async fn last_change(node: &Node<RealEnv>) -> u64 {
     let clock = node.meta().read(Freshness::Local, query::cluster_clock).await;
     clock.ok().flatten().map_or_else(|| node.meta().applied(), |clock| clock.last_change + 1)
 }

@@ -85,7 +85,7 @@ fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-fn space_at(dir: &Path) -> io::Result<Space> {
+pub(super) fn space_at(dir: &Path) -> io::Result<Space> {
     let device = statvfs(dir)?;
     Ok(Space {
         free_bytes: device.f_bavail.saturating_mul(device.f_frsize),

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::damage::{check_objects, put_objects, stop};
 use super::process::{Daemon, shoald};
 
-const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
+pub(super) const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
 
 /// Returns a directory with a stopped peer in `data` that has stored objects.
 pub(super) fn peer_with_objects(flags: &[&str]) -> TempDir {
@@ -183,6 +183,11 @@ fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
     assert_eq!(daemon.metric("shoal_store_capacity_bytes"), size(disk.path()) / 10 * 9);
     assert_eq!(daemon.metric("shoal_data_dir_total_bytes"), size(dir.path()));
 
+    daemon.wait_until("the rescue copy", || {
+        let out = other_disk();
+        let arguments = ["export", flags[1], "--to", out.path().to_str().unwrap()];
+        offline(dir.path(), &arguments).is_ok_and(|printed| printed.contains("Exported 3 files"))
+    });
     let segment = disk.path().join("segments/0000000001.segment");
     let state = || (tree(disk.path()), segment.metadata().unwrap().accessed().unwrap());
     let before = state();

@@ -22,7 +22,7 @@ pub(crate) fn stop(mut daemon: Daemon) {
 }
 
 /// A small block, a block in a segment, and a file whose root is a small block.
-fn objects() -> [(&'static str, String); 3] {
+pub(crate) fn objects() -> [(&'static str, String); 3] {
     let text = |lines: u32| (0..lines).map(|line| format!("{line}\n")).collect();
     [("small", text(100)), ("medium", text(30_000)), ("large", text(400_000))]
 }

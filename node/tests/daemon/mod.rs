@@ -1,6 +1,7 @@
 //! Tests of the `shoald` process as an operator runs it.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+mod adoption;
 mod automatic_tls;
 mod blocks_dir;
 mod container;
@@ -9,6 +10,7 @@ mod damage;
 mod disks;
 mod encryption;
 mod encryption_keys;
+mod export;
 mod extraction;
 mod file_limit;
 mod https_settings;

@@ -58,10 +58,15 @@ pub(super) async fn run_program(
     if let Some(token) = tokens::of(url) {
         command.env("SHOAL_TOKEN", token);
     }
+    measure(&mut command, &format!("shoal {}", arguments.join(" "))).await
+}
+
+/// Runs any command, which errors call `name`.
+pub(super) async fn measure(command: &mut Command, name: &str) -> anyhow::Result<Run> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let begin = Instant::now();
-    let mut child = command.spawn().context("cannot start shoal")?;
-    let pid = child.id().context("shoal exited immediately")?;
+    let mut child = command.spawn().with_context(|| format!("cannot start {name}"))?;
+    let pid = child.id().with_context(|| format!("{name} exited immediately"))?;
     let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
     let output = async {
         let (mut output_bytes, mut why) = (Vec::new(), Vec::new());
@@ -83,7 +88,7 @@ pub(super) async fn run_program(
     let ((output_bytes, why), (elapsed_s, cpu_s, peak_bytes)) = tokio::try_join!(output, watch)?;
     let status = child.wait().await?;
     if !status.success() {
-        bail!("shoal {}: {status}: {}", arguments.join(" "), String::from_utf8_lossy(&why).trim());
+        bail!("{name}: {status}: {}", String::from_utf8_lossy(&why).trim());
     }
     Ok(Run { elapsed_s, cpu_s, peak_bytes, stdout: output_bytes.into() })
 }

@@ -18,6 +18,7 @@ use super::compress::{self, Compress};
 use super::contents::{self, ContentFigures, ContentsArgs};
 use super::encrypt::{self, Encrypt};
 use super::erasure::{self, Erasure, ErasurePart};
+use super::export::{self, Export};
 use super::folders::{self, Folders};
 use super::growth::{self, Growth, GrowthArgs};
 use super::idle::{self, Idle, IdleArgs};
@@ -71,7 +72,7 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 192 MiB per row of links; 320 MiB for wan; 5 GiB for multipart and zip).
+    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, export, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 192 MiB per row of links; 320 MiB for wan; 5 GiB for multipart and zip).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta, erasure, compress, encrypt and compare; the report shows medians.
@@ -162,6 +163,8 @@ struct Results {
     idle: Option<Idle>,
     #[serde(skip_serializing_if = "Option::is_none")]
     car: Option<Car>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    export: Option<Export>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mirror: Option<Mirror>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -337,6 +340,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         show(args, out, &measured.tables())?;
         results.car = Some(measured);
     }
+    if wants(Bench::Export) {
+        let measured = export::run(&scratch, args.size.unwrap_or(export::SIZE_DEFAULT)).await?;
+        show(args, out, &measured.tables())?;
+        results.export = Some(measured);
+    }
     if wants(Bench::Permissions) {
         let measured = permissions::run(&scratch).await?;
         show(args, out, &measured.tables())?;
@@ -433,6 +441,7 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         && results.mirror.is_none_or(|mirror| mirror.holds())
         && results.watch.is_none_or(|watch| watch.holds())
         && results.car.is_none_or(|car| car.holds())
+        && results.export.is_none_or(|export| export.holds())
         && results.zip.is_none_or(|zip| zip.holds())
         && results.witness.is_none_or(|witness| witness.holds())
         && results.cache.is_none_or(|cache| cache.holds())

@@ -15,6 +15,7 @@ mod contents;
 pub(crate) mod dataset;
 mod encrypt;
 mod erasure;
+mod export;
 mod folders;
 mod growth;
 mod idle;

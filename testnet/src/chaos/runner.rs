@@ -290,6 +290,16 @@ const SCENARIOS: &[Scenario] = &[
         run: |ctx| super::drills::disaster::restore(ctx).boxed_local(),
     },
     Scenario {
+        name: "system-disks",
+        shows: "a 2+1 bucket loses every system disk, is exported from any two others, and recovers",
+        run: |ctx| super::drills::system_disks::all(ctx).boxed_local(),
+    },
+    Scenario {
+        name: "adoption",
+        shows: "a reinstalled peer adopts its disk, and moves under 2% of its bytes",
+        run: |ctx| super::drills::system_disks::one(ctx).boxed_local(),
+    },
+    Scenario {
         name: "lost-objects",
         shows: "after a lost majority, uploads and deletions end the loss and free the space",
         run: |ctx| super::drills::lost_objects::run(ctx).boxed_local(),

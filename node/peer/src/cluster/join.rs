@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::probe::serve_probe;
-use super::{Probe, ProbeResponse};
+use super::{ClusterContext, Probe, ProbeResponse, adoption};
 
 /// Timeout for committing a new member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -89,16 +89,20 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
 
 /// Serves join requests and probes one at a time until the network stops.
 pub(crate) async fn serve_joins<E: Env>(
-    env: E,
-    meta: Meta<E>,
+    context: ClusterContext<E>,
     cluster: ClusterId,
     mut requests: mpsc::Receiver<GuestRequest>,
 ) {
+    let ClusterContext { env, meta, .. } = context.clone();
     let mut limiter = LogLimiter::new();
     while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
         if let Some(probe) = Probe::decode(&question) {
             let response = serve_probe(&meta, probe).await.map(ProbeResponse::encode);
             drop(reply.send(response.unwrap_or_else(|fault| encode_answer(&Err(fault)))));
+            continue;
+        }
+        if let Some(request) = question.strip_prefix(&[adoption::KEY_REQUEST]) {
+            drop(reply.send(adoption::respond(&context, request).await));
             continue;
         }
         let outcome = admit(&meta, cluster, from, &question).await;

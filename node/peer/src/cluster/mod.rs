@@ -1,6 +1,7 @@
 //! Cluster membership: founding or joining, tracking the member list and topology, and removing
 //! peers.
 
+mod adoption;
 mod context;
 mod disks;
 mod join;
@@ -13,6 +14,7 @@ mod startup;
 mod watchdog;
 mod witness;
 
+pub use adoption::{request_peer_key, seal_peer_key};
 pub(crate) use context::ClusterContext;
 pub(crate) use disks::follow_disks;
 pub(crate) use join::serve_joins;

@@ -308,7 +308,10 @@ pub(super) async fn key_of<E: Env>(
     context: &FederationContext<E>,
 ) -> Result<Option<ClusterKey>, Fault> {
     let seed = context.meta.read(Freshness::Local, query::catalog_key).await?;
-    Ok(seed.map(ClusterKey::from_seed))
+    let settings = context.meta.read(Freshness::Local, query::settings).await?;
+    // A recovery from an unencrypted blocks disk issues a key that does not match the cluster's id.
+    let is_own = |key: &ClusterKey| settings.is_some_and(|it| it.cluster == key.public().cluster());
+    Ok(seed.map(ClusterKey::from_seed).filter(is_own))
 }
 
 async fn sign<E: Env>(

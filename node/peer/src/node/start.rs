@@ -194,7 +194,7 @@ impl<E: Env> Node<E> {
         let meta = self.meta();
         let guests = env.net().take_guests(GuestProtocol::Join).ok_or_else(taken)?;
         env.spawn("members", cluster::follow_members(cluster.clone(), self.cluster, first));
-        env.spawn("guests", cluster::serve_joins(env.clone(), meta.clone(), self.cluster, guests));
+        env.spawn("guests", cluster::serve_joins(cluster.clone(), self.cluster, guests));
         env.spawn("locks", objects.locks.clone().follow(meta.clone()));
         env.spawn("zones", crate::objects::follow_zone_setting(Arc::clone(objects)));
         env.spawn("collect", repair::run_gc(repair.clone()));

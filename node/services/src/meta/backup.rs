@@ -8,7 +8,7 @@ use protocol_base::format::FormatError;
 use protocol_base::limits::META_PAGE_BYTES;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::{BackupEncoder, BackupHeader, OBJECT_TABLES, Rows, take_aligned};
-use protocol_metadata::metadata::{FeatureLevel, Refusal, Source, query};
+use protocol_metadata::metadata::{FeatureLevel, Refusal, Source, query, rescue};
 use protocol_metadata::raft::{Progress, decode};
 
 use super::handle::Meta;
@@ -81,6 +81,7 @@ pub struct Backup<E: Env> {
     meta: Meta<E>,
     pages: BackupPages<<E::Disk as Disk>::View>,
     is_compressed: bool,
+    has_secrets: bool,
     start: Option<Bytes>,
     encoder: Option<BackupEncoder>,
 }
@@ -146,6 +147,7 @@ impl<E: Env> Meta<E> {
             meta: self.clone(),
             pages,
             is_compressed,
+            has_secrets: true,
             start: Some(start),
             encoder: Some(encoder),
         })
@@ -153,6 +155,12 @@ impl<E: Env> Meta<E> {
 }
 
 impl<E: Env> Backup<E> {
+    /// Leaves the secrets out of the rows that have not been returned yet.
+    #[doc(hidden)]
+    pub const fn omit_secrets(&mut self) {
+        self.has_secrets = false;
+    }
+
     /// Returns the next bytes of the file, or `None` at its end.
     ///
     /// # Errors
@@ -162,7 +170,10 @@ impl<E: Env> Backup<E> {
             return Ok(Some(start));
         }
         let page = self.pages.next().await.map_err(|error| self.meta.read_failed(&error))?;
-        let bytes = if page.is_empty() {
+        let has_ended = page.is_empty();
+        let page = if self.has_secrets { Ok(page) } else { rescue::omit_secrets(page) };
+        let page = page.map_err(|error| Fault::new(Kind::Corrupt, error.to_string()))?;
+        let bytes = if has_ended {
             self.encoder.take().map(BackupEncoder::finish)
         } else if self.is_compressed
             && let Some(mut encoder) = self.encoder.take()

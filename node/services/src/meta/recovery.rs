@@ -90,6 +90,22 @@ pub async fn inspect<D: Disk>(disk: &D) -> Result<Inspection, Fault> {
     disk.query(Database::Metadata, move |reader| Ok(describe(reader))).await.map_err(failed)?
 }
 
+/// Calls `read` with the state that a recovery would start from, and its last log index.
+///
+/// # Errors
+/// Fails if the metadata is missing, corrupt or from a newer build.
+pub fn read_latest<T>(
+    reader: &dyn MapReader,
+    read: impl FnOnce(&dyn Source, u64) -> T,
+) -> Result<T, Fault> {
+    let progress = read_progress(reader).map_err(failed)?;
+    let stored = Generation::new(reader, progress.generation);
+    let mut state = Draft::new(&stored);
+    let last = apply_tail(reader, &mut state, progress.applied)?;
+    settings_of(&state)?;
+    Ok(read(&state, last.map_or(0, |id| id.index)))
+}
+
 /// Turns the metadata on this disk into a cluster whose only member is `survivor`.
 ///
 /// # Errors

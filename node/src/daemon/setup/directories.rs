@@ -44,7 +44,11 @@ pub(super) fn prepare_all(
         // A recorded directory that is missing must stay missing, because its disk may return.
         let is_known =
             records.iter().any(|it| it.path == *path || blocks_dir::problem(it, path).is_none());
-        if !is_known {
+        let adopts = records.is_empty() && config.settings.join.is_some();
+        if adopts && blocks_dir::has_rescue_copy(path) {
+            plan.notes.push(format!("the peer adopts the blocks in {}", path.display()));
+            prepare(machine, path, plan)?;
+        } else if !is_known {
             prepare_for_blocks(machine, config, path, plan)?;
         }
     }

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::home::{CONFIG, Home};
 use crate::daemon::blocks_dir::tree;
+use crate::daemon::process::shoald;
 
 const REPLACE: &[&str] = &["--replace-disk", "old", "--with", "new", "--yes"];
 
@@ -112,4 +113,33 @@ fn a_failed_disk_is_given_up_only_with_confirmation() {
             assert!(!records.contains(old_id.trim()));
         }
     }
+}
+
+#[test]
+fn reinstalled_machines_are_set_up_with_their_old_disks() {
+    let reinstall = |old: Home| {
+        let pid = old.pid().unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+        // The daemon holds this lock until it has stopped.
+        fs::File::open(old.path("data/shoal/lock")).unwrap().lock().unwrap();
+        let new = Home::new();
+        fs::rename(old.path("hdd"), new.path("hdd")).unwrap();
+        (new, old.read("data/shoal/cluster-id"))
+    };
+    let [first, second] = [Home::new(), Home::new()];
+    first.set_up(&["--cluster=home", "--blocks-dir=hdd"]);
+    second.set_up(&["--join", &first.ticket(), "--blocks-dir=hdd"]);
+    first.request("PUT /api/v1/objects/box/note", "kept");
+    let token = first.read("data/shoal/admin-token");
+    let [(second, _), (first, cluster)] = [second, first].map(reinstall);
+
+    first.assert_refused(&["--cluster=home", "--blocks-dir=hdd"], "shoald recover --from");
+    let recover = ["recover", "--data-dir=data/shoal", "--blocks-dir=hdd", "--from=hdd", "--yes"];
+    let output = shoald(&first.path(""), "true").args(recover).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    first.write("data/shoal/admin-token", &token);
+    first.set_up(&["--blocks-dir=hdd"]);
+    assert!(second.set_up(&["--join", &first.ticket(), "--blocks-dir=hdd"]).contains("adopts"));
+    assert_eq!(second.read("data/shoal/cluster-id"), cluster);
+    assert!(first.request("GET /api/v1/objects/box/note", "").ends_with("kept"));
 }

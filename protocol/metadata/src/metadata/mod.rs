@@ -42,6 +42,7 @@ mod quota;
 mod reference;
 mod refusal;
 mod request;
+pub mod rescue;
 pub mod s3;
 mod s3_key;
 mod setting;

@@ -41,6 +41,8 @@ pub(super) enum Bench {
     Backup,
     /// Time and client memory to export and import a CAR file.
     Car,
+    /// Time and memory of `shoald export`, compared with `cp -r`.
+    Export,
     /// Traffic of a sync between two clusters after an append.
     Mirror,
     /// A daemon's memory while it streams a ZIP archive.

@@ -7,6 +7,7 @@ pub(super) mod older_cluster;
 pub(super) mod reconfigure;
 pub(super) mod resync;
 mod site;
+pub(super) mod system_disks;
 pub(super) mod upgrade_data;
 
 use std::path::PathBuf;

@@ -130,6 +130,11 @@ impl Site {
         self.dir.path().join(format!("p{peer}"))
     }
 
+    /// A peer uses this directory if it exists.
+    pub(super) fn blocks_dir(&self, peer: usize) -> PathBuf {
+        self.data_dir(peer).with_extension("blocks")
+    }
+
     /// The directory in which commands run.
     pub(super) fn files(&self) -> &Path {
         &self.client.dir
@@ -167,6 +172,9 @@ impl Site {
             .stdout(Stdio::null())
             .stderr(log)
             .kill_on_drop(true);
+        if self.blocks_dir(peer).exists() {
+            command.arg("--blocks-dir").arg(self.blocks_dir(peer));
+        }
         self.daemons[peer] = Some(command.spawn().context("cannot start shoald")?);
         Ok(())
     }

@@ -19,9 +19,14 @@ pub(in crate::metadata) fn share(id: u64) -> Vec<u8> {
     shares().number(id).end()
 }
 
+/// The prefix of the rows of [`by_secret`].
+pub(in crate::metadata) fn secrets() -> Key {
+    section(1)
+}
+
 /// The id of the link with this secret. With a hash, the time of a lookup reveals nothing.
 pub(in crate::metadata) fn by_secret(text: &str) -> Vec<u8> {
-    section(1).bytes(&secret_hash(text.as_bytes())).end()
+    secrets().bytes(&secret_hash(text.as_bytes())).end()
 }
 
 /// The prefix of the ids of a user's links.

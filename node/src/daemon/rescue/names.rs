@@ -1,0 +1,63 @@
+//! The rescue copy's metadata snapshot. A peer that encrypts seals it with its data key, and any other
+//! peer leaves out the secrets.
+//!
+//! The file is named after the log position of its last change, so the names sort by age across peers.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use node_drivers::env::real::RealEnv;
+use node_peer::Node;
+use node_runtime::env::{Disk, Env};
+use protocol_base::sealing::BackupEncryptor;
+use tokio::runtime::Handle;
+
+use super::{Headroom, StagedFile, files_in};
+use crate::daemon::random;
+
+const EXTENSION: &str = "backup";
+
+/// Returns the snapshots of a rescue copy with their log positions, oldest first.
+pub(crate) fn list(rescue_dir: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+    let paths = files_in(rescue_dir, EXTENSION)?.into_iter();
+    let position = |path: &Path| path.file_stem()?.to_str()?.strip_prefix("names-")?.parse().ok();
+    Ok(paths.filter_map(|path| Some((position(&path)?, path))).collect())
+}
+
+/// A snapshot that is written but not yet in place.
+pub(super) struct StagedNames(StagedFile);
+
+impl StagedNames {
+    pub(super) fn write(node: &Node<RealEnv>, rescue_dir: &Path) -> anyhow::Result<Self> {
+        let runtime = Handle::current();
+        let mut staged = StagedFile::create(&rescue_dir.join("names.new"), Headroom::Growing)?;
+        let mut backup = runtime.block_on(node.meta().compressed_backup())?;
+        let cipher = node.env().disk().cipher();
+        let mut encryptor =
+            cipher.map(|it| BackupEncryptor::with_data_key(it.data_key(), random()));
+        if encryptor.is_none() {
+            backup.omit_secrets();
+        }
+        while let Some(chunk) = runtime.block_on(backup.next())? {
+            let chunk = encryptor.as_mut().map(|it| it.push(&chunk).into()).unwrap_or(chunk);
+            staged.0.write_all(&chunk)?;
+        }
+        staged.0.write_all(&encryptor.map(BackupEncryptor::finish).unwrap_or_default())?;
+        staged.0.flush()?;
+        Ok(Self(staged))
+    }
+
+    /// Replaces the earlier snapshots. While garbage collection is paused, the oldest stays: after a
+    /// recovery, it may name files that the recovered metadata lacks.
+    pub(super) fn publish(
+        self,
+        rescue_dir: &Path,
+        position: u64,
+        is_gc_paused: bool,
+    ) -> anyhow::Result<()> {
+        self.0.rename(&format!("names-{position:020}.{EXTENSION}"))?;
+        let others = list(rescue_dir)?.into_iter().filter(|(other, _)| *other != position);
+        Ok(others.skip(is_gc_paused.into()).try_for_each(|(_, path)| fs::remove_file(path))?)
+    }
+}

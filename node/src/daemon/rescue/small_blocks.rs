@@ -1,0 +1,294 @@
+//! Keeps the rescue copy's small blocks equal to those in the block index.
+//!
+//! The blocks are divided by digest into *shards*. A shard is a file of records, to which new blocks are
+//! appended, and a cached listing of that file. A record becomes garbage only when the index has no row
+//! for its block, so the copy of a block that is corrupt in the index stays.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use bytes::Bytes;
+use futures::executor::block_on;
+use node_drivers::disk::RealDisk;
+use node_runtime::env::{Disk, Map};
+use protocol_base::index::{self, BlockLocation};
+use protocol_base::limits::PARTITIONS;
+use protocol_base::placement::Partition;
+use protocol_base::record::StoredHeader;
+use protocol_base::{Cid, OwnerId};
+use serde::{Deserialize, Serialize};
+
+use super::records::RecordScan;
+use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, StagedFile};
+use crate::daemon::file_system::{self, is_missing};
+use crate::daemon::leftovers::remove_if_present;
+use crate::daemon::now;
+
+/// Each changed shard costs a sync, and one listing at a time is in memory.
+const SHARDS: usize = 64;
+const SHARD_PARTITIONS: usize = PARTITIONS as usize / SHARDS;
+
+/// After this long, the next update of a shard verifies its records and removes all its garbage.
+pub(super) const VERIFY_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// A shard with no more live bytes than this is rewritten as soon as it has any garbage.
+const CHEAP_REWRITE_BYTES: u64 = 256 << 10;
+
+/// Index rows read at a time.
+const PAGE_ROWS: usize = 1_024;
+
+/// A block's key in the index.
+type BlockKey = Vec<u8>;
+
+/// What a shard's file contains. It is not synced, because it can be rebuilt from the file.
+#[derive(Default, Serialize, Deserialize)]
+struct Listing {
+    stamp: Stamp,
+    /// When the records were last verified, in Unix milliseconds.
+    verified_ms: u64,
+    /// The length of each record that is not garbage.
+    records: BTreeMap<BlockKey, u64>,
+}
+
+/// Identifies one state of a file. A missing file has the default.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Stamp {
+    length: u64,
+    modified: (i64, i64),
+}
+
+/// Updates the copies of the `changed` partitions, which are sorted. Returns whether garbage remains.
+pub(super) fn update(disk: &RealDisk, dir: &Path, changed: &[Partition]) -> anyhow::Result<bool> {
+    let shard_of = |partition: &Partition| partition.index() / SHARD_PARTITIONS;
+    let mut outcome = Ok(false);
+    // A failed shard does not stop the others, whose deletions may free the space that it needs.
+    for changed in changed.chunk_by(|a, b| shard_of(a) == shard_of(b)) {
+        let shard = Shard { disk, dir, number: shard_of(&changed[0]) };
+        let updated = shard
+            .update(changed)
+            .with_context(|| format!("cannot update {}", shard.path().display()));
+        outcome = outcome.and_then(|has_garbage| Ok(updated? || has_garbage));
+    }
+    outcome
+}
+
+struct Shard<'a> {
+    disk: &'a RealDisk,
+    dir: &'a Path,
+    number: usize,
+}
+
+impl Shard<'_> {
+    fn name(&self) -> String {
+        format!("{:02}.{BLOCKS_EXTENSION}", self.number)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.dir.join(self.name())
+    }
+
+    fn listing_path(&self) -> PathBuf {
+        self.path().with_extension("listing")
+    }
+
+    fn stamp(&self) -> io::Result<Stamp> {
+        match self.path().metadata() {
+            Ok(file) => {
+                Ok(Stamp { length: file.len(), modified: (file.mtime(), file.mtime_nsec()) })
+            }
+            Err(error) if is_missing(&error) => Ok(Stamp::default()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn partitions(&self) -> Range<usize> {
+        self.number * SHARD_PARTITIONS..(self.number + 1) * SHARD_PARTITIONS
+    }
+
+    fn update(&self, changed: &[Partition]) -> anyhow::Result<bool> {
+        let (stamp, now_ms) = (self.stamp()?, now().as_unix_millis());
+        let saved = fs::read(self.listing_path()).unwrap_or_default();
+        let cached = super::decode::<Listing>(&saved).ok().filter(|listing| {
+            listing.stamp == stamp && now_ms.abs_diff(listing.verified_ms) < VERIFY_INTERVAL_MS
+        });
+        let is_cached = cached.is_some();
+        let mut listing = cached.unwrap_or(Listing { verified_ms: now_ms, ..Listing::default() });
+        let mut missing = Vec::new();
+        if is_cached {
+            for run in changed.chunk_by(|a, b| a.index() + 1 == b.index()) {
+                let first = run[0].index();
+                missing.extend(self.compare(&mut listing, first..first + run.len())?);
+            }
+        } else {
+            self.for_each_intact(|header, _| {
+                listing.records.insert(key_of(&header.record.cid), header.record_bytes());
+                Ok(())
+            })?;
+            missing = self.compare(&mut listing, self.partitions())?;
+        }
+
+        let live_bytes: u64 = listing.records.values().sum();
+        let garbage_bytes = stamp.length.saturating_sub(live_bytes);
+        let is_due = !is_cached || live_bytes <= CHEAP_REWRITE_BYTES.max(3 * garbage_bytes);
+        if garbage_bytes > 0 && is_due {
+            self.remove_garbage(&mut listing)?;
+            missing = self.compare(&mut listing, self.partitions())?;
+        }
+        self.append(&mut listing, missing)?;
+        listing.stamp = self.stamp()?;
+        let encoded = super::encode(&listing)?;
+        if listing.stamp.length > 0 && encoded != saved {
+            fs::write(self.listing_path(), encoded)?;
+        }
+        Ok(listing.stamp.length > listing.records.values().sum::<u64>())
+    }
+
+    /// Takes the deleted blocks of these partitions off the listing, and returns the small blocks that
+    /// it lacks.
+    fn compare(&self, listing: &mut Listing, partitions: Range<usize>) -> anyhow::Result<Vec<Cid>> {
+        let listed = listing.records.range(key_range(&partitions));
+        let mut deleted: BTreeMap<_, _> = listed.collect();
+        let mut missing = Vec::new();
+        self.for_each_row(&partitions, |key, location| {
+            if deleted.remove(&key.to_vec()).is_none()
+                && matches!(location, Some(BlockLocation::Small { .. }))
+            {
+                missing.extend(index::block_in(key));
+            }
+            Ok(())
+        })?;
+        let deleted: Vec<BlockKey> = deleted.into_keys().cloned().collect();
+        for key in deleted {
+            listing.records.remove(&key);
+        }
+        Ok(missing)
+    }
+
+    /// Replaces the file with one that has only the listed records. Those that it cannot carry over leave
+    /// the listing, provided that the index can supply them again.
+    fn remove_garbage(&self, listing: &mut Listing) -> anyhow::Result<()> {
+        let mut staged = StagedFile::create(&self.dir.join("blocks.new"), Headroom::Shrinking)?;
+        let mut kept = BTreeMap::new();
+        let is_whole = self.for_each_intact(|header, block| {
+            let key = key_of(&header.record.cid);
+            if listing.records.contains_key(&key) && !kept.contains_key(&key) {
+                kept.insert(key, self.write_record(&mut staged.0, header.record.cid, block)?);
+            }
+            Ok(())
+        })?;
+        if !is_whole && !self.is_index_intact()? {
+            return Ok(());
+        }
+        remove_if_present(&self.listing_path())?;
+        if kept.is_empty() {
+            fs::remove_file(self.path())?;
+        } else {
+            staged.rename(&self.name())?;
+        }
+        listing.records = kept;
+        Ok(())
+    }
+
+    /// Returns whether no record in this shard can be the peer's last copy of a block.
+    fn is_index_intact(&self) -> anyhow::Result<bool> {
+        let mut is_intact = true;
+        self.for_each_row(&self.partitions(), |key, location| {
+            is_intact &= match index::block_in(key).zip(location) {
+                Some((cid, BlockLocation::Small { .. })) => self.original(&cid)?.is_some(),
+                Some((_, location)) => location.is_held(),
+                None => false,
+            };
+            Ok(())
+        })?;
+        Ok(is_intact)
+    }
+
+    fn append(&self, listing: &mut Listing, missing: Vec<Cid>) -> anyhow::Result<()> {
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let is_new = self.stamp()?.length == 0;
+        let mut file = BoundedFile::open(&self.path(), Headroom::Growing)?;
+        for cid in missing {
+            // Otherwise the block was just freed, or its repair will change the partition again.
+            if let Some(block) = self.original(&cid)? {
+                listing.records.insert(key_of(&cid), self.write_record(&mut file, cid, &block)?);
+            }
+        }
+        file.flush()?;
+        if is_new {
+            File::open(self.dir)?.sync_all()?;
+        }
+        Ok(())
+    }
+
+    /// Returns a small block from the index, if it matches its CID.
+    fn original(&self, cid: &Cid) -> anyhow::Result<Option<Bytes>> {
+        let block = block_on(self.disk.get(Map::Small, index::block_key(cid)))?;
+        Ok(block.filter(|block| cid.matches(block)))
+    }
+
+    /// Returns the length of the record.
+    fn write_record(&self, file: &mut impl Write, cid: Cid, block: &[u8]) -> io::Result<u64> {
+        let (sealed, seal) = self.disk.cipher().map(|it| it.seal_record(&cid, None, block)).unzip();
+        let payload = sealed.as_deref().unwrap_or(block);
+        let header = StoredHeader::of(cid, OwnerId::REPAIR, false, payload, None, seal)
+            .map_err(io::Error::other)?;
+        file.write_all(&[&header.encode()[..], payload].concat())?;
+        Ok(header.record_bytes())
+    }
+
+    /// Reads the file from the device, and returns whether it consists only of intact records.
+    fn for_each_intact(
+        &self,
+        mut visit: impl FnMut(&StoredHeader, &[u8]) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        let file = match File::open(self.path()) {
+            Err(error) if is_missing(&error) => return Ok(true),
+            opened => opened?,
+        };
+        file.sync_all()?;
+        file_system::evict(&file)?;
+        let (length, cipher) = (file.metadata()?.len(), self.disk.cipher().cloned());
+        let mut intact_bytes = 0;
+        for record in RecordScan::new(&file, length).flatten() {
+            if let Ok(Some(block)) = record.read(&file, cipher.as_slice()) {
+                intact_bytes += record.header.record_bytes();
+                visit(&record.header, &block)?;
+            }
+        }
+        Ok(intact_bytes == length)
+    }
+
+    fn for_each_row(
+        &self,
+        partitions: &Range<usize>,
+        mut visit: impl FnMut(&[u8], Option<BlockLocation>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let keys = key_range(partitions);
+        let (mut from, until) = (Bytes::from(keys.start), Some(Bytes::from(keys.end)));
+        loop {
+            let page = block_on(self.disk.scan(Map::Blocks, from, until.clone(), PAGE_ROWS))?;
+            page.iter().try_for_each(|(key, value)| visit(key, BlockLocation::decode(value)))?;
+            let Some((last, _)) = page.get(PAGE_ROWS - 1) else { return Ok(()) };
+            from = index::key_after(last);
+        }
+    }
+}
+
+fn key_of(cid: &Cid) -> BlockKey {
+    index::block_key(cid).to_vec()
+}
+
+fn key_range(partitions: &Range<usize>) -> Range<BlockKey> {
+    let first_key = |index: usize| match u32::try_from(index).ok().and_then(Partition::new) {
+        Some(partition) => partition.first_digest().to_vec(),
+        None => vec![u8::MAX; Cid::BYTES],
+    };
+    first_key(partitions.start)..first_key(partitions.end)
+}

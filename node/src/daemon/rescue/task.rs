@@ -1,0 +1,261 @@
+//! Updates the rescue copy on each blocks disk: periodically, and when the peer stops.
+//!
+//! Each disk has its own task, so a hung disk delays no other. A *pass* touches its disk only if something
+//! has changed, and leaves no file open.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use futures::future::join_all;
+use node_api::config::Config;
+use node_drivers::env::real::RealEnv;
+use node_drivers::net::identity::{SecretKey, peer_id_of};
+use node_peer::Node;
+use node_peer::cluster::seal_peer_key;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_api::DiskState;
+use protocol_base::WallTime;
+use protocol_base::placement::Partition;
+use protocol_metadata::metadata::{FeatureLevel, Source, query};
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, timeout};
+use tracing::{debug, error, warn};
+
+use super::manifest::Manifest;
+use super::names::StagedNames;
+use super::{RESCUE, small_blocks};
+use crate::daemon::blocks_dir::{self, MARKER};
+use crate::daemon::disk_list::{self, Record};
+use crate::daemon::{encryption, now, snapshots};
+
+/// The pause between passes, unless `snapshot-interval` is shorter.
+const INTERVAL: Duration = Duration::from_secs(300);
+
+/// The pause while the copy cannot be updated, and between checks for a full disk.
+const SHORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A pause is at least this many times as long as the last pass, up to [`PAUSE_MAX`].
+const PAUSE_FACTOR: u32 = 20;
+
+/// Leaves time for two passes within an hour of a write.
+const PAUSE_MAX: Duration = Duration::from_secs(20 * 60);
+
+/// How long a stopping follower waits to learn of the last commits.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a stop waits for the last pass. With the rest of the shutdown, this stays within the 90 s
+/// that systemd allows.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// The running tasks.
+pub(crate) struct RescueCopies {
+    node: Node<RealEnv>,
+    disks: Vec<Arc<Mutex<RescueCopy>>>,
+    tasks: JoinSet<()>,
+}
+
+impl RescueCopies {
+    pub(crate) fn start(
+        node: &Node<RealEnv>,
+        config: &Config,
+        key: &SecretKey,
+    ) -> anyhow::Result<Self> {
+        let data_dir = &config.settings.data_dir;
+        // The records are in the order of the volumes.
+        let records = blocks_dir::read_records(data_dir)?;
+        let mut copies = Self { node: node.clone(), disks: Vec::new(), tasks: JoinSet::new() };
+        for (volume, record) in records.iter().enumerate() {
+            let copy = Arc::new(Mutex::new(RescueCopy {
+                node: node.clone(),
+                key: key.clone(),
+                data_dir: data_dir.clone(),
+                all_disks: disk_list::format(&records),
+                volume,
+                record: record.clone(),
+                store_version: None,
+                names_position: None,
+                purge_at: None,
+                last_error: None,
+            }));
+            copies.tasks.spawn(repeat(Arc::clone(&copy), config.snapshot_interval.min(INTERVAL)));
+            copies.disks.push(copy);
+        }
+        Ok(copies)
+    }
+
+    /// Runs a last pass, unless the peer has failed. Call it after the last request and before the node stops.
+    pub(crate) async fn stop(mut self, is_healthy: bool) {
+        self.tasks.abort_all();
+        if self.disks.is_empty() || !is_healthy {
+            return;
+        }
+        timeout(CATCH_UP_TIMEOUT, self.node.meta().read(Freshness::Latest, query::level))
+            .await
+            .ok();
+        if timeout(FINISH_TIMEOUT, join_all(self.disks.iter().map(run_pass))).await.is_err() {
+            warn!("the rescue copy on a blocks disk is incomplete; the next start continues it");
+        }
+    }
+}
+
+async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
+    let node = copy.lock().await.node.clone();
+    loop {
+        let (started, mut most_blocks) = (Instant::now(), node.usage().blocks);
+        let pause = if run_pass(&copy).await { interval } else { interval.min(SHORT_INTERVAL) };
+        let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
+        while Instant::now() < due {
+            tokio::time::sleep_until(due.min(Instant::now() + SHORT_INTERVAL)).await;
+            // On a full disk, uploads are waiting for the space of the deleted blocks.
+            let blocks = node.usage().blocks;
+            if blocks < most_blocks && copy.lock().await.disk_state().await == DiskState::Full {
+                break;
+            }
+            most_blocks = most_blocks.max(blocks);
+        }
+    }
+}
+
+/// Returns whether the copy is up to date.
+async fn run_pass(copy: &Arc<Mutex<RescueCopy>>) -> bool {
+    let mut copy = Arc::clone(copy).lock_owned().await;
+    let state = copy.disk_state().await;
+    if state.is_absent() || state == DiskState::ReadOnly {
+        return false;
+    }
+    let pass = move || {
+        let outcome = copy.update();
+        let failure = outcome.as_ref().err().map(|error| format!("{error:#}"));
+        if failure.is_some() && failure != copy.last_error {
+            error!(
+                path = %copy.record.path.display(),
+                err = failure,
+                "cannot update the rescue copy, so this disk alone cannot restore recent files; check the disk and its free space"
+            );
+        }
+        copy.last_error = failure;
+        outcome.unwrap_or(false)
+    };
+    spawn_blocking(pass).await.unwrap_or(false)
+}
+
+/// The state of one disk's copy.
+struct RescueCopy {
+    node: Node<RealEnv>,
+    key: SecretKey,
+    data_dir: PathBuf,
+    /// As in [`Manifest::disks`].
+    all_disks: String,
+    volume: usize,
+    record: Record,
+    /// The store's change version that the small blocks reflect. `None` compares all of them.
+    store_version: Option<u64>,
+    /// The log position that the names reflect.
+    names_position: Option<u64>,
+    /// When to remove the deleted blocks that earlier passes left.
+    purge_at: Option<WallTime>,
+    last_error: Option<String>,
+}
+
+impl RescueCopy {
+    async fn disk_state(&self) -> DiskState {
+        self.node.objects().store.disk_report().await.disks[self.volume].state
+    }
+
+    /// Blocks. Returns `false` if the peer may not write a copy yet.
+    fn update(&mut self) -> anyhow::Result<bool> {
+        let (runtime, node) = (Handle::current(), self.node.clone());
+        let position = runtime.block_on(snapshots::last_change(&node));
+        let raft_id = node.meta().raft_id().0;
+        let read = move |state: &dyn Source| {
+            Ok((query::level(state)?, query::member(state, raft_id)?, query::gc_paused(state)?))
+        };
+        let (level, member, is_gc_paused) =
+            runtime.block_on(node.meta().read(Freshness::Local, read))?;
+        // A peer that has not applied its own join would replace the names with older ones.
+        if level < FeatureLevel::RESILIENCE || member.is_none() {
+            return Ok(false);
+        }
+        if self.purge_at.take_if(|at| *at <= now()).is_some() {
+            self.store_version = None;
+        }
+        let has_new_names = self.names_position != Some(position);
+        if !has_new_names && self.changes().1.is_empty() {
+            return Ok(true);
+        }
+
+        let (_mounted, dir) = self.open()?;
+        // The snapshot is taken before the blocks are copied, so it names no file that they lack.
+        let names = has_new_names.then(|| {
+            self.write_identity(&dir, level)?;
+            StagedNames::write(&node, &dir)
+        });
+        let (version, changed) = self.changes();
+        let blocks = small_blocks::update(node.env().disk(), &dir, &changed);
+        if let Ok(has_garbage) = blocks {
+            self.store_version = Some(version);
+            let purge_at = now().after_millis(small_blocks::VERIFY_INTERVAL_MS);
+            self.purge_at = self.purge_at.or(has_garbage.then_some(purge_at));
+        }
+        // Even if blocks are missing, current names let an export report the files that it lacks.
+        if let Some(names) = names {
+            let published = names.and_then(|names| names.publish(&dir, position, is_gc_paused));
+            published.context("cannot save the names")?;
+            self.names_position = Some(position);
+        }
+        blocks?;
+        debug!(path = %dir.display(), "rescue copy updated");
+        Ok(true)
+    }
+
+    /// Returns the store's change version, and the partitions that the copy may not reflect.
+    fn changes(&self) -> (u64, Vec<Partition>) {
+        let store = &self.node.objects().store;
+        let (version, changed) = store.partitions_since(self.store_version.unwrap_or(0));
+        (version, if self.store_version.is_some() { changed } else { Partition::all().collect() })
+    }
+
+    /// Returns an open file that keeps the right disk mounted, and the directory of the copy.
+    fn open(&mut self) -> anyhow::Result<(File, PathBuf)> {
+        let path = &self.record.path;
+        let marker = File::open(path.join(MARKER)).context("the disk is not available")?;
+        if let Some(problem) = blocks_dir::problem(&self.record, path) {
+            bail!("the directory {problem}");
+        }
+        let dir = path.join(RESCUE);
+        match fs::create_dir(&dir) {
+            Ok(()) => (self.store_version, self.names_position) = (None, None),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error.into()),
+        }
+        if self.store_version.is_none() {
+            File::open(path)?.sync_all()?;
+        }
+        Ok((marker, dir))
+    }
+
+    /// Writes the wrapped data key and the manifest.
+    fn write_identity(&self, dir: &Path, level: FeatureLevel) -> anyhow::Result<()> {
+        let is_encrypted = self.node.env().is_encrypted();
+        if is_encrypted {
+            encryption::copy_data_key(&self.data_dir, dir)?;
+        }
+        let manifest = Manifest {
+            level,
+            cluster: self.node.cluster(),
+            peer: peer_id_of(&self.key),
+            written: now(),
+            is_encrypted,
+            disks: self.all_disks.clone(),
+            sealed_key: Handle::current().block_on(seal_peer_key(self.node.meta(), &self.key))?,
+        };
+        manifest.write(dir)
+    }
+}

@@ -1,0 +1,162 @@
+//! A peer that has lost its data directory adopts its blocks disks.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::metadata::{UserName, accounts, https, query};
+
+use super::blocks_dir::{
+    ON_HDD, assert_command_refused, assert_serves_objects, assert_start_refused, offline,
+    peer_with_objects, tree,
+};
+use super::damage::{check_objects, json, put_objects, stop};
+use super::encryption::{WITH_KEY, workspace};
+use super::login::{Laptop, address};
+use super::process::Daemon;
+
+const RECOVER: &[&str] = &["recover", "--from=hdd", "--yes"];
+
+/// Leaves only the admin token, which the client has too.
+fn lose_data_dir(dir: &Path) {
+    fs::rename(dir.join("data"), dir.join("lost")).unwrap();
+    fs::create_dir(dir.join("data")).unwrap();
+    fs::copy(dir.join("lost/admin-token"), dir.join("data/admin-token")).unwrap();
+}
+
+fn post(daemon: &Daemon, route: &str, body: &str, field: &str) -> String {
+    json(&daemon.retry(&format!("POST /api/v1/{route}"), body))[field].as_str().unwrap().to_owned()
+}
+
+fn join_flag(founder: &Daemon) -> String {
+    format!("--join={}", post(founder, "cluster/invites", "{}", "ticket"))
+}
+
+#[test]
+fn a_lone_peer_is_recovered_from_its_disk_with_or_without_a_backup() {
+    for (from, key) in [("--from=hdd", WITH_KEY), ("--from=backup", &[][..])] {
+        let (dir, flags) = (workspace(), [ON_HDD, key].concat());
+        let dir = dir.path();
+        let daemon = Daemon::start(dir, "true", &flags);
+        put_objects(&daemon, "box");
+        let laptop = Laptop::new();
+        laptop.log_in(&daemon, &address(&daemon), 1);
+        laptop.retry(&daemon, &format!("cluster backup {}", dir.join("backup").display()));
+        stop(daemon);
+        lose_data_dir(dir);
+
+        assert_start_refused(dir, &flags, "shoald recover --from hdd");
+        let other_key = if key.is_empty() { WITH_KEY } else { &[] };
+        assert_command_refused(dir, &[RECOVER, ON_HDD, other_key].concat(), "encrypted");
+        let before = tree(dir);
+        offline(dir, &[&["recover", from], &flags[..]].concat()).unwrap();
+        assert_eq!(tree(dir), before);
+        offline(dir, &[&["recover", from, "--yes"], &flags[..]].concat()).unwrap();
+        assert_command_refused(dir, &["move-blocks", "--to=ssd"], "may have the only copy");
+
+        let daemon = Daemon::start(dir, "true", &flags);
+        daemon.retry("PUT /api/v1/cluster/gc", r#"{"paused": false}"#);
+        daemon.wait_for("freed_blocks=0");
+        check_objects(&daemon, "box");
+        stop(daemon);
+
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        fs::rename(dir.join("lost"), dir.join("data")).unwrap();
+        assert_start_refused(dir, &flags, "belongs to another peer");
+    }
+}
+
+#[test]
+fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
+    let dir = workspace();
+    let dir = dir.path();
+    let daemon = Daemon::start(dir, "true", ON_HDD);
+    put_objects(&daemon, "box");
+    let s3_secret = post(&daemon, "s3-keys", r#"{"user": "admin"}"#, "secret_key");
+    let link = post(&daemon, "shares", r#"{"bucket": "box", "key": "small"}"#, "path");
+    let webhook = format!(r#"{{"name": "hook", "url": "http://{}/credential"}}"#, address(&daemon));
+    daemon.retry("POST /api/v1/webhooks", &webhook);
+    daemon.retry("PUT /api/v1/users/admin/password", r#"{"password": "long enough words"}"#);
+    stop(daemon);
+    stop(Daemon::start(dir, "true", &[ON_HDD, &["--tls=auto"]].concat()));
+
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let (mut stored, mut state) = (String::new(), BTreeMap::<Bytes, Bytes>::new());
+    for file in tree(&dir.join("hdd/rescue")).keys().map(|path| fs::read(path).unwrap()) {
+        stored += &hex(&file);
+        state.extend(BackupDecoder::default().push(&file).unwrap_or_default());
+    }
+    stored.extend(state.values().map(|value| hex(value)));
+    let link_secret = link.split('/').max_by_key(|part| part.len()).unwrap();
+    let peer_key = hex(&fs::read(dir.join("data/key")).unwrap());
+    for secret in [link_secret, &s3_secret, &hex(b"/credential"), &peer_key] {
+        assert!(!stored.contains(secret), "{secret}");
+    }
+    assert_eq!(query::catalog_key(&state), Ok(Some([0; 32])));
+    assert_eq!(https::authority(&state), Ok(None));
+    assert_eq!(accounts::query::password(&state, &UserName::admin()), Ok(None));
+
+    lose_data_dir(dir);
+    assert!(offline(dir, &[RECOVER, ON_HDD].concat()).unwrap().contains("has no secrets"));
+    let daemon = Daemon::start(dir, "true", ON_HDD);
+    check_objects(&daemon, "box");
+    let links = json(&daemon.retry("GET /api/v1/shares", ""));
+    let status = |path: &str| daemon.request(daemon.connect(), &format!("GET {path}"), "").0;
+    assert_eq!(status(links["shares"][0]["path"].as_str().unwrap()), 200);
+    assert_eq!(status(&link), 404);
+    assert_eq!(status(&link.replace(link_secret, &"0".repeat(32))), 404);
+    daemon.retry("POST /api/v1/webhooks", &webhook);
+    stop(daemon);
+    stop(Daemon::start(dir, "true", &[ON_HDD, &["--tls=auto"]].concat()));
+}
+
+#[test]
+fn a_reinstalled_member_gets_its_identity_back_only_with_an_open_ticket_of_its_cluster() {
+    let dirs = [workspace(), workspace(), workspace()];
+    let [founder, stranger] = [0, 1].map(|index| Daemon::start(dirs[index].path(), "true", &[]));
+    let (dir, used) = (dirs[2].path(), join_flag(&founder));
+    let member = Daemon::start(dir, "true", &[ON_HDD, WITH_KEY, &[used.as_str()]].concat());
+    fs::write(dir.join("data/admin-token"), founder.token()).unwrap();
+    put_objects(&member, "box");
+    let id_of = |daemon: &Daemon| {
+        let output = daemon.output();
+        let started = output.lines().find(|line| line.contains("daemon started")).unwrap();
+        started.split(' ').find(|word| word.starts_with("peer=")).unwrap().to_owned()
+    };
+    let id = id_of(&member);
+    stop(member);
+    lose_data_dir(dir);
+
+    for (flag, reason) in [(join_flag(&stranger), "belongs to cluster"), (used, "cannot adopt")] {
+        assert_start_refused(dir, &[ON_HDD, WITH_KEY, &[flag.as_str()]].concat(), reason);
+    }
+    let member =
+        Daemon::start(dir, "true", &[ON_HDD, WITH_KEY, &[join_flag(&founder).as_str()]].concat());
+    assert_eq!(id_of(&member), id);
+    check_objects(&founder, "box");
+}
+
+#[test]
+fn an_adoption_waits_for_a_disk_that_is_not_mounted() {
+    let both = ["--blocks-dir=hdd,empty"];
+    let dir = peer_with_objects(&both);
+    let dir = dir.path();
+    lose_data_dir(dir);
+    fs::rename(dir.join("empty"), dir.join("unmounted")).unwrap();
+    fs::create_dir(dir.join("empty")).unwrap();
+    offline(dir, &[RECOVER, &both].concat()).unwrap();
+    Daemon::spawn(dir, "true", &both).wait_for("needs every disk");
+    assert!(tree(&dir.join("empty")).is_empty());
+    fs::rename(dir.join("unmounted"), dir.join("empty")).unwrap();
+    assert_serves_objects(dir, &both);
+}
+
+#[test]
+fn a_lost_index_gets_its_small_blocks_back() {
+    let dir = peer_with_objects(ON_HDD);
+    fs::remove_dir_all(dir.path().join("data/index")).unwrap();
+    assert_command_refused(dir.path(), &["move-blocks", "--to=empty"], "may have the only copy");
+    assert_serves_objects(dir.path(), ON_HDD);
+}

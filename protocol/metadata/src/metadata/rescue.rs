@@ -1,0 +1,80 @@
+//! Selects the rows for a snapshot on an unencrypted blocks disk, and for an export.
+//!
+//! Such a snapshot has no secrets. Hashes of random tokens stay, because they cannot be reversed.
+//! A table that gains a secret must be added to [`omit_secrets`].
+
+use bytes::Bytes;
+
+use super::accounts::keys::{Section, oidc_provider};
+use super::keys::table::{ATTRIBUTES, BUCKET, NOTIFICATION, OBJECT, PIN, S3_KEY};
+use super::share::{self, Share, ShareSecret};
+use super::{ApplyError, PasswordHash, keys, table};
+use crate::backup::Rows;
+
+/// Takes the place of the cluster's signing key.
+const BLANK_KEY: [u8; 32] = [0; 32];
+
+/// Drops the rows that hold secrets, or blanks the secret if other rows depend on the row.
+///
+/// # Errors
+/// A row is corrupt.
+pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
+    let dropped = [
+        vec![S3_KEY],
+        vec![NOTIFICATION],
+        keys::AUTHORITY.to_vec(),
+        keys::acme(""),
+        Section::Password.prefix().end(),
+        oidc_provider(),
+        share::keys::secrets().end(),
+    ];
+    let links = share::keys::shares().end();
+    let mut kept = Rows::new();
+    for (key, mut value) in rows {
+        if key == keys::CATALOG_KEY {
+            value = table::bytes(&key, &BLANK_KEY)?;
+        } else if key.starts_with(&links) {
+            let mut link: Share = table::value(&key, &value)?;
+            link.secret = ShareSecret::default();
+            // No password matches this digest, so a protected link stays closed.
+            link.password = link.password.map(|hash| PasswordHash { digest: [0; 32], ..hash });
+            value = table::bytes(&key, &link)?;
+        } else if dropped.iter().any(|prefix| key.starts_with(prefix)) {
+            continue;
+        }
+        kept.push((key, value));
+    }
+    Ok(kept)
+}
+
+/// Replaces the secrets that [`omit_secrets`] blanked, with bytes from `fill_random`.
+///
+/// # Errors
+/// A row is corrupt.
+pub fn reissue_secrets(
+    mut rows: Rows,
+    mut fill_random: impl FnMut(&mut [u8]),
+) -> Result<Rows, ApplyError> {
+    let links = share::keys::shares().end();
+    let mut added = Rows::new();
+    for (key, value) in &mut rows {
+        if *key == keys::CATALOG_KEY && table::value::<[u8; 32]>(key, value)? == BLANK_KEY {
+            let mut seed = BLANK_KEY;
+            fill_random(&mut seed);
+            *value = table::bytes(key, &seed)?;
+        } else if key.starts_with(&links) {
+            let mut link: Share = table::value(key, value)?;
+            if link.secret == ShareSecret::default() {
+                fill_random(&mut link.secret.0);
+                *value = table::bytes(key, &link)?;
+                let lookup = Bytes::from(share::keys::by_secret(&link.secret.expose()));
+                added.push((lookup, table::bytes(key, &link.id)?));
+            }
+        }
+    }
+    rows.extend(added);
+    Ok(rows)
+}
+
+/// The first key bytes of the tables that list buckets, current objects, their attributes and pins.
+pub const NAME_TABLES: [u8; 4] = [BUCKET, OBJECT, ATTRIBUTES, PIN];
