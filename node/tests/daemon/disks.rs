@@ -135,7 +135,7 @@ fn a_start_that_fails_while_adding_a_disk_can_be_repeated() {
 }
 
 #[test]
-fn a_failed_disk_is_unlocked() {
+fn a_failed_disk_is_unlocked_until_it_returns() {
     let dir = peer_with_objects(BOTH);
     let dir = dir.path();
     let daemon = Daemon::start(dir, "true", BOTH);
@@ -145,4 +145,6 @@ fn a_failed_disk_is_unlocked() {
     fs::rename(dir.join("empty"), dir.join("failed")).unwrap();
     daemon.wait_until("the release of the lock", || !is_locked("failed"));
     assert!(is_locked("hdd"));
+    fs::rename(dir.join("failed"), dir.join("empty")).unwrap();
+    daemon.wait_until("the lock", || is_locked("empty"));
 }

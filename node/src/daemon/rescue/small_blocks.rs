@@ -4,7 +4,7 @@
 //! appended, and a cached listing of that file. A record becomes garbage only when the index has no row
 //! for its block, so the copy of a block that is corrupt in the index stays.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::ops::Range;
@@ -152,17 +152,14 @@ impl Shard<'_> {
     /// it lacks.
     fn compare(&self, listing: &mut Listing, partitions: Range<usize>) -> anyhow::Result<Vec<Cid>> {
         let listed = listing.records.range(key_range(&partitions));
-        let mut deleted: BTreeMap<_, _> = listed.collect();
+        let mut deleted: BTreeSet<BlockKey> = listed.map(|(key, _)| key.clone()).collect();
         let mut missing = Vec::new();
         self.for_each_row(&partitions, |key, location| {
-            if deleted.remove(&key.to_vec()).is_none()
-                && matches!(location, Some(BlockLocation::Small { .. }))
-            {
+            if !deleted.remove(key) && matches!(location, Some(BlockLocation::Small { .. })) {
                 missing.extend(index::block_in(key));
             }
             Ok(())
         })?;
-        let deleted: Vec<BlockKey> = deleted.into_keys().cloned().collect();
         for key in deleted {
             listing.records.remove(&key);
         }
