@@ -85,6 +85,7 @@ pub(crate) async fn check_status(
     }
     if response.headers().contains_key(protocol_api::ZONES_HEADER)
         && ONE_SITE_WRITES.fetch_add(1, Ordering::Relaxed) == 0
+        && !response.headers().contains_key(protocol_api::COPIES_HEADER)
     {
         crate::output::warning(
             "warning: some new files are at one site only; keep the originals until `shoal cluster status` says that they are safe",

@@ -211,5 +211,4 @@ fn single_copies_are_reported_by_uploads_status_and_drains() {
         fs::write(home.path().join(name), name).unwrap();
     }
     assert_exit(&run(&["upload", "a", "b"]), 0, "new files have one copy");
-    assert_exit(&run(&["upload", "a"]), 0, "at one site only");
 }
