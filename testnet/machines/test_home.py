@@ -175,3 +175,20 @@ def test_neighbours(fixture):
     eventually(lambda: run("curl", "-fsS", "--cacert", first.root, f"https://{first.name}/readyz"))
     (token,) = theirs.path(f"/home/{USER}").rglob("admin-token")
     check_journals([ours, theirs], [first.secret, second.secret, token.read_text().strip()])
+
+
+def test_loose_disk(fixture):
+    """The sandboxed service notices that its disk is unmounted, and uses it again without a restart."""
+    host = Lan(fixture).add_host("attic")
+    host.add_disk("/mnt/usb")
+    install(host)
+    type_on(host, *SETUP, "--cluster", CLUSTER, "--blocks-dir", "/mnt/usb")
+    invocation = ["systemctl", "show", "--property=InvocationID", "shoald"]
+    before = host.run(*invocation).stdout
+    host.run("mount", "--mkdir", "--bind", "--make-private", "/mnt/usb", "/mnt/unplugged")
+    host.run("umount", "--lazy", "/mnt/usb")
+    wait_until("the disk to fail", lambda: "a disk failed" in host.journal(), 0.5)
+    host.run("mount", "--bind", "/mnt/unplugged", "/mnt/usb")
+    wait_until("the disk to return", lambda: "a disk works again" in host.journal(), 0.5)
+    assert "read_only" not in host.journal()
+    assert host.run(*invocation).stdout == before

@@ -7,9 +7,9 @@ use anyhow::ensure;
 use node_api::config::Config;
 
 use super::checks::{self, FIRST_UNPRIVILEGED_PORT};
-use super::files;
 use super::machine::Machine;
 use super::plan::Step;
+use super::{files, mounts};
 
 pub(super) const UNIT: &str = "shoald.service";
 
@@ -19,6 +19,9 @@ const PACKAGE_UNIT_DIRS: [&str; 3] =
 
 /// The unit's `ProtectHome` and `PrivateTmp` hide these directories.
 const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
+
+/// These stay read-only for the service even if they are mount points.
+const SYSTEM_DIRS: [&str; 6] = ["/", "/opt", "/usr", "/usr/local", "/var", "/var/lib"];
 
 /// Sorts before the `override.conf` of `systemctl edit`, which therefore takes precedence.
 const DROP_IN: &str = "shoald.service.d/10-setup.conf";
@@ -86,17 +89,19 @@ pub(super) fn write_drop_in(machine: &Machine, config: &Config) -> anyhow::Resul
     let mut service = vec!["[Service]".to_owned()];
     let data_dir = Some(&config.settings.data_dir).filter(|it| **it != machine.default_data_dir);
     for path in config.blocks_dirs.iter().chain(data_dir) {
-        let escaped = escape(path)?;
-        // A peer with several disks must start without a failed one.
-        let is_required = config.blocks_dirs.len() == 1 || Some(path) == data_dir;
-        unit.push(match is_required {
-            true => format!("RequiresMountsFor=\"{escaped}\""),
-            false => format!("After={}", mount_units(path).join(" ")),
+        let is_data_dir = Some(path) == data_dir;
+        let mount_units = mount_units(path).join(" ");
+        // systemd would stop the service with a required mount, and would not start it again with that mount.
+        unit.push(match config.blocks_dirs.len() {
+            _ if is_data_dir => format!("RequiresMountsFor=\"{}\"", escape(path)?),
+            1 => format!("Wants={mount_units}\nAfter={mount_units}"),
+            _ => format!("After={mount_units}"),
         });
         if is_hidden(path) {
             let resolved = escape(&files::resolve(path))?;
             service.push(format!("ProtectHome=tmpfs\nBindPaths=\"-{resolved}\""));
         } else {
+            let escaped = escape(if is_data_dir { path } else { writable_path(path) })?;
             service.push(format!("ReadWritePaths=\"-{escaped}\""));
         }
     }
@@ -114,6 +119,14 @@ pub(super) fn write_drop_in(machine: &Machine, config: &Config) -> anyhow::Resul
     let is_needed = service.len() > 1 || path.exists();
     let text = format!("{DROP_IN_HEADER}\n{}\n\n{}\n", unit.join("\n"), service.join("\n"));
     Ok(is_needed.then_some(Step::WriteUnit { path, text }))
+}
+
+/// Returns the path to make writable for a blocks directory: its disk's mount point, if that is its parent. For the
+/// directory itself, systemd adds a bind mount, which would keep the service on a failed file system after a remount.
+fn writable_path(blocks_dir: &Path) -> &Path {
+    let is_system_dir = |dir: &Path| SYSTEM_DIRS.iter().any(|system| dir == Path::new(system));
+    let parent = blocks_dir.parent().filter(|_| !mounts::is_mount_point(blocks_dir));
+    parent.filter(|it| mounts::is_mount_point(it) && !is_system_dir(it)).unwrap_or(blocks_dir)
 }
 
 /// Returns the names of all mount units that could hold `path`. Waiting for `local-fs.target` would
