@@ -40,7 +40,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let (Ok(failing), Some(filling), Some(steady), Some(added)) =
         (failing, mount()?, mount()?, mount()?)
     else {
-        ctx.skip("it must mount ext4 and tmpfs, which requires root, a loop device and mkfs.ext4");
+        ctx.skip("it must mount ext4 and tmpfs, which requires root, a loop device, mkfs.ext4 and xfs_io");
         return Ok(());
     };
     let dirs = [failing.path(), filling.path().into(), steady.path().into(), added.path().into()];

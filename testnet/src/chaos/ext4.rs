@@ -1,6 +1,7 @@
 //! Mounts a small ext4 image, so that a scenario can make a real file system fail.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -14,6 +15,7 @@ pub(super) struct Ext4(TempDir);
 impl Ext4 {
     /// Creates and mounts a file system of `bytes` bytes. This needs root and a loop device.
     pub(super) fn create(folder: TempDir, bytes: u64) -> anyhow::Result<Self> {
+        run(Command::new("xfs_io").arg("-V"))?;
         let disk = Self(folder);
         File::create(disk.image())?.set_len(bytes)?;
         std::fs::create_dir(disk.path())?;
@@ -39,9 +41,11 @@ impl Ext4 {
         run(Command::new("umount").arg(self.path()))
     }
 
-    /// Aborts the journal, as an I/O error would. Writes then fail until the next mount.
+    /// Shuts the file system down. Reads and writes then fail until the next mount.
     pub(super) fn fail(&self) -> anyhow::Result<()> {
-        run(Command::new("mount").args(["-o", "remount,abort"]).arg(self.path()))
+        let is_mounted = self.path().metadata()?.dev() != self.0.path().metadata()?.dev();
+        ensure!(is_mounted, "{} is not a mount point", self.path().display());
+        run(Command::new("xfs_io").args(["-x", "-c", "shutdown -f"]).arg(self.path()))
     }
 }
 

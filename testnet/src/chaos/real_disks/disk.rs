@@ -137,6 +137,12 @@ impl Disk {
         output_of(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(path)).map(drop)
     }
 
+    /// Aborts an ext4 journal, as a write error would. Writes then fail until the next mount.
+    pub(super) fn abort_journal(&self) -> anyhow::Result<()> {
+        let path = self.verified_path()?;
+        output_of(Command::new("mount").args(["-o", "remount,abort"]).arg(path)).map(drop)
+    }
+
     /// Takes all free space, as another program would. A further call takes what was freed since.
     pub(super) fn fill(&self) -> anyhow::Result<()> {
         let path = self.verified_path()?.join(BALLAST);

@@ -88,6 +88,7 @@ impl<'a> Site<'a> {
         if self.disks.len() == 2 {
             self.write_without_one_disk().await.context("with one of two disks")?;
         }
+        self.read_without_journals().await.context("with aborted journals")?;
         let outage = Duration::from_secs(scaled(10, 180));
         for (round, fault) in FAULTS.into_iter().enumerate() {
             self.interrupt(round, fault, outage)
@@ -143,6 +144,17 @@ impl<'a> Site<'a> {
         self.shoal(1, "download home/single-1").await?;
         self.plug_in().await?;
         self.verify(FAULTS.len()).await
+    }
+
+    /// File systems that a write error has left read-only still serve their blocks, and can be unmounted.
+    async fn read_without_journals(&self) -> anyhow::Result<()> {
+        self.disks.iter().try_for_each(|(disk, _)| disk.abort_journal())?;
+        ensure!(self.put(0, "refused", 12).await.is_err(), "a write succeeded without a disk");
+        let read =
+            async || self.shoal(0, "sync shoal://home/tree read-only").await?.expect(0).map(drop);
+        until(2 * TIMEOUT, read).await?;
+        self.plug_in().await?;
+        self.verify(FAULTS.len() + 1).await
     }
 
     async fn interrupt(
