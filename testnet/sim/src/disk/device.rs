@@ -110,6 +110,7 @@ pub(super) struct State {
     pub(super) has_failed: bool,
     pub(super) fails_next_file_sync: bool,
     pub(super) outage: Option<Outage>,
+    pub(super) outage_reads: u64,
     /// Whether even a single volume is on another disk than the databases.
     pub(super) has_blocks_disk: bool,
 }
@@ -127,6 +128,7 @@ impl State {
             has_failed: false,
             fails_next_file_sync: false,
             outage: None,
+            outage_reads: 0,
             has_blocks_disk: false,
         }
     }

@@ -23,9 +23,15 @@ impl Device {
         lock(&self.state).outage = outage;
     }
 
+    /// Returns how many reads have met an outage.
+    pub(crate) fn outage_reads(&self) -> u64 {
+        lock(&self.state).outage_reads
+    }
+
     /// Returns what a process sees of these stored bytes.
     pub(super) fn deliver(&self, stored: Bytes) -> Result<Bytes, DiskError> {
         let outage = lock(&self.state).outage.filter(|_| !stored.is_empty());
+        lock(&self.state).outage_reads += u64::from(outage.is_some());
         match outage {
             Some(Outage::Errors) => Err(DiskError::Corrupt { detail: "I/O error".to_owned() }),
             Some(Outage::Zeros) => Ok(vec![0; stored.len()].into()),

@@ -48,6 +48,10 @@ pub(super) async fn read_large(mut client: Client) -> Result<(), Fault> {
     let (name, version) = large_version(&mut client, 128 << 10)?;
     let content = client.pick(version.object.content)?;
     let (root, size, ledger) = (content.root, content.size, &client.ledger);
+    let outage_reads = || -> u64 {
+        ledger.cluster().hosts().iter().map(|host| host.machine.device().outage_reads()).sum()
+    };
+    let outage_reads_before = outage_reads();
     let result = read_back(&client, root, size, &version.attributes).await;
     let view = ledger.view();
     let current =
@@ -62,6 +66,8 @@ pub(super) async fn read_large(mut client: Client) -> Result<(), Fault> {
                 ledger.count(DECODED_READ);
             }
         }
+        // The disks did return corrupt data during this read. The final checks demand the content back.
+        Err(fault) if fault.kind == Kind::Corrupt && outage_reads() != outage_reads_before => {}
         // After a recovery, the holders may not have rejoined yet.
         Err(fault)
             if matches!(fault.kind, Kind::NotFound | Kind::Corrupt) && !view.is_recovered =>
