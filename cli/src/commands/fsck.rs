@@ -135,7 +135,7 @@ async fn check(
         if !unreachable_peers.is_empty() {
             let names = Vec::from_iter(unreachable_peers.iter().cloned()).join(", ");
             output::warning(&format!(
-                "no response from {names}; their replicas and fragments are not counted"
+                "{names}: offline or with a failed disk, so some replicas and fragments are not counted"
             ));
         }
     }

@@ -200,12 +200,12 @@ pub(super) fn check_unused(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
 fn check_unclaimed(path: &Path) -> anyhow::Result<()> {
     ensure!(
         !has_rescue_copy(path),
-        "the blocks directory {0} belongs to another peer, and may have the only copy of its files. If that peer lost its data directory, adopt the disk with an empty one: use --join TICKET if the cluster still runs, or else `shoald recover --from {0} --blocks-dir {0}`. `shoald export` copies the files out. Otherwise choose an empty directory",
+        "the blocks directory {0} belongs to another peer or was given up as lost, and may have the only copy of its files. If that peer lost its data directory, adopt the disk with an empty one: use --join TICKET if the cluster still runs, or else `shoald recover --from {0} --blocks-dir {0}`. Otherwise copy the files out with `shoald export` and upload them again, or choose another directory",
         path.display()
     );
     ensure!(
         read_id(path)?.is_none(),
-        "the blocks directory {} belongs to another peer or is already in use; choose an empty directory",
+        "the blocks directory {} belongs to another peer or is already in use; choose another directory. Keep it if files are missing, because `shoald export --from BACKUP` can read it",
         path.display()
     );
     check_empty(path)
@@ -221,6 +221,11 @@ pub(super) fn check_empty(path: &Path) -> anyhow::Result<()> {
     let unreadable = || format!("cannot read {}", path.display());
     for entry in fs::read_dir(path).with_context(unreadable)? {
         let name = entry.with_context(unreadable)?.file_name();
+        ensure!(
+            !path.join(&name).join(MARKER).exists(),
+            "{} is not empty: it contains the blocks directory {name:?}. To use those blocks, name that directory",
+            path.display()
+        );
         ensure!(
             name == "lost+found",
             "{} is not empty: it contains {name:?}. Segments need an empty directory",

@@ -136,17 +136,54 @@ fn describe_read_only(
     print_line(&format!("Last log index:    {last_index}\n\n{advice}.\n"))
 }
 
-/// Returns the newest names in a blocks directory.
-fn names_in(config: &Config, path: &Path) -> anyhow::Result<PathBuf> {
+/// Returns the files with the newest names in these blocks directories, and their log position.
+fn newest_names<'a>(dirs: impl Iterator<Item = &'a Path>) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+    let mut found = Vec::new();
+    for dir in dirs {
+        found.extend(rescue::names::list(&dir.join(RESCUE))?);
+    }
+    let newest = found.iter().map(|(position, _)| *position).max();
+    found.retain(|(position, _)| Some(*position) == newest);
+    Ok(found)
+}
+
+/// Returns an intact file with the newest names in `path` or on this peer's disks. A disk that was out of use for a
+/// while has older ones.
+async fn names_in(config: &Config, path: &Path, keys: &BackupKeys) -> anyhow::Result<PathBuf> {
     let shown = path.display();
-    let (_, file) = rescue::names::list(&path.join(RESCUE))?.pop().with_context(|| {
-        format!("{shown} is neither a backup nor a blocks directory with a rescue copy")
-    })?;
+    ensure!(
+        !rescue::names::list(&path.join(RESCUE))?.is_empty(),
+        "{shown} is neither a backup nor a blocks directory with a rescue copy"
+    );
     ensure!(
         !config.blocks_dirs.is_empty(),
         "add --blocks-dir {shown} and this peer's other disks, so that it keeps their blocks"
     );
-    Ok(file)
+    let mut files = newest_names(config.blocks_dirs.iter().map(PathBuf::as_path).chain([path]))?;
+    // The caller reports what is wrong with the last one.
+    let (_, last) = files.pop().with_context(|| format!("{shown} has lost its names"))?;
+    for (_, path) in files {
+        if let Ok(file) = File::open(&path)
+            && backup_file::read(&file, keys, async |_| Ok(())).await.is_ok()
+        {
+            return Ok(path);
+        }
+    }
+    Ok(last)
+}
+
+/// Warns if this peer's disks name files that the backup may lack.
+fn warn_of_newer_names(config: &Config, header: &BackupHeader) -> anyhow::Result<()> {
+    match newest_names(config.blocks_dirs.iter().map(PathBuf::as_path)).as_deref() {
+        Ok([(position, path), ..]) if *position > header.index + 1 => print_line(&format!(
+            "WARNING: {} is newer than this backup.\n\
+             `shoal gc --resume` deletes the files that only it names. To keep them, first run\n\
+             `shoald export`, or give the blocks directory to --from.\n",
+            path.display()
+        )),
+        Ok(_) => Ok(()),
+        Err(error) => print_line(&format!("WARNING: a disk may have newer names: {error:#}\n")),
+    }
 }
 
 async fn from_backup(
@@ -160,16 +197,16 @@ async fn from_backup(
     if adoption.is_none() {
         blocks_dir::check(config)?;
     }
-    let is_rescue_copy = path.is_dir();
-    let path = &if is_rescue_copy { names_in(config, path)? } else { path.to_owned() };
-    let unusable = || format!("cannot restore {}", path.display());
-    let mut file = File::open(path).with_context(unusable)?;
     let backup_key = request.backup_key_file.as_deref().map(KeyFile::read).transpose()?;
     let keys = BackupKeys {
         secret: backup_key.as_ref().or(encryption.0.as_ref()).map(|key| key.secret.clone()),
         data_key: encryption.existing_data_key(dir)?.or_else(|| adoption.as_ref()?.data_key()),
         is_required: backup_key.is_some(),
     };
+    let is_rescue_copy = path.is_dir();
+    let path = &if is_rescue_copy { names_in(config, path, &keys).await? } else { path.to_owned() };
+    let unusable = || format!("cannot restore {}", path.display());
+    let mut file = File::open(path).with_context(unusable)?;
     let mut members = Vec::new();
     let check = async |rows: Rows| {
         recovery::check_rows(&rows, encryption.0.is_some())?;
@@ -183,6 +220,9 @@ async fn from_backup(
         adoption.is_some() || adoption::is_pending(dir) || format::has_cluster_id(dir)?;
     live_members::check_stopped(&members, was_member).await?;
     print_line(&describe_backup(&header, dir))?;
+    if !is_rescue_copy {
+        warn_of_newer_names(config, &header)?;
+    }
     if is_rescue_copy && keys.data_key.is_none() {
         print_line(LOST_SECRETS)?;
     }

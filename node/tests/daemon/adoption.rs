@@ -160,3 +160,30 @@ fn a_lost_index_gets_its_small_blocks_back() {
     assert_command_refused(dir.path(), &["move-blocks", "--to=empty"], "may have the only copy");
     assert_serves_objects(dir.path(), ON_HDD);
 }
+
+#[test]
+fn a_recovery_takes_the_newest_intact_names_and_warns_of_an_older_backup() {
+    let both = ["--blocks-dir=hdd,ssd"];
+    let dir = workspace();
+    let dir = dir.path();
+    let daemon = Daemon::start(dir, "true", &both);
+    daemon.retry("PUT /api/v1/objects/box/early", "early");
+    stop(daemon);
+    let daemon = Daemon::start(dir, "mv hdd away", &both);
+    put_objects(&daemon, "box");
+    stop(daemon);
+    fs::rename(dir.join("away"), dir.join("hdd")).unwrap();
+    lose_data_dir(dir);
+    let names_on = |disk: &str| {
+        let mut paths = tree(&dir.join(disk).join("rescue")).into_keys();
+        paths.find(|path| path.extension().is_some_and(|it| it == "backup")).unwrap()
+    };
+    let older = format!("--from={}", names_on("hdd").display());
+    let described = offline(dir, &["recover", &older, both[0]]).unwrap();
+    assert!(described.contains("is newer than this backup"), "{described}");
+
+    fs::write(names_on("ssd"), "damage").unwrap();
+    offline(dir, &["export", "hdd", "ssd", "--to=out"]).unwrap();
+    offline(dir, &[RECOVER, &both].concat()).unwrap();
+    check_objects(&Daemon::start(dir, "true", &both), "box");
+}

@@ -37,8 +37,14 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     ];
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
     let findings = findings.chain(classes::check(snapshot));
-    let detailed =
-        [copies::single_copies, https::certificates, https::local_name, thumbnails, versions];
+    let detailed = [
+        copies::single_copies,
+        disks::rescue_copies,
+        https::certificates,
+        https::local_name,
+        thumbnails,
+        versions,
+    ];
     let findings = findings.chain(detailed.iter().flat_map(|check| check(snapshot)));
     let mut findings: Vec<_> = findings.chain(paused_gc(&snapshot.status)).collect();
     if snapshot.has_single_copies() {

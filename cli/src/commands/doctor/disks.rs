@@ -1,10 +1,12 @@
-//! Reports each disk of the peers that have several.
+//! Reports each disk of the peers that have several, or a faulty one.
 
 use protocol_api::{DiskState, Status};
 use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
+use super::https::reports;
 use super::{Check, Finding};
+use crate::client::status::Snapshot;
 use crate::output::status::{name, notable_disks};
 
 pub(super) fn check(status: &Status) -> Vec<Finding> {
@@ -42,4 +44,16 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
         check.or_pass(usage)
     });
     findings.collect()
+}
+
+/// Reports the disks that could not restore recent files if their peer lost its data directory.
+pub(super) fn rescue_copies(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("rescue-copy");
+    for (peer, details) in reports(snapshot) {
+        for (path, problem) in &details.rescue_problems {
+            let message = format!("{path} on {peer} lacks recent small files or names: {problem}");
+            check.report(Warning, message, "Free space on the disk, or check the device.");
+        }
+    }
+    check.findings
 }

@@ -230,12 +230,15 @@ fn certificates_warn_when_overdue_and_fail_when_expired() {
 }
 
 #[test]
-fn a_peers_own_problems_with_names_are_reported() {
+fn a_peers_own_problems_are_reported() {
     let mut details = PeerDetails::default();
     details.tls_problems.push("not covered".into());
     details.local_name_problem = Some("taken".into());
+    details.rescue_problems.insert("/hdd".into(), "full".into());
     let findings = checks::all(&two_peers_with(&details));
-    for message in ["a: not covered", "b: taken"] {
+    for message in
+        ["a: not covered", "b: taken", "/hdd on a lacks recent small files or names: full"]
+    {
         assert!(findings.iter().any(|it| it.severity == Warning && it.message == message));
     }
 }

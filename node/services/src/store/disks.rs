@@ -76,6 +76,13 @@ impl<E: Env> Store<E> {
         self.shared.volumes.are_several()
     }
 
+    /// Records how many bytes of small blocks the caller has copied to a volume. From then on, the store leaves room
+    /// there for the rest.
+    #[doc(hidden)]
+    pub fn note_small_copies(&self, volume: usize, bytes: u64) {
+        self.shared.volumes.set_copied_bytes(volume, bytes);
+    }
+
     /// Checks that every volume still responds, and lets the writer account for any that failed.
     #[doc(hidden)]
     pub async fn check_disks(&self) -> Result<(), StoreError> {
@@ -106,6 +113,8 @@ impl<E: Env> Store<E> {
         let mut room = 0;
         for (index, (volume, space)) in volumes.list.iter().zip(spaces).enumerate() {
             let space = space.and_then(Result::ok).flatten();
+            let uncopied_bytes = volumes.uncopied_bytes(index, figures.small_bytes);
+            let room_on = |space| room_on(space).saturating_sub(uncopied_bytes);
             let own = figures.volumes[index];
             let mut disk = DiskStatus::default();
             disk.path.clone_from(&volume.path);

@@ -298,3 +298,19 @@ async fn a_read_only_volume_is_served_and_drained_without_being_changed() {
     assert!(missing(&fixture.restart().await, &blocks).await.is_empty());
     assert_eq!(fixture.disk.volume_bytes(0), 0);
 }
+
+#[tokio::test]
+async fn a_volume_keeps_room_for_the_small_blocks_that_it_has_no_copy_of() {
+    let fixture = Fixture::new(&[10 * RECORD_BYTES]);
+    let store = fixture.restart().await;
+    store.note_small_copies(0, 0);
+    // With their headers, these take as much space as four records.
+    for bytes in (0..40).map(|number| Bytes::from(vec![number; 328])) {
+        store.put(Cid::of(Codec::Raw, &bytes), bytes, A, false).await.unwrap();
+    }
+    assert_eq!(store.disk_report().await.free_bytes, Some(6 * RECORD_BYTES));
+    fixture.env.advance(std::time::Duration::from_secs(60));
+    put_all(&store, 0..6, A).await;
+    let (cid, bytes) = block(6);
+    assert!(matches!(store.put(cid, bytes, A, false).await, Err(StoreError::Full { .. })));
+}

@@ -53,6 +53,7 @@ pub(super) struct Figures {
     pub(super) volumes: Vec<SegmentSum>,
     pub(super) absent_segments: usize,
     pub(super) missing_bytes: u64,
+    pub(super) small_bytes: u64,
     /// The total length of all blocks after compression, without record headers.
     pub(super) stored_bytes: u64,
     pub(super) saved_bytes: u64,
@@ -166,6 +167,7 @@ impl SegmentTable {
             volumes: self.present().to_vec(),
             absent_segments: self.absent.0.len(),
             missing_bytes: self.sums[self.volumes.list.len()].live,
+            small_bytes: self.totals.small_bytes,
             stored_bytes: live.saturating_sub(self.header_bytes * self.totals.blocks),
             saved_bytes: self.saved_bytes,
         }

@@ -41,12 +41,14 @@ struct Reading {
     /// The free space at the time of the reading, minus the bytes written since.
     free_bytes: u64,
     reserve_bytes: u64,
+    /// Space for the small blocks that have yet to be copied to the volume.
+    uncopied_bytes: u64,
 }
 
 impl Reading {
     /// Returns the bytes that blocks may use. It is negative once the reserve is in use.
     fn room(self) -> i128 {
-        i128::from(self.free_bytes) - i128::from(self.reserve_bytes)
+        i128::from(self.free_bytes) - i128::from(self.reserve_bytes + self.uncopied_bytes)
     }
 }
 
@@ -78,7 +80,7 @@ impl<E: Env> Writer<E> {
     /// on the others.
     pub(super) fn fits_moved(&self, victim: u32, bytes: u64) -> bool {
         let is_draining = self.table.draining.contains(&victim);
-        self.target_reading().is_some_and(|Reading { free_bytes, reserve_bytes }| {
+        self.target_reading().is_some_and(|Reading { free_bytes, reserve_bytes, .. }| {
             let kept_bytes = if is_draining { reserve_bytes } else { reserve_bytes / 2 };
             kept_bytes + bytes <= free_bytes
         })
@@ -144,10 +146,16 @@ impl<E: Env> Writer<E> {
                 true => self.shared.space_of(volume).await?,
                 false => None,
             };
+            let uncopied_bytes =
+                self.shared.volumes.uncopied_bytes(volume, self.table.totals.small_bytes);
             readings.push(space.map(|space| {
                 let reserve_bytes = self.settings.reserve_on(space);
                 let usable_bytes = if is_database_full { reserve_bytes } else { u64::MAX };
-                Reading { free_bytes: space.free_bytes.min(usable_bytes), reserve_bytes }
+                Reading {
+                    free_bytes: space.free_bytes.min(usable_bytes),
+                    reserve_bytes,
+                    uncopied_bytes,
+                }
             }));
         }
         self.room = Some(FreeSpace { read_at: now, readings, written_bytes: 0 });

@@ -27,6 +27,8 @@ struct VolumesState {
     failures: Vec<Option<String>>,
     /// Why each volume cannot be written.
     read_only: Vec<Option<String>>,
+    /// The bytes of small blocks that each volume has a copy of, if it is to have all of them.
+    copied_bytes: BTreeMap<usize, u64>,
     /// The volume of each segment file that was found or created.
     homes: BTreeMap<u32, usize>,
     absent: AbsentSegments,
@@ -100,6 +102,7 @@ impl Volumes {
         let state = VolumesState {
             failures,
             read_only,
+            copied_bytes: BTreeMap::new(),
             homes: BTreeMap::new(),
             absent: AbsentSegments::default(),
         };
@@ -176,6 +179,15 @@ impl Volumes {
         let is_own = |number: &u32| state.homes.get(number) == Some(&volume);
         Arc::make_mut(&mut state.absent.0).retain(|number| !is_own(number));
         state.homes.keys().copied().filter(is_own).collect()
+    }
+
+    pub(super) fn set_copied_bytes(&self, volume: usize, bytes: u64) {
+        self.write().copied_bytes.insert(volume, bytes);
+    }
+
+    /// Returns the space that a volume still needs for its copy of `small_bytes` of small blocks.
+    pub(super) fn uncopied_bytes(&self, volume: usize, small_bytes: u64) -> u64 {
+        self.read().copied_bytes.get(&volume).map_or(0, |bytes| small_bytes.saturating_sub(*bytes))
     }
 
     /// Returns the first volume that is out of use.

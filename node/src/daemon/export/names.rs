@@ -105,7 +105,13 @@ fn candidates(sources: &[SourceDir]) -> anyhow::Result<Vec<(u64, Candidate<'_>)>
             found.push((position.unwrap_or(u64::MAX), Candidate::Database(source)));
         }
         let hourly = snapshots::list(&source.path).into_iter().rev().map(|path| (0, path));
-        let backups = rescue::names::list(&source.path.join(RESCUE))?.into_iter().chain(hourly);
+        let rescued = rescue::names::list(&source.path.join(RESCUE))?;
+        if let [(oldest, path), .., (newest, _)] = &rescued[..]
+            && oldest != newest
+        {
+            warn!(path = %path.display(), "earlier names, kept after a recovery or a pause of garbage collection, may list more files; export them with --from");
+        }
+        let backups = rescued.into_iter().chain(hourly);
         found.extend(backups.map(|(position, path)| (position, Candidate::Backup(path))));
     }
     found.sort_by_key(|(position, _)| std::cmp::Reverse(*position));

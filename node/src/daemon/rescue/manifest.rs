@@ -40,7 +40,8 @@ impl Manifest {
             Err(error) if is_missing(&error) => return Ok(None),
             read => read.with_context(unreadable)?,
         };
-        let manifest: Self = super::decode(&bytes).with_context(unreadable)?;
+        let manifest: Self = super::decode(&bytes)
+            .with_context(|| format!("{} (`shoald export` does not need it)", unreadable()))?;
         manifest.level.check_supported().with_context(unreadable)?;
         Ok(Some(manifest))
     }

@@ -1,10 +1,11 @@
 //! The rescue copy's metadata snapshot. A peer that encrypts seals it with its data key, and any other
 //! peer leaves out the secrets.
 //!
-//! The file is named after the log position of its last change, so the names sort by age across peers.
+//! The file is named after the log position of its last change, so the names sort by age across peers. It has a
+//! duplicate, so that one bad sector does not cost all names.
 
-use std::fs;
-use std::io::Write;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use node_drivers::env::real::RealEnv;
@@ -21,7 +22,7 @@ const EXTENSION: &str = "backup";
 /// Returns the snapshots of a rescue copy with their log positions, oldest first.
 pub(crate) fn list(rescue_dir: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let paths = files_in(rescue_dir, EXTENSION)?.into_iter();
-    let position = |path: &Path| path.file_stem()?.to_str()?.strip_prefix("names-")?.parse().ok();
+    let position = |path: &Path| path.file_prefix()?.to_str()?.strip_prefix("names-")?.parse().ok();
     Ok(paths.filter_map(|path| Some((position(&path)?, path))).collect())
 }
 
@@ -56,8 +57,16 @@ impl StagedNames {
         position: u64,
         is_gc_paused: bool,
     ) -> anyhow::Result<()> {
-        self.0.rename(&format!("names-{position:020}.{EXTENSION}"))?;
-        let others = list(rescue_dir)?.into_iter().filter(|(other, _)| *other != position);
-        Ok(others.skip(is_gc_paused.into()).try_for_each(|(_, path)| fs::remove_file(path))?)
+        let name = format!("names-{position:020}.{EXTENSION}");
+        self.0.rename(&name)?;
+        let mut others = list(rescue_dir)?;
+        others.retain(|(other, _)| *other != position);
+        let kept = others.first().map(|(oldest, _)| *oldest).filter(|_| is_gc_paused);
+        for (_, path) in others.into_iter().filter(|(other, _)| Some(*other) != kept) {
+            fs::remove_file(path)?;
+        }
+        let mut duplicate = StagedFile::create(&rescue_dir.join("names.new"), Headroom::Growing)?;
+        io::copy(&mut File::open(rescue_dir.join(name))?, &mut duplicate.0)?;
+        Ok(duplicate.rename(&format!("names-{position:020}.copy.{EXTENSION}"))?)
     }
 }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use node_drivers::disk::RealDisk;
 use node_runtime::env::{Disk, Map};
+use node_services::store::StoreSettings;
 use protocol_base::index::{self, BlockLocation};
 use protocol_base::limits::PARTITIONS;
 use protocol_base::placement::Partition;
@@ -28,6 +29,7 @@ use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, StagedFile};
 use crate::daemon::file_system::{self, is_missing};
 use crate::daemon::leftovers::remove_if_present;
 use crate::daemon::now;
+use crate::daemon::startup_reserve::space_at;
 
 /// Each changed shard costs a sync, and one listing at a time is in memory.
 const SHARDS: usize = 64;
@@ -135,7 +137,7 @@ impl Shard<'_> {
         let live_bytes: u64 = listing.records.values().sum();
         let garbage_bytes = stamp.length.saturating_sub(live_bytes);
         let is_due = !is_cached || live_bytes <= CHEAP_REWRITE_BYTES.max(3 * garbage_bytes);
-        if garbage_bytes > 0 && is_due {
+        if garbage_bytes > 0 && (is_due || self.is_short_of_space()?) {
             self.remove_garbage(&mut listing)?;
             missing = self.compare(&mut listing, self.partitions())?;
         }
@@ -146,6 +148,12 @@ impl Shard<'_> {
             fs::write(self.listing_path(), encoded)?;
         }
         Ok(listing.stamp.length > listing.records.values().sum::<u64>())
+    }
+
+    /// The store counts garbage as room for new blocks, so a nearly full disk must have none.
+    fn is_short_of_space(&self) -> io::Result<bool> {
+        let space = space_at(self.dir)?;
+        Ok(space.free_bytes < 2 * StoreSettings::with_capacity(0).reserve_on(space))
     }
 
     /// Takes the deleted blocks of these partitions off the listing, and returns the small blocks that

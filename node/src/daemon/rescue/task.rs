@@ -30,7 +30,7 @@ use tracing::{debug, error, warn};
 
 use super::manifest::Manifest;
 use super::names::StagedNames;
-use super::{RESCUE, small_blocks};
+use super::{BLOCKS_EXTENSION, RESCUE, files_in, small_blocks};
 use crate::daemon::blocks_dir::{self, MARKER};
 use crate::daemon::disk_list::{self, Record};
 use crate::daemon::{encryption, now, snapshots};
@@ -140,6 +140,11 @@ async fn run_pass(copy: &Arc<Mutex<RescueCopy>>) -> bool {
                 "cannot update the rescue copy, so this disk alone cannot restore recent files; check the disk and its free space"
             );
         }
+        copy.node.peers().stats().update_details(|details| {
+            let path = copy.record.path.display().to_string();
+            details.rescue_problems.remove(&path);
+            details.rescue_problems.extend(failure.clone().map(|failure| (path, failure)));
+        });
         copy.last_error = failure;
         outcome.unwrap_or(false)
     };
@@ -192,6 +197,7 @@ impl RescueCopy {
         }
 
         let (_mounted, dir) = self.open()?;
+        self.note_copied_bytes(&dir)?;
         // The snapshot is taken before the blocks are copied, so it names no file that they lack.
         let names = has_new_names.then(|| {
             self.write_identity(&dir, level)?;
@@ -199,6 +205,7 @@ impl RescueCopy {
         });
         let (version, changed) = self.changes();
         let blocks = small_blocks::update(node.env().disk(), &dir, &changed);
+        self.note_copied_bytes(&dir)?;
         if let Ok(has_garbage) = blocks {
             self.store_version = Some(version);
             let purge_at = now().after_millis(small_blocks::VERIFY_INTERVAL_MS);
@@ -213,6 +220,16 @@ impl RescueCopy {
         blocks?;
         debug!(path = %dir.display(), "rescue copy updated");
         Ok(true)
+    }
+
+    /// Makes the store leave room for the small blocks that the copy lacks.
+    fn note_copied_bytes(&self, dir: &Path) -> anyhow::Result<()> {
+        let mut bytes = 0;
+        for path in files_in(dir, BLOCKS_EXTENSION)? {
+            bytes += path.metadata()?.len();
+        }
+        self.node.objects().store.note_small_copies(self.volume, bytes);
+        Ok(())
     }
 
     /// Returns the store's change version, and the partitions that the copy may not reflect.

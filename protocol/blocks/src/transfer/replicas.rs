@@ -459,8 +459,12 @@ impl BlockReplicas {
             );
             return Fault::new(Kind::Full, detail);
         }
+        let advice = match count(PutFailure::Refused(Kind::Internal)) {
+            0 => "",
+            _ => "; a disk may have failed, so run `shoal doctor`",
+        };
         let detail = format!(
-            "no write quorum: block {cid} needs {quorum} peers ({known} known: {responses}); nothing was acknowledged"
+            "no write quorum: block {cid} needs {quorum} peers ({known} known: {responses}); nothing was acknowledged{advice}"
         );
         let retry_after =
             Some(rule.request_timeout.min(protocol_base::limits::BLOCK_REQUEST_TIMEOUT));
