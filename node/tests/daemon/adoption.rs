@@ -115,7 +115,7 @@ fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
 #[test]
 fn a_reinstalled_member_gets_its_identity_back_only_with_an_open_ticket_of_its_cluster() {
     let dirs = [workspace(), workspace(), workspace()];
-    let [founder, stranger] = [0, 1].map(|index| Daemon::start(dirs[index].path(), "true", &[]));
+    let [founder, foreign] = [0, 1].map(|index| Daemon::start(dirs[index].path(), "true", &[]));
     let (dir, used) = (dirs[2].path(), join_flag(&founder));
     let member = Daemon::start(dir, "true", &[ON_HDD, WITH_KEY, &[used.as_str()]].concat());
     fs::write(dir.join("data/admin-token"), founder.token()).unwrap();
@@ -129,7 +129,7 @@ fn a_reinstalled_member_gets_its_identity_back_only_with_an_open_ticket_of_its_c
     stop(member);
     lose_data_dir(dir);
 
-    for (flag, reason) in [(join_flag(&stranger), "belongs to cluster"), (used, "cannot adopt")] {
+    for (flag, reason) in [(join_flag(&foreign), "belongs to cluster"), (used, "cannot adopt")] {
         assert_start_refused(dir, &[ON_HDD, WITH_KEY, &[flag.as_str()]].concat(), reason);
     }
     let member =
