@@ -11,7 +11,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use rustix::fs::Mode;
-use tikv_jemallocator::Jemalloc;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -23,8 +22,9 @@ use daemon::{args, data_dir, run, setup};
 
 // jemalloc returns freed transfer buffers to the system, whereas the C library's allocator keeps
 // them. Its options are in daemon/allocator.c.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Exit status of a usage error, shared with the client.
 const USAGE: u8 = 2;

@@ -34,7 +34,7 @@ use windows as system;
 
 // glibc would keep the memory of a large first sync for as long as a watch runs. It would also
 // return each transfer buffer to the kernel at once. The options are in allocator.c.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

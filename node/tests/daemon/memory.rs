@@ -58,6 +58,7 @@ fn a_printed_configuration_keeps_the_cache_a_share_of_memory() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "jemalloc"), ignore = "needs jemalloc")]
 fn the_allocator_options_are_linked_into_the_daemon() {
     let dir = tempfile::tempdir().unwrap();
     let setup = "export MALLOC_CONF=confirm_conf:true,stats_print:true";
