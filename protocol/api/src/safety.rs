@@ -375,5 +375,4 @@ impl Assessment<'_> {
 }
 
 #[cfg(test)]
-#[path = "safety_test.rs"]
 mod tests;

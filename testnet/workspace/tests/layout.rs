@@ -38,7 +38,7 @@ fn sources(package: &str) -> Vec<(String, String)> {
         if path.is_dir() {
             let entries = fs::read_dir(&path).expect("readable directory");
             pending.extend(entries.map(|entry| entry.expect("readable entry").path()));
-        } else if name.ends_with(".rs") && !name.contains("_test") {
+        } else if name.ends_with(".rs") && !name.contains("_test") && !name.contains("/tests") {
             let text = fs::read_to_string(&path).expect("readable file");
             let lines = text.lines().take_while(|line| *line != "mod tests {");
             sources.push((name, lines.filter(|line| !line.trim().starts_with("//")).collect()));
@@ -137,8 +137,7 @@ fn production_code_injects_no_bugs() {
 #[test]
 fn the_client_makes_system_specific_calls_only_in_its_platform_module() {
     for (file, code) in sources("cli") {
-        let is_test = file.ends_with("/tests.rs") || file.contains("/tests/");
-        if !is_test && !file.starts_with("platform/") {
+        if !file.starts_with("platform/") {
             for api in ["rustix", "os::unix", "os::fd", "signal::unix", "os::windows"] {
                 assert!(!code.contains(api), "{file} must use `platform` instead of `{api}`");
             }

@@ -502,5 +502,4 @@ fn log_format(value: &Value) -> Result<bool, String> {
 }
 
 #[cfg(test)]
-#[path = "settings_test.rs"]
 mod tests;

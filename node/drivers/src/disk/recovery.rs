@@ -202,5 +202,4 @@ fn families(database: Database, resources: &Resources) -> Vec<ColumnFamilyDescri
 }
 
 #[cfg(test)]
-#[path = "recovery_test.rs"]
 mod tests;

@@ -157,5 +157,4 @@ pub(super) fn map_options(map: Map, resources: &Resources) -> Options {
 }
 
 #[cfg(test)]
-#[path = "tuning_test.rs"]
 mod tests;

@@ -54,5 +54,4 @@ impl NodeSettings {
 }
 
 #[cfg(test)]
-#[path = "planted_test.rs"]
 mod tests;

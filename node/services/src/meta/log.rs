@@ -493,5 +493,4 @@ impl<E: Env> RaftLogStorage<Types> for Log<E> {
 }
 
 #[cfg(test)]
-#[path = "log_test.rs"]
 mod tests;

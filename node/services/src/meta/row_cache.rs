@@ -194,5 +194,4 @@ impl Source for CachedGeneration<'_> {
 }
 
 #[cfg(test)]
-#[path = "row_cache_test.rs"]
 mod tests;

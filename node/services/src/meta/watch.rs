@@ -228,5 +228,4 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<FairWatch, T> for FairReceive
 }
 
 #[cfg(test)]
-#[path = "watch_test.rs"]
 mod tests;

@@ -200,5 +200,4 @@ fn assigned(placement: &Placement, cid: &Cid) -> Vec<PeerId> {
 }
 
 #[cfg(test)]
-#[path = "view_test.rs"]
 mod tests;

@@ -45,5 +45,4 @@ pub use value::{
 };
 
 #[cfg(test)]
-#[path = "index_test.rs"]
 mod tests;

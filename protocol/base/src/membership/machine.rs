@@ -357,5 +357,4 @@ fn report(peer: PeerId, merged: MergeResult, out: &mut Vec<Output>) {
 }
 
 #[cfg(test)]
-#[path = "machine_test.rs"]
 mod tests;

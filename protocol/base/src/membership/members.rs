@@ -130,5 +130,4 @@ impl MemberFacts {
 }
 
 #[cfg(test)]
-#[path = "members_test.rs"]
 mod tests;

@@ -185,5 +185,4 @@ pub(super) fn table_of(rendezvous: &Rendezvous) -> Vec<u16> {
 }
 
 #[cfg(test)]
-#[path = "table_test.rs"]
 mod tests;

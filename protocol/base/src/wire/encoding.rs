@@ -394,5 +394,4 @@ const fn fits(field: &'static str, bytes: usize, max: u32) -> Result<(), WireErr
 }
 
 #[cfg(test)]
-#[path = "encoding_test.rs"]
 mod tests;

@@ -280,5 +280,4 @@ impl Budget {
 }
 
 #[cfg(test)]
-#[path = "budget_test.rs"]
 mod tests;

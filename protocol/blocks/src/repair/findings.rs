@@ -218,5 +218,4 @@ impl Findings {
 }
 
 #[cfg(test)]
-#[path = "findings_test.rs"]
 mod tests;

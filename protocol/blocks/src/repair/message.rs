@@ -469,5 +469,4 @@ impl<'a> InventoryReader<'a> {
 }
 
 #[cfg(test)]
-#[path = "message_test.rs"]
 mod tests;

@@ -288,5 +288,4 @@ impl Repair {
 }
 
 #[cfg(test)]
-#[path = "plan_test.rs"]
 mod tests;

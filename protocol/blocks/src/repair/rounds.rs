@@ -154,5 +154,4 @@ impl Rounds {
 }
 
 #[cfg(test)]
-#[path = "rounds_test.rs"]
 mod tests;

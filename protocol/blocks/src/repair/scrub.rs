@@ -243,5 +243,4 @@ fn decode(bytes: &[u8]) -> Option<(Option<Cid>, [u64; 4])> {
 }
 
 #[cfg(test)]
-#[path = "scrub_test.rs"]
 mod tests;

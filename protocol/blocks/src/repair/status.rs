@@ -236,5 +236,4 @@ fn bucket_of(now: Instant) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "status_test.rs"]
 mod tests;

@@ -126,5 +126,4 @@ pub fn may_drop(
 }
 
 #[cfg(test)]
-#[path = "surplus_test.rs"]
 mod tests;

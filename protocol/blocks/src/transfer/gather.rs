@@ -190,5 +190,4 @@ impl Gather {
 }
 
 #[cfg(test)]
-#[path = "gather_test.rs"]
 mod tests;

@@ -301,5 +301,4 @@ fn size(text: &str) -> Option<(u64, u64)> {
 }
 
 #[cfg(test)]
-#[path = "query_test.rs"]
 mod tests;

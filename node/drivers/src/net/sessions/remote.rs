@@ -344,5 +344,4 @@ impl PeerSession {
 }
 
 #[cfg(test)]
-#[path = "remote_test.rs"]
 mod tests;

@@ -183,5 +183,4 @@ fn bytes_of(record: &Record) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "ring_test.rs"]
 mod tests;
