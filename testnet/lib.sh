@@ -64,7 +64,7 @@ can_mount_fuse() {
 
 can_boot_containers() { [ "$(id -u)" -eq 0 ] && unshare --net --pid --fork --mount-proc true 2>/dev/null; }
 
-# Installs the Debian system that testnet/machines boots. After a change, raise its number here and in containers.py.
+# Installs the Debian system that testnet/e2e/machines boots. After a change, raise its number here and in containers.py.
 need_machine_tree() {
     local tree=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/machine-bookworm-2
     local packages=systemd-sysv,dbus,dbus-user-session,avahi-daemon,libnss-mdns,adduser,ca-certificates,curl,sudo,poppler-utils
@@ -176,7 +176,7 @@ install_conda() { # PREFIX PACKAGE...
     return 1
 }
 
-# Installs the programs of s3-applications.py into the directory $applications. Returns 1 if there is no installer.
+# Installs the programs of the s3-applications suite into the directory $applications. Returns 1 if there is no installer.
 install_applications() {
     applications=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/s3-applications
     [ ! -e "$applications/bin/terraform" ] || return 0

@@ -1,4 +1,4 @@
-// The browser of testnet/machines. Reads one step per line as JSON, and prints each result.
+// The browser of testnet/e2e/machines. Reads one step per line as JSON, and prints each result.
 
 import { createInterface } from "node:readline";
 import { chromium, expect as defaultExpect } from "@playwright/test";

@@ -1,0 +1,1 @@
+"""Suites for WebDAV clients, single sign-on and off-site copies."""

@@ -1,0 +1,1 @@
+"""What the suites share: processes, clusters, a proxy, test data and the test runner."""

@@ -1,0 +1,1 @@
+"""The suite whose tests each need their own network."""

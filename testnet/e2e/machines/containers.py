@@ -1,0 +1,184 @@
+"""A LAN of Debian containers that boot systemd. The test itself is on it as a laptop that resolves through Avahi."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+from unittest import SkipTest
+
+from harness.processes import eventually, run, transcript
+
+from machines import cgroups
+from machines.fixture import REPOSITORY
+
+# `need_machine_tree` in lib.sh creates this directory in the cache.
+TREE = "shoal/machine-bookworm-2"
+SUBNET = "192.168.77"
+PACKAGE = "/media/shoal.deb"
+
+
+class Lan:
+    def __init__(self, fixture):
+        self.fixture = fixture
+        self.host_count = 0
+        is_root = Path("/proc/self/uid_map").read_text().split()[2] != "1"
+        if not (is_root and cgroups.hierarchy() and os.access(cgroups.own_group(), os.W_OK)):
+            raise SkipTest("containers need root and a writable cgroup v2 hierarchy")
+        self.tree = Path(fixture.environment.get("XDG_CACHE_HOME") or f"{fixture.environment['HOME']}/.cache", TREE)
+        assert self.tree.is_dir(), f"{self.tree} is missing; run SHOAL_STEPS=home ./testnet/test"
+        os.umask(0o022)
+        self.build_package()
+
+        # These mounts hide the machine's own systemd, D-Bus and Avahi, and its version 1 cgroups.
+        run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
+        run("mount", "--bind", cgroups.hierarchy(), "/sys/fs/cgroup")
+        run("ip", "link", "add", "lan", "up", "address", "02:00:00:00:00:01", "type", "bridge", "mcast_snooping", "0")
+        run("ip", "address", "add", f"{SUBNET}.1/24", "dev", "lan")
+        self.resolve_through(Container(self, "laptop", network="/proc/1/ns/net", has_avahi=True))
+
+    def build_package(self):
+        media = self.fixture.directory / "media"
+        command = [REPOSITORY / "node/deploy/package", "--binaries", self.fixture.binaries, "--output", media]
+        assert self.fixture.start("package", *command).process.wait() == 0, "cannot build the package"
+        next(media.glob("*.deb")).rename(media / "shoal.deb")
+        # A test build links a prebuilt RocksDB, which the package does not contain.
+        (media / "lib").mkdir()
+        for library in re.findall(r"=> (/.*) \(", run("ldd", self.fixture.binaries / "shoald").stdout):
+            if not library.startswith(("/lib", "/usr/lib")):
+                shutil.copy(library, media / "lib")
+
+    def resolve_through(self, laptop):
+        """Makes the programs that start later use the container's nss-mdns and Avahi, and no DNS."""
+        Path("/run/avahi-daemon").symlink_to(laptop.path("/run/avahi-daemon"))
+        Path("/run/nss").mkdir()
+        shutil.copy(next(self.tree.glob("usr/lib/*/libnss_mdns4_minimal.so.2")), "/run/nss")
+        os.environ["LD_LIBRARY_PATH"] = "/run/nss"
+        Path("/run/nsswitch.conf").write_text("hosts: files mdns4_minimal [NOTFOUND=return]\n")
+        run("mount", "--bind", "/run/nsswitch.conf", "/etc/nsswitch.conf")
+        eventually(lambda: run("getent", "ahostsv4", "laptop.local"))
+
+    def add_host(self, name, has_avahi=False):
+        self.host_count += 1
+        return Host(self, name, f"{SUBNET}.{10 + self.host_count}", has_avahi)
+
+
+class Container:
+    def __init__(self, lan, name, network, has_avahi):
+        self.fixture = lan.fixture
+        self.name = name
+        self.network = network
+        # The layers are in memory, because the temporary directory may itself be on an overlay.
+        layers = Path("/run/layers", name)
+        self.root = layers / "root"
+        for part in ("upper", "work", "root"):
+            (layers / part).mkdir(parents=True)
+        options = f"lowerdir={lan.tree},upperdir={layers}/upper,workdir={layers}/work"
+        run("mount", "-t", "overlay", "-o", options, "overlay", self.root)
+        (self.root / "etc/hostname").write_text(f"{name}\n")
+        (self.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {name}\n")
+        (self.root / "etc/machine-id").write_text(f"{os.urandom(16).hex()}\n")
+        for file in ("resolv.conf", "apt/sources.list"):
+            (self.root / "etc" / file).write_text("")
+        (self.root / "etc/ld.so.conf.d/00-rocksdb.conf").write_text("/media/lib\n")
+        for unit in ["timers.target", *([] if has_avahi else ["avahi-daemon.service", "avahi-daemon.socket"])]:
+            (self.root / "etc/systemd/system" / unit).symlink_to("/dev/null")
+        self.fixture.stack.callback(self.save_journal)
+        self.boot()
+        self.run("ldconfig")
+
+    def boot(self):
+        group_name = f"{self.fixture.directory.name}/{self.name}"
+        cgroups.remove(group_name)
+        group = cgroups.own_group() / group_name
+        group.mkdir(parents=True)
+        command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, "systemd-nspawn", "--boot"]
+        command += [f"--directory={self.root}", f"--machine={self.name}", f"--network-namespace-path={self.network}"]
+        command += ["--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--settings=no"]
+        command += ["--console=passive", f"--bind-ro={self.fixture.directory}/media:/media"]
+        # A real machine has Landlock, which older versions of nspawn filter out.
+        command.append("--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self")
+        self.nspawn = self.fixture.start(f"{self.name}-nspawn", *command)
+
+        def has_booted():
+            self.nspawn.assert_running()
+            pids = (group / "payload/init.scope/cgroup.procs").read_text().split()
+            assert pids
+            self.pid = min(map(int, pids))
+            state = run(*self.enter(), "systemctl", "is-system-running", status=None)
+            assert state.stdout.strip() in ("running", "degraded"), transcript(state)
+
+        eventually(has_booted)
+        # From here on, the journal has everything of interest.
+        self.nspawn.log.unlink()
+
+    def enter(self):
+        variables = ["HOME=/root", "PATH=/usr/sbin:/usr/bin", "LANG=C.UTF-8"]
+        return ["nsenter", f"--target={self.pid}", "--all", "/usr/bin/env", "-i", *variables]
+
+    def session(self, user):
+        """Returns the prefix that runs a command in a login session, with the caller's standard streams."""
+        options = ["--quiet", "--pipe", "--wait", "--collect", f"--uid={user}", "--setenv=LANG=C.UTF-8"]
+        # The default description would put the command line in the journal.
+        options.append("--description=Login session")
+        return ["systemd-run", *options, "--property=PAMName=runuser-l", "--property=WorkingDirectory=~", "--"]
+
+    def run(self, *command, user=None, **options):
+        return run(*self.enter(), *(self.session(user) if user else []), *command, **options)
+
+    def path(self, path):
+        return Path(f"/proc/{self.pid}/root{path}")
+
+    def journal(self, *options):
+        command = ["journalctl", f"--directory={self.root}/var/log/journal", "--all", *options]
+        return subprocess.run(command, capture_output=True, text=True, errors="replace", check=False).stdout
+
+    def save_journal(self):
+        (self.fixture.directory / f"{self.name}-avahi.log").write_text(self.journal("--unit=avahi*", "-n", "10"))
+        programs = ["SYSLOG_IDENTIFIER=shoald", "SYSLOG_IDENTIFIER=shoal"]
+        services = self.journal(*programs, "+", "UNIT=shoald.service", "+", "PRIORITY=3")
+        (self.fixture.directory / f"{self.name}-journal.log").write_text(services)
+
+
+class Host(Container):
+    def __init__(self, lan, name, address, has_avahi):
+        self.address = address
+        run("ip", "netns", "add", name)
+        run("ip", "link", "add", "name", name, "up", "type", "veth", "peer", "name", "eth0", "netns", name)
+        run("ip", "-n", name, "address", "add", f"{address}/24", "dev", "eth0")
+        for interface in ("lo", "eth0"):
+            run("ip", "-n", name, "link", "set", interface, "up")
+        run("ip", "-n", name, "route", "add", "default", "via", f"{SUBNET}.1")
+        super().__init__(lan, name, f"/run/netns/{name}", has_avahi)
+
+    def boot(self):
+        run("ip", "link", "set", "dev", self.name, "master", "lan")
+        super().boot()
+
+    def kill(self):
+        """Leaves the LAN first, because a machine that loses power does not close its connections."""
+        run("ip", "link", "set", "dev", self.name, "nomaster")
+        os.kill(self.pid, signal.SIGKILL)
+        self.nspawn.wait()
+
+    def power_off(self):
+        # This signal asks systemd for an orderly shutdown.
+        os.kill(self.pid, signal.SIGRTMIN + 4)
+        self.nspawn.wait()
+
+    def reboot(self):
+        self.power_off()
+        self.boot()
+
+    def add_disk(self, path):
+        """Reboots with an empty file system that keeps its content across reboots."""
+        self.power_off()
+        run("mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "disk", f"{self.root}{path}")
+        self.boot()
+
+    def remove_disk(self, path):
+        self.power_off()
+        run("umount", f"{self.root}{path}")
+        os.rmdir(f"{self.root}{path}")
+        self.boot()

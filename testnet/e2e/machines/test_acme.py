@@ -1,0 +1,104 @@
+"""Certificates from an ACME server, and the limits of the cluster's own root."""
+
+import re
+
+from harness.processes import eventually, run, wait_until
+
+from machines import certificates
+from machines.pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
+from machines.peers import CLUSTER_ROOT, LOCAL_NAME, Cluster, expiry, never_failing
+
+# The last third must cover an election and the 10 s delay after an interrupted order.
+VALIDITY_S = 120
+# A PKCS#8 document for P-256 is a sequence of 135 bytes that starts with version 0.
+PKCS8_KEY = re.compile(rb"\x30\x81\x87\x02\x01\x00.{132}", re.DOTALL)
+
+
+def orders(peer):
+    return peer.daemon.log.read_text().count("ordering an ACME certificate")
+
+
+def test_renewal(fixture):
+    pebble = Pebble(fixture, VALIDITY_S)
+    cluster = Cluster(fixture, "--tls=auto")
+    cluster.upload()
+    cluster.stop()
+    with pebble.paused():
+        cluster.start(*pebble.flags)
+        leader = cluster.leader()
+        follower = next(peer for peer in cluster.peers if peer is not leader)
+        pebble.point_domain_at(follower.address)
+    first = shared_certificate(cluster.peers)
+    assert "stored a new ACME certificate" not in follower.daemon.log.read_text()
+    print(f"{leader.name} led, and {follower.name} answered the challenge")
+
+    survivors = [peer for peer in cluster.peers if peer is not leader]
+    with never_failing(lambda: cluster.assert_files(survivors, DOMAIN, ACME_ROOT)):
+        with pebble.paused():
+            before = orders(leader)
+            wait_until("the leader to start renewing", lambda: orders(leader) > before, 0.5, VALIDITY_S)
+            leader.daemon.kill()
+        second = shared_certificate(survivors, other_than=first)
+    assert expiry(second) > expiry(first)
+    assert pebble.issued() == 2, f"the peers got {pebble.issued()} certificates"
+    print("the survivors renewed the certificate after the leader was killed during its order")
+
+    leader.start(*pebble.flags)
+    shared_certificate(cluster.peers, other_than=first)
+
+
+def test_no_quorum(fixture):
+    pebble = Pebble(fixture)
+    cluster = Cluster(fixture, *pebble.dns_flags)
+    certificate = shared_certificate(cluster.peers)
+    last, *others = cluster.peers
+    for peer in others:
+        peer.daemon.kill()
+    probe = ["curl", "-sS", "--cacert", CLUSTER_ROOT, "-o", "/dev/null", "-w", "%{http_code}", f"{last.url}/readyz"]
+    wait_until("the loss of the quorum", lambda: run(*probe).stdout == "503", 0.5)
+    assert last.certificate(DOMAIN, ACME_ROOT) == certificate
+
+    last.daemon.kill()
+    last.start(*pebble.dns_flags)
+    assert shared_certificate([last]) == certificate
+    assert run(*probe).stdout == "503"
+
+
+def test_dns_after_failed_order(fixture):
+    pebble = Pebble(fixture)
+    cluster = Cluster(fixture, *pebble.flags, size=1)
+
+    def doctor_explains():
+        problems = str([it for it in cluster.certificate_findings() if it["severity"] != "ok"])
+        assert f"cannot get a certificate for {DOMAIN}" in problems, problems
+        # Pebble's reason names the address that it could not reach.
+        assert "127.0.0.1:4780" in problems, problems
+
+    eventually(doctor_explains)
+    assert pebble.issued() == 0
+
+    cluster.peers[0].restart(*pebble.dns_flags)
+    shared_certificate(cluster.peers)
+    calls = [line.split() for line in pebble.dns_command.with_suffix(".calls").read_text().splitlines()]
+    record = [f"_acme-challenge.{DOMAIN}.", calls[0][-1]]
+    assert calls == [["present", *record], ["cleanup", *record]], calls
+    eventually(cluster.assert_certificates_are_healthy)
+
+
+def test_name_constraints(fixture):
+    cluster = Cluster(fixture, "--tls=auto", size=1)
+    assert cluster.shoal("cluster", "ca").strip() == CLUSTER_ROOT.read_text().strip()
+    # Unlike the CLI, a plain request gets an uncompressed backup.
+    backup = cluster.peers[0].get("/api/v1/cluster/backup", token=cluster.token)
+    keys = set(PKCS8_KEY.findall(backup))
+    assert len(keys) == 1, f"the backup has {len(keys)} P-256 keys"
+    CLUSTER_ROOT.with_suffix(".key").write_bytes(keys.pop())
+
+    def verify(name, status):
+        certificates.sign("site", CLUSTER_ROOT.stem, name)
+        return run("openssl", "verify", "-trusted", CLUSTER_ROOT, "-purpose", "sslserver", "site.pem", status=status)
+
+    for name in (f"DNS:{LOCAL_NAME}", "IP:192.168.1.2"):
+        verify(name, 0)
+    for name in ("DNS:example.com", "DNS:printer.local", f"DNS:other{LOCAL_NAME}", "IP:203.0.113.1", "IP:2001:db8::1"):
+        assert "permitted subtree violation" in verify(name, 2).stderr, name

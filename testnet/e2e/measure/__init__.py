@@ -1,0 +1,1 @@
+"""Measurements for the benchmarks page."""

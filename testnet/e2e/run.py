@@ -1,0 +1,28 @@
+"""Runs one suite of end-to-end tests, or one measurement. `run.py SUITE --help` describes it."""
+
+import argparse
+import importlib
+import sys
+
+# A suite is imported only when it is chosen, because some need boto3.
+SUITES = {
+    "s3-clients": "s3.clients",
+    "s3-memory": "s3.memory",
+    "s3-restore": "s3.restore",
+    "s3-applications": "s3.applications",
+    "webdav": "clients.webdav",
+    "oidc": "clients.oidc",
+    "off-site": "clients.off_site",
+    "two-way": "two_way.suite",
+    "machines": "machines.suite",
+    "sync-speed": "measure.sync_speed",
+    "text-recall": "measure.text_recall",
+    "thumbnail-memory": "measure.thumbnail_memory",
+}
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, usage="%(prog)s SUITE BIN_DIR [ARGUMENT...]")
+    parser.add_argument("suite", choices=SUITES, metavar="SUITE", help=", ".join(SUITES))
+    suite = parser.parse_args(sys.argv[1:2]).suite
+    del sys.argv[1]
+    sys.exit(importlib.import_module(SUITES[suite]).main())

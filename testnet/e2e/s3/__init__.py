@@ -1,0 +1,1 @@
+"""Suites for the S3 API."""

@@ -1,0 +1,1 @@
+"""The suite for two-way sync."""

@@ -1,0 +1,85 @@
+"""What each test receives: a directory, a bucket name, and computers that are logged in to a cluster."""
+
+import json
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from harness.cluster import Cluster
+from harness.relay import Relay
+
+from two_way.computer import Computer, Files
+
+
+@dataclass
+class Fixture:
+    directory: Path
+    cluster: Cluster
+    stack: ExitStack
+    full: bool
+    can_mount: bool
+    # The command with which the laptop runs the Windows client.
+    windows_client: list[str] | None
+    token: str | None = None
+
+    @property
+    def bucket(self) -> str:
+        return self.directory.name.replace("_", "-")
+
+    @property
+    def remote(self) -> str:
+        return f"{self.bucket}/shared"
+
+    @cached_property
+    def relay(self) -> Relay:
+        return Relay(self.cluster.peers[0].port, self.stack)
+
+    def use_own_cluster(self, size: int = 1) -> None:
+        """Replaces the shared cluster with one that the test may break."""
+        self.cluster = Cluster(self.directory, self.stack, size)
+
+    def use_restricted_user(self) -> str:
+        """Creates the bucket and a user who may write only to it, as whom later computers log in."""
+        user = f"user-{self.bucket}"
+        self.cluster.shoal("user", "create", user, "--restricted")
+        self.cluster.shoal("bucket", "create", self.bucket)
+        self.cluster.shoal("grant", self.bucket, "--user", user, "--write")
+        self.token = self.cluster.shoal("key", "create", "--user", user).strip()
+        return user
+
+    def computer(self, name: str, relayed: bool = False) -> Computer:
+        computer = Computer(self.directory / name, self.remote, self.stack)
+        if self.windows_client and name == "laptop":
+            computer.client = self.windows_client
+        urls = [self.relay.url] if relayed else self.cluster.urls()
+        computer.shoal("login", *urls, stdin=self.token or self.cluster.token)
+        return computer
+
+    def pair(self, files: Files, relayed: bool = False) -> tuple[Computer, Computer]:
+        """Returns two computers that have both synced `files`."""
+        laptop = self.computer("laptop", relayed)
+        desktop = self.computer("desktop", relayed)
+        laptop.write(files)
+        laptop.sync()
+        desktop.sync()
+        desktop.assert_files(files)
+        return laptop, desktop
+
+    def put(self, name: str, content: bytes) -> None:
+        self.cluster.http("PUT", f"api/v1/objects/{self.remote}/{name}", content)
+
+    def get(self, name: str) -> bytes:
+        return self.cluster.http("GET", f"api/v1/objects/{self.remote}/{name}")
+
+    def objects(self) -> dict[str, str]:
+        """Returns the current version of each object in the remote folder, except folder markers."""
+        page = json.loads(self.cluster.http("GET", f"api/v1/objects/{self.bucket}", query="?limit=1000"))
+        assert not page.get("next"), "the bucket has more than one page of objects"
+        rows = (row for row in page["objects"] if row["key"].startswith("shared/") and not row["key"].endswith("/"))
+        return {row["key"].removeprefix("shared/"): row["version"] for row in rows}
+
+    def history(self, name: str) -> set[str]:
+        """Returns the CIDs of a file's versions."""
+        versions = self.cluster.query("versions", f"{self.remote}/{name}")["versions"]
+        return {version["cid"] for version in versions if version.get("cid")}

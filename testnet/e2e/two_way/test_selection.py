@@ -1,0 +1,151 @@
+"""Paths that are ignored, skipped or only planned stay as they are on both sides."""
+
+from two_way.computer import converge, numbered
+from two_way.fixture import Fixture
+
+
+def test_ignore_file(fixture: Fixture) -> None:
+    files = {"edited.log": b"1", "deleted.log": b"2", "build/output": b"3", "kept": b"4"}
+    laptop, desktop = fixture.pair(files)
+    rules = {".shoalignore": "\ufeff*.log\r\n\r\n# Generated files\r\n/build/\r\n".encode()}
+    laptop.write(rules | {"edited.log": b"edit", "build/new": b"new"})
+    laptop.delete("deleted.log")
+    local = laptop.files()
+    laptop.sync()
+    desktop.sync()
+    laptop.assert_files(local)
+    desktop.assert_files(files | rules)
+    assert {name: fixture.get(name) for name in fixture.objects()} == files | rules
+
+    laptop.delete(".shoalignore")
+    laptop.sync()
+    desktop.sync()
+    converge(laptop, desktop)
+    desktop.assert_keeps(b"edit", b"new", b"3")
+
+
+def test_exclude(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"synced.iso": b"synced"})
+    laptop.write({"local.iso": b"local"})
+    fixture.put("remote.iso", b"remote")
+    laptop.sync("--exclude=*.iso")
+    assert set(laptop.files()) == {"synced.iso", "local.iso"}
+    assert set(fixture.objects()) == {"synced.iso", "remote.iso"}
+    converge(laptop, desktop, {"synced.iso": b"synced", "local.iso": b"local", "remote.iso": b"remote"})
+
+
+def test_default_ignores(fixture: Fixture) -> None:
+    ignored = [".a.txt.swp", "dir/.a.txt.swo", "a.txt~", ".~lock.a.odt#", "lu1234ab.tmp", "~$a.docx", "dir/.DS_Store"]
+    ignored += ["lost+found/file", "repo/.git/index.lock", "repo/.git/refs/heads/main.lock"]
+    synced = ["a.txt", "repo/Cargo.lock", "repo/.git/HEAD"]
+    files = {name: name.encode() for name in ignored + synced}
+    laptop = fixture.computer("laptop")
+    laptop.write(files)
+    laptop.sync()
+    laptop.assert_files(files)
+    assert set(fixture.objects()) == set(synced), fixture.objects()
+
+
+def test_dry_run(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(numbered(4))
+    laptop.write({"file0": b"up"})
+    laptop.delete("file1")
+    fixture.put("file2", b"down")
+    fixture.cluster.shoal("rm", f"{fixture.remote}/file3")
+    files = laptop.files()
+    objects = fixture.objects()
+    plan = {step["path"]: step["action"] for step in laptop.sync_json("--dry-run")["planned"]}
+    assert plan == {"file0": "upload", "file1": "delete remotely", "file2": "download", "file3": "delete locally"}, plan
+    laptop.assert_files(files)
+    assert fixture.objects() == objects
+    converge(laptop, desktop, {"file0": b"up", "file2": b"down"})
+
+
+def test_first_dry_run(fixture: Fixture) -> None:
+    """A dry run creates no state, bucket or directory."""
+    laptop = fixture.computer("laptop")
+    laptop.write({"file": b"content"})
+    assert "would upload file" in laptop.sync("--dry-run").stdout
+    assert not (laptop.folder / ".shoal").exists()
+    fixture.cluster.shoal("bucket", "show", fixture.bucket, status=3)
+    laptop.sync()
+    desktop = fixture.computer("desktop")
+    assert "would download file" in desktop.sync("--dry-run").stdout
+    assert not desktop.folder.exists()
+
+
+def test_unsafe_keys(fixture: Fixture) -> None:
+    laptop, _ = fixture.pair({"kept": b"kept"})
+    for key in ["../escaped", "dir/../../escaped", "./dot", "double//slash", "x" * 300, ".shoal/planted"]:
+        fixture.put(key, b"unsafe")
+    fixture.put("safe", b"safe")
+    before = fixture.objects()
+    # The second run must not mistake the absent files for deletions.
+    for _ in range(2):
+        assert laptop.sync_json(status=4)["omitted"]
+        laptop.assert_files({"kept": b"kept", "safe": b"safe"})
+        assert fixture.objects() == before
+    assert not (laptop.home / "escaped").exists() and not (laptop.folder / ".shoal/planted").exists()
+
+
+def test_symlinks(fixture: Fixture) -> None:
+    """Sync neither reads nor writes through a symlink, and a symlink in place of a file is no deletion."""
+    laptop, _ = fixture.pair({"replaced": b"file"})
+    outside = laptop.home / "outside"
+    outside.mkdir()
+    (outside / "private").write_bytes(b"private")
+    (laptop.folder / "shortcut").symlink_to(outside)
+    assert "shortcut" in laptop.sync().stderr
+    assert set(fixture.objects()) == {"replaced"}
+
+    laptop.delete("replaced")
+    (laptop.folder / "replaced").symlink_to(outside / "private")
+    fixture.put("shortcut/planted", b"planted")
+    before = fixture.objects()
+    assert laptop.sync(status=None).returncode in (0, 4)
+    assert {path.name: path.read_bytes() for path in outside.iterdir()} == {"private": b"private"}
+    assert fixture.objects() == before
+
+
+def test_conflicting_ignore_files(fixture: Fixture) -> None:
+    laptop = fixture.computer("laptop")
+    desktop = fixture.computer("desktop")
+    laptop.write({".shoalignore": b"*.iso", "disk.iso": b"large"})
+    desktop.write({".shoalignore": b"secret", "secret": b"private"})
+    laptop.sync()
+    assert ".shoalignore" in desktop.sync("--dry-run").stderr
+    for computer in (desktop, laptop, desktop):
+        computer.sync()
+    (copy,) = laptop.conflicts()
+    assert set(fixture.objects()) == {".shoalignore", copy}
+    laptop.write({".shoalignore": b"*.iso\nsecret"})
+    laptop.delete(copy)
+    laptop.sync()
+    desktop.sync()
+    assert set(fixture.objects()) == {".shoalignore"}
+
+
+def test_invalid_ignore_file_stays_local(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({".shoalignore": b"*.iso"})
+    laptop.write({".shoalignore": b"*.iso\n[a", "disk.iso": b"large"})
+    assert "line 2" in laptop.sync(status=2).stderr
+    desktop.sync()
+    desktop.assert_files({".shoalignore": b"*.iso"})
+
+
+def test_uploads_leave_out_the_state(fixture: Fixture) -> None:
+    laptop = fixture.computer("laptop")
+    laptop.folder = laptop.home / "parent/folder"
+    laptop.write({"file": b"content"})
+    laptop.sync()
+    laptop.shoal("upload", laptop.folder, "--to", f"{fixture.remote}/uploaded/")
+    laptop.shoal("sync", laptop.folder.parent, f"{laptop.remote}/synced")
+    assert set(fixture.objects()) == {"file", "uploaded/folder/file", "synced/folder/file"}, fixture.objects()
+
+
+def test_private_folder(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"file": b"content"})
+    laptop.write({"private/deep/file": b"secret"})
+    (laptop.folder / "private").chmod(0o700)
+    converge(laptop, desktop)
+    assert (desktop.folder / "private/deep/file").stat().st_mode & 0o077 == 0

@@ -1,1 +1,0 @@
-../two-way/processes.py
