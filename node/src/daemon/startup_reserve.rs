@@ -23,10 +23,13 @@ const DELETION_FILE: &str = "deletion-reserve";
 /// How often the free space is read. That does not wake a sleeping disk.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Frees the startup reserve of a locked data directory if its disk is nearly full.
+/// Frees the reserves of a locked data directory if its disk is nearly full.
 pub(super) fn release_if_needed(dir: &Path) {
-    if let Err(error) = release_below(dir, STARTUP_FILE, 2 * DISK_RESERVE_BYTES_MAX) {
-        warn!(err = %error, "cannot free the startup reserve on a nearly full disk");
+    let released = release_below(dir, STARTUP_FILE, 2 * DISK_RESERVE_BYTES_MAX).and_then(|()| {
+        release_below(dir, DELETION_FILE, 2 * deletion_floor_bytes(space_at(dir)?.total_bytes))
+    });
+    if let Err(error) = released {
+        warn!(err = %error, "cannot free the reserved space on a nearly full disk");
     }
 }
 
@@ -60,10 +63,11 @@ fn adjust(dir: &Path) -> io::Result<()> {
     let space = space_at(dir)?;
     let floor_bytes = deletion_floor_bytes(space.total_bytes);
     release_below(dir, DELETION_FILE, floor_bytes)?;
-    grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))?;
     // Freeing any more than this would let new blocks take the space.
     let bytes = StoreSettings::with_capacity(0).reserve_on(space).saturating_sub(floor_bytes);
-    grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))
+    // This reserve grows first, because a start can use both.
+    grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))?;
+    grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))
 }
 
 /// Takes only space that new blocks could take, because compaction needs the rest.

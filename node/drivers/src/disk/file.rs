@@ -27,6 +27,9 @@ const RUN_BYTES: usize = 2 << 20;
 /// A hole covers only whole pages, so that punching it rewrites no sector of a live record.
 const PAGE_BYTES: u64 = 4096;
 
+/// Free space below which writes allocate exactly: the store's largest reserve and four segments.
+const LOW_SPACE_BYTES: u64 = 2 << 30;
+
 /// An open segment file.
 #[derive(Clone, Debug)]
 pub struct RealFile {
@@ -174,6 +177,7 @@ pub(super) fn write_parts(
     open_direct: OpenDirect,
 ) -> io::Result<()> {
     let end = offset + parts.iter().map(|part| part.len() as u64).sum::<u64>();
+    allocate_if_space_is_low(file, offset..end);
     let Some((middle, direct)) =
         aligned_middle(&(offset..end)).and_then(|middle| Some((middle, open_direct(file)?)))
     else {
@@ -186,6 +190,22 @@ pub(super) fn write_parts(
         write_buffered(file, middle.end, &tail)
     } else {
         write_buffered(file, middle.start, &rest)
+    }
+}
+
+/// Keeps XFS from preallocating. An append to unallocated space can double the file's allocation for minutes, which
+/// would take the space that a deletion has just freed.
+fn allocate_if_space_is_low(file: &File, range: Range<u64>) {
+    let free_bytes = rustix::fs::fstatvfs(file).map(|it| it.f_bavail.saturating_mul(it.f_frsize));
+    if free_bytes.is_ok_and(|bytes| bytes < LOW_SPACE_BYTES) {
+        // If the disk is full or has failed, the write reports it.
+        rustix::fs::fallocate(
+            file,
+            FallocateFlags::KEEP_SIZE,
+            range.start,
+            range.end - range.start,
+        )
+        .ok();
     }
 }
 

@@ -13,6 +13,10 @@ use super::task::Writer;
 const SPACE_MILLIS_MAX: u64 = 1000;
 /// Bytes written after which free space is read again.
 const SPACE_BYTES_MAX: u64 = 64 << 20;
+/// Like [`SPACE_BYTES_MAX`] with less room than [`LOW_ROOM_BYTES`]. Another writer may take the same room meanwhile,
+/// so this is well below the smallest reserve.
+const LOW_SPACE_BYTES_MAX: u64 = 4 << 20;
+const LOW_ROOM_BYTES: i128 = 512 << 20;
 
 /// How long other volumes are preferred after a write found one full. A quota does not show in the
 /// free space.
@@ -126,9 +130,11 @@ impl<E: Env> Writer<E> {
     /// Reads the free space, unless the last reading is still valid.
     async fn refresh_free_space(&mut self) -> Result<(), StoreError> {
         let now = self.shared.env.now();
+        let is_low = self.target_reading().is_some_and(|reading| reading.room() < LOW_ROOM_BYTES);
+        let bytes_max = if is_low { LOW_SPACE_BYTES_MAX } else { SPACE_BYTES_MAX };
         let fresh = self.room.as_ref().is_some_and(|room| {
             now.since(room.read_at).as_millis() < SPACE_MILLIS_MAX.into()
-                && room.written_bytes < SPACE_BYTES_MAX
+                && room.written_bytes < bytes_max
         });
         if fresh {
             return Ok(());
