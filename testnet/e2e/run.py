@@ -1,8 +1,13 @@
-"""Runs one suite of end-to-end tests, or one measurement. `run.py SUITE --help` describes it."""
+"""Runs one suite of end-to-end tests, or one measurement. `run.py SUITE --help` describes it.
+
+Exits with 1 if a test failed, or else with 77 if one was skipped. E2E_TIMEOUT_S limits each wait (default: 600).
+"""
 
 import argparse
 import importlib
 import sys
+
+from harness.suite import run_suite
 
 # A suite is imported only when it is chosen, because some need boto3.
 SUITES = {
@@ -24,5 +29,4 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, usage="%(prog)s SUITE BIN_DIR [ARGUMENT...]")
     parser.add_argument("suite", choices=SUITES, metavar="SUITE", help=", ".join(SUITES))
     suite = parser.parse_args(sys.argv[1:2]).suite
-    del sys.argv[1]
-    sys.exit(importlib.import_module(SUITES[suite]).main())
+    sys.exit(run_suite(suite, importlib.import_module(SUITES[suite]), sys.argv[2:]))

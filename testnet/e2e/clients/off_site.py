@@ -1,43 +1,22 @@
 """Tests `shoal sync` between real clusters, and runs the commands of the manual's page on off-site copies.
 
-A local directory stands in for the friend's SFTP server. Needs rclone, restic and openssl, and the boto3 module.
+A local directory stands in for the friend's SFTP server. Needs rclone and restic, and the boto3 module.
 """
 
-import argparse
 import json
-import os
-import random
-import re
-import signal
-import socket
-import subprocess
-import sys
-import tempfile
-import threading
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-import boto3
-from botocore.config import Config
-from s3 import proxies
+from harness import manual
+from harness.cluster import Cluster
+from harness.files import MIB, random_bytes
+from harness.processes import Scope, run
+from harness.relay import Relay
+from harness.suite import Suite
+from s3 import boto
 
-MIB = 1 << 20
-TIMEOUT_S = 600
 PAGE = "operating/off-site-copy.md"
 PROFILES = ["--from-profile", "ann-a", "--to-profile", "ann-b"]
-
-
-def run(*command: str | Path, status: int = 0, stdin: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
-    result = subprocess.run(
-        command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S, check=False, env=os.environ | variables
-    )
-    assert result.returncode == status, f"{command} exited with {result.returncode}:\n{result.stderr[-3000:]}"
-    return result
 
 
 def sync(source: str, destination: str, *flags: str, status: int = 0, **variables: str) -> dict[str, Any]:
@@ -50,114 +29,19 @@ def counts(summary: dict[str, Any]) -> list[int]:
     return [summary[name] for name in ("transferred", "unchanged", "failed", "deleted")]
 
 
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
-
-
-def random_bytes(seed: str, size: int) -> bytes:
-    return random.Random(seed).randbytes(size)
-
-
-class Relay:
-    """A TCP proxy in front of a peer. It counts bytes, collects bearer tokens, and can hold back requests."""
-
-    def __init__(self, port: int) -> None:
-        self.peer = ("127.0.0.1", port)
-        self.server = socket.create_server(("127.0.0.1", 0))
-        self.url = f"http://127.0.0.1:{self.server.getsockname()[1]}"
-        self.bytes = 0
-        self.limit: int | None = None
-        self.tokens: set[str] = set()
-        self.lock = threading.Lock()
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self) -> None:
-        while True:
-            client, _ = self.server.accept()
-            with suppress(OSError):
-                peer = socket.create_connection(self.peer)
-                for ends in [(client, peer), (peer, client)]:
-                    threading.Thread(target=self.forward, args=ends, daemon=True).start()
-
-    def forward(self, source: socket.socket, target: socket.socket) -> None:
-        with suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(MIB):
-                with self.lock:
-                    self.bytes += len(data)
-                    self.tokens.update(token.decode() for token in re.findall(rb"Bearer ([!-~]+)\r\n", data))
-                wait_until("the limit to be lifted", lambda: self.limit is None or self.bytes < self.limit)
-                target.sendall(data)
-        with suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
-
-    def take(self) -> int:
-        """Returns the bytes in both directions since the last call."""
-        with self.lock:
-            count, self.bytes = self.bytes, 0
-        return count
-
-
-class Cluster:
+class Site(Cluster):
     """A cluster of one peer. Its name is also the profile of its administrator."""
 
-    def __init__(self, name: str, stack: ExitStack) -> None:
-        with ExitStack() as ports:
-            sockets = [ports.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
-            self.port, s3_port = (server.getsockname()[1] for server in sockets)
-        self.name, self.url, self.s3_url = name, f"http://127.0.0.1:{self.port}", f"http://127.0.0.1:{s3_port}"
-        command = ["shoald", f"--data-dir={name}.data", f"--name={name}", "--mdns=false"]
-        command += ["--trusted-proxy=127.0.0.1/32"]
-        command += [f"--http=127.0.0.1:{self.port}", f"--s3=127.0.0.1:{s3_port}", "--listen=/ip4/127.0.0.1/tcp/0"]
-        with Path(f"{name}.log").open("w") as log:
-            self.daemon = subprocess.Popen(command, stdout=log, stderr=log)
-        stack.callback(self.stop)
-        wait_until(f"cluster {name}", self.is_ready)
-        self.token = Path(f"{name}.data/admin-token").read_text().strip()
-        run("shoal", "login", self.url, "--profile", name, stdin=self.token)
-        self.key = json.loads(self.shoal("key", "create", "--s3", "--json"))
-        self.relay = Relay(self.port)
-
-    def is_ready(self) -> bool:
-        assert self.daemon.poll() is None, Path(f"{self.name}.log").read_text()[-3000:]
-        with suppress(OSError), urllib.request.urlopen(f"{self.url}/readyz", timeout=60):
-            return True
-        return False
-
-    def stop(self) -> None:
-        self.daemon.kill()
-        self.daemon.wait()
-
-    def shoal(self, *arguments: str) -> str:
-        return run("shoal", "--profile", self.name, *arguments).stdout
-
-    def api(self, method: str, path: str, body: bytes | dict[str, Any] | None = None) -> bytes:
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/octet-stream"}
-        if isinstance(body, dict):
-            body, headers["Content-Type"] = json.dumps(body).encode(), "application/json"
-        request = urllib.request.Request(f"{self.url}/api/v1/{path}", body, headers, method=method)
-        try:
-            with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
-                return bytes(response.read())
-        except urllib.error.HTTPError as error:
-            raise AssertionError(f"{method} {path}: {error.read().decode()}") from error
-
-    def put(self, name: str, content: bytes) -> None:
-        self.api("PUT", f"objects/{name}", content)
+    def __init__(self, scope: Scope, name: str) -> None:
+        super().__init__(scope, "--trusted-proxy=127.0.0.1/32", prefix=name)
+        self.name = name
+        (self.peer,) = self.peers
+        self.relay = Relay(self.peer.port, scope.stack)
+        run("shoal", "login", self.peer.url, "--profile", name, stdin=self.token)
 
     def s3(self) -> Any:
         """Returns a client whose requests count as HTTPS, which customer keys need."""
-        client = boto3.client(
-            "s3",
-            endpoint_url=self.s3_url,
-            region_name="us-east-1",
-            aws_access_key_id=self.key["access_key"],
-            aws_secret_access_key=self.key["secret_key"],
-            config=Config(signature_version="s3v4"),
-        )
+        client = boto.client(self.peer.s3_url, self.s3_key)
         client.meta.events.register("before-send.s3", mark_as_https)
         return client
 
@@ -165,15 +49,9 @@ class Cluster:
         """Returns what a sync must keep, by relative key."""
         bucket, _, prefix = folder.partition("/")
         prefix += "/" if prefix else ""
-        rows = json.loads(self.api("GET", f"objects/{bucket}?metadata=true&prefix={prefix}"))["objects"]
+        rows = self.api("GET", f"objects/{bucket}?metadata=true&prefix={prefix}")["objects"]
         fields = ["cid", "size", "content_type", "tags", "metadata"]
         return {row["key"].removeprefix(prefix): [row.get(field) for field in fields] for row in rows}
-
-    def add_ann(self) -> None:
-        """Creates a restricted user, whose profile goes through the relay."""
-        self.shoal("user", "create", "ann", "--restricted")
-        self.ann = self.shoal("key", "create", "--user", "ann").strip()
-        run("shoal", "login", self.relay.url, "--profile", f"ann-{self.name}", stdin=self.ann)
 
     def allow_ann(self, bucket: str, *actions: str) -> None:
         """Gives the restricted user nothing but a policy on the prefix `ann/`."""
@@ -189,7 +67,7 @@ def mark_as_https(request: Any, **_: Any) -> None:
     request.headers["X-Forwarded-Proto"] = "https"
 
 
-def prepare(a: Cluster, b: Cluster, bucket: str) -> str:
+def prepare(a: Site, b: Site, bucket: str) -> str:
     """Creates a bucket in both clusters, and returns the folder that the restricted user may sync."""
     for cluster in (a, b):
         cluster.shoal("bucket", "create", bucket)
@@ -198,22 +76,12 @@ def prepare(a: Cluster, b: Cluster, bucket: str) -> str:
     return f"{bucket}/ann"
 
 
-def assert_equal(a: Cluster, b: Cluster, folder: str) -> None:
+def assert_equal(a: Site, b: Site, folder: str) -> None:
     left, right = a.objects(folder), b.objects(folder)
     assert left and left == right, f"{folder} differs:\n{left}\n{right}"
 
 
-@contextmanager
-def traffic_below(limit: int, *clusters: Cluster) -> Iterator[None]:
-    for cluster in clusters:
-        cluster.relay.take()
-    yield
-    for cluster in clusters:
-        count = cluster.relay.take()
-        assert 0 < count < limit, f"{count} bytes were exchanged with {cluster.name}; the limit is {limit}"
-
-
-def check_shapes(a: Cluster, b: Cluster) -> None:
+def test_shapes(a: Site, b: Site) -> None:
     """Every kind of object keeps its CID and labels."""
     folder = prepare(a, b, "shapes")
     for name, size in [("empty", 0), ("small?tag=a=1&metadata=m=x", 9), ("one-block", MIB), ("log", MIB + 5)]:
@@ -239,7 +107,7 @@ def check_shapes(a: Cluster, b: Cluster) -> None:
     assert counts(sync(folder, folder)) == [9, 0, 0, 0]
     assert_equal(a, b, folder)
     assert len(b.objects("shapes")) == 9
-    assert b.api("GET", f"objects/{folder}/multipart") == a.api("GET", f"objects/{folder}/multipart")
+    assert b.get(f"{folder}/multipart") == a.get(f"{folder}/multipart")
     b.shoal("download", f"{folder}/tree", "-o", "tree-copy")
     assert Path("tree-copy/link/large").read_bytes() == Path("tree/sub/large").read_bytes()
     assert counts(sync(folder, folder)) == [0, 9, 0, 0]
@@ -248,51 +116,45 @@ def check_shapes(a: Cluster, b: Cluster) -> None:
     a.api("POST", f"objects/{folder}/log", {"op": "set", "content_type": "text/plain"})
     a.api("POST", f"objects/{folder}/log", {"op": "set", "metadata": {"author": "ann"}})
     a.api("POST", f"objects/{folder}/small", {"op": "set", "metadata": {}})
-    with traffic_below(MIB // 4, a, b):
+    with a.relay.traffic_below(MIB // 4), b.relay.traffic_below(MIB // 4):
         assert counts(sync(folder, folder)) == [3, 6, 0, 0]
     assert_equal(a, b, folder)
 
 
-def check_reuse(a: Cluster, b: Cluster) -> None:
+def test_reuse(a: Site, b: Site) -> None:
     """Appends, edits and renames send only new blocks, and an interrupted copy resumes."""
     folder, size = prepare(a, b, "reuse"), 64 * MIB
     a.put(f"{folder}/disk", random_bytes("disk", size))
-    b.relay.take()
-    b.relay.limit = size * 3 // 4
-    command = ["shoal", "sync", f"shoal://{folder}", f"shoal://{folder}", *PROFILES]
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL) as client:
-        try:
-            wait_until("the first copy", lambda: client.poll() is not None or b.relay.bytes >= size * 3 // 4)
-            assert client.poll() is None, "the copy ended before it was killed"
-        finally:
-            client.kill()
-            b.relay.limit = None
-    with traffic_below(size * 7 // 8, b):
+    with b.relay.stalling_after(size * 3 // 4):
+        client = a.peer.scope.start("sync", "shoal", "sync", f"shoal://{folder}", f"shoal://{folder}", *PROFILES)
+        client.wait_until("send three quarters", b.relay.is_stalled)
+        client.kill()
+    with b.relay.traffic_below(size * 7 // 8):
         sync(folder, folder)
     assert_equal(a, b, folder)
 
     for query in ["append=true", f"offset={7 * MIB + 3}"]:
         a.api("PATCH", f"objects/{folder}/disk?{query}", random_bytes(query, MIB))
-        with traffic_below(3 * MIB, a, b):
+        with a.relay.traffic_below(3 * MIB), b.relay.traffic_below(3 * MIB):
             sync(folder, folder)
         assert_equal(a, b, folder)
     a.shoal("mv", f"{folder}/disk", f"{folder}/renamed")
-    with traffic_below(MIB // 4, a, b):
+    with a.relay.traffic_below(MIB // 4), b.relay.traffic_below(MIB // 4):
         assert counts(sync(folder, folder, "--delete")) == [1, 0, 0, 1]
-    assert b.api("GET", f"objects/{folder}/renamed") == a.api("GET", f"objects/{folder}/renamed")
+    assert b.get(f"{folder}/renamed") == a.get(f"{folder}/renamed")
 
     # Content in another user's bucket saves the restricted user nothing, but it does save an administrator.
     for number, (profile, is_sent) in enumerate([("ann-b", True), ("b-relay", False)]):
         content = random_bytes(profile, 4 * MIB)
         a.put(f"{folder}/shared{number}", content)
         b.put(f"vault/shared{number}", content)
-        b.relay.take()
+        before = b.relay.bytes
         run("shoal", "sync", f"shoal://{folder}", f"shoal://{folder}", "--from-profile=ann-a", "--to-profile", profile)
-        assert (b.relay.take() > 4 * MIB) == is_sent, profile
+        assert (b.relay.bytes - before > 4 * MIB) == is_sent, profile
         assert_equal(a, b, folder)
 
 
-def check_locks(a: Cluster, b: Cluster) -> None:
+def test_locks(a: Site, b: Site) -> None:
     """New tags reach a locked object as a new version."""
     a.shoal("bucket", "create", "locked")
     a.allow_ann("locked", "GetObject")
@@ -303,12 +165,12 @@ def check_locks(a: Cluster, b: Cluster) -> None:
     a.put("locked/ann/file", random_bytes("locked", 2 * MIB))
     sync("locked/ann", "locked/ann")
     a.shoal("tag", "locked/ann/file", "state=final")
-    with traffic_below(MIB // 4, a, b):
+    with a.relay.traffic_below(MIB // 4), b.relay.traffic_below(MIB // 4):
         sync("locked/ann", "locked/ann")
     assert_equal(a, b, "locked/ann")
 
 
-def check_refusals(a: Cluster, b: Cluster) -> None:
+def test_refusals(a: Site, b: Site) -> None:
     """Customer keys and unreadable objects are reported, and their counterparts are kept."""
     folder = prepare(a, b, "sealed")
     for cluster, other, key in [(a, b, "at-source"), (b, a, "at-destination")]:
@@ -333,7 +195,7 @@ def check_refusals(a: Cluster, b: Cluster) -> None:
     run("shoal", "--profile", "a", "stat", "stolen/file", status=3)
 
 
-def check_deletion(a: Cluster, b: Cluster) -> None:
+def test_deletion(a: Site, b: Site) -> None:
     """`--delete` respects filters, limits and the identity of the source."""
     for bucket in ["first", "empty"]:
         a.shoal("bucket", "create", bucket, "--owner", "ann")
@@ -364,7 +226,7 @@ def check_deletion(a: Cluster, b: Cluster) -> None:
     assert set(b.objects("target")) == {"two", "kept.tmp", ".hidden"}
 
 
-def check_renames(a: Cluster, b: Cluster) -> None:
+def test_renames(a: Site, b: Site) -> None:
     """The old name of an object stays while its new name cannot be stored."""
     a.shoal("bucket", "create", "renamed", "--owner", "ann")
     b.shoal("bucket", "create", "renamed", "--owner", "ann", "--quota", "1MB")
@@ -375,7 +237,7 @@ def check_renames(a: Cluster, b: Cluster) -> None:
     assert set(b.objects("renamed")) == {"old"}
 
 
-def check_profiles(a: Cluster, b: Cluster) -> None:
+def test_profiles(a: Site, b: Site) -> None:
     """Each token reaches only its own cluster, and folders in one cluster must not overlap."""
     folder = prepare(a, b, "logins")
     a.put(f"{folder}/x/file", b"content")
@@ -394,7 +256,7 @@ def check_profiles(a: Cluster, b: Cluster) -> None:
 
     run("shoal", "sync", f"shoal://{folder}", "local", "--from-profile=ann-a", SHOAL_TOKEN=b.token)
     run("shoal", "sync", "local", f"shoal://{folder}/pushed", "--to-profile=ann-b", SHOAL_TOKEN=a.token)
-    assert b.api("GET", f"objects/{folder}/pushed/x/file") == b"content"
+    assert b.get(f"{folder}/pushed/x/file") == b"content"
     assert "local path" in run("shoal", "sync", "local", f"shoal://{folder}", *PROFILES, status=2).stderr
     assert a.relay.tokens == {a.ann} and b.relay.tokens == {b.ann, b.token}
 
@@ -409,22 +271,22 @@ def check_profiles(a: Cluster, b: Cluster) -> None:
 
 def follow(heading: str, *replacements: tuple[str, str]) -> str:
     """Runs the commands of one section of the manual in one shell, and returns their output."""
-    script = "".join(proxies.code_blocks(PAGE, heading, "sh"))
+    script = "".join(manual.code_blocks(PAGE, heading, "sh"))
     for pattern, text in replacements:
-        script = proxies.replace(script, pattern, lambda _, text=text: text)
+        script = manual.replace(script, pattern, lambda _, text=text: text)
     assert "example.net" not in script, f"{heading} has an address that the test does not replace"
     return run("bash", "--norc", "-euxo", "pipefail", "-c", script).stdout
 
 
-def check_manual(stack: ExitStack) -> None:
+def test_manual(scope: Scope) -> None:
     """Each method on the page makes a copy, and its drill restores it."""
-    home, offsite, spare = (Cluster(name, stack) for name in ["home", "offsite", "spare"])
+    home, offsite, spare = (Site(scope, name) for name in ["home", "offsite", "spare"])
     files = {"empty": b"", "2024/note.txt": b"a private note", "2024/film": random_bytes("film", 3 * MIB + 1)}
     for key, content in files.items():
         home.put(f"photos/{key}?tag=place=Oslo&metadata=author=ann", content)
     in_step = f"dry run: 0 transferred (0 B), {len(files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"
 
-    addresses = [(rf"https://{cluster.name}\.example\.net:4780", cluster.url) for cluster in (home, offsite)]
+    addresses = [(rf"https://{cluster.name}\.example\.net:4780", cluster.peer.url) for cluster in (home, offsite)]
     assert follow("A second cluster", *addresses).endswith(in_step)
     assert_equal(home, spare, "photos")
 
@@ -433,37 +295,24 @@ def check_manual(stack: ExitStack) -> None:
     output = follow("An untrusted machine with restic", (r"sftp:ann@friend\.example\.net:", f"{friend}/"))
     assert output.endswith(in_step)
     for cluster in (home, spare):
-        keys = [f"access_key_id={cluster.key['access_key']}", f"secret_access_key={cluster.key['secret_key']}"]
-        run("rclone", "config", "create", cluster.name, "s3", "provider=Other", f"endpoint={cluster.s3_url}", *keys)
+        keys = [f"access_key_id={cluster.s3_key[0]}", f"secret_access_key={cluster.s3_key[1]}"]
+        endpoint = f"endpoint={cluster.peer.s3_url}"
+        run("rclone", "config", "create", cluster.name, "s3", "provider=Other", endpoint, *keys)
     follow("An untrusted machine with rclone crypt", (r"sftp host=friend\.example\.net.*", f"alias remote={friend}"))
 
     for bucket in ["photos", "from-restic", "from-crypt"]:
-        assert {key: spare.api("GET", f"objects/{bucket}/{key}") for key in spare.objects(bucket)} == files, bucket
+        assert {key: spare.get(f"{bucket}/{key}") for key in spare.objects(bucket)} == files, bucket
     stored = [path for path in friend.rglob("*") if path.is_file()]
     assert {path.relative_to(friend).parts[0] for path in stored} == {"shoal-restic", "shoal-crypt"}
     assert not any("note.txt" in path.name or b"a private note" in path.read_bytes() for path in stored)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binaries", type=Path, help="directory with shoal and shoald")
-    binaries = parser.parse_args().binaries.resolve()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    with tempfile.TemporaryDirectory(prefix="shoal-off-site-") as scratch:
-        # The clients must not see the user's own credentials, configuration or proxies.
-        path = f"{binaries}:{os.environ['PATH']}"
-        os.environ.clear()
-        os.environ.update(PATH=path, HOME=scratch, LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
-        os.chdir(scratch)
-        with ExitStack() as stack:
-            a, b = Cluster("a", stack), Cluster("b", stack)
-            a.add_ann()
-            b.add_ann()
-            run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
-            checks = [check_shapes, check_reuse, check_locks, check_refusals, check_deletion, check_renames]
-            for check in [*checks, check_profiles]:
-                check(a, b)
-                print(f"{check.__name__.removeprefix('check_')}: ok", flush=True)
-        with ExitStack() as stack:
-            check_manual(stack)
-        print("manual: ok")
+def main(suite: Suite) -> None:
+    a, b = Site(suite, "a"), Site(suite, "b")
+    for site in (a, b):
+        site.ann = site.add_restricted_user("ann")
+        run("shoal", "login", site.relay.url, "--profile", f"ann-{site.name}", stdin=site.ann)
+    run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
+    for name, test in suite.tests.items():
+        with suite.case(name) as scope:
+            test(*([scope] if test is test_manual else [a, b]))

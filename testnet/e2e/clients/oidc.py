@@ -1,49 +1,52 @@
 """Signs in to a local cluster through Debian's glewlwyd, starting on one peer and finishing on another.
 
-usage: oidc.py BIN_DIR
-
 glewlwyd gets a temporary database, a self-signed certificate and a loopback port.
 """
 
 import json
-import os
-import socket
 import sqlite3
 import ssl
-import subprocess
-import sys
-import tempfile
-import time
 import urllib.request
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from harness import certificates
+from harness.cluster import QUIC, Cluster
+from harness.network import fetch, free_port
+from harness.processes import TIMEOUT_S, run
+from harness.suite import Suite
+
 SCHEMA = Path("/usr/share/dbconfig-common/data/glewlwyd/install/sqlite3")
-MODULES = "/usr/lib/glewlwyd"
-TIMEOUT_S = 120
+CERTIFICATE = "tls.pem"
 CLIENT_SECRET = "walrus-secret"
 PASSWORD = "correct horse"
-
-
-def run(*command: str | Path, **variables: str) -> str:
-    result = subprocess.run(
-        command, env=os.environ | variables, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
-    )
-    assert not result.returncode, f"{command} failed:\n{result.stdout}\n{result.stderr}"
-    return result.stdout
+SETTINGS = """
+port={port}
+bind_address="127.0.0.1"
+external_url="https://127.0.0.1:{port}"
+api_prefix="api"
+log_mode="console"
+log_level="WARNING"
+use_secure_connection=true
+secure_connection_key_file="tls.key"
+secure_connection_pem_file="tls.pem"
+user_module_path="/usr/lib/glewlwyd/user"
+client_module_path="/usr/lib/glewlwyd/client"
+user_auth_scheme_module_path="/usr/lib/glewlwyd/scheme"
+plugin_module_path="/usr/lib/glewlwyd/plugin"
+database={{ type="sqlite3"; path="glewlwyd.db"; }};
+"""
 
 
 class Browser:
     """An HTTP client that keeps cookies, and uses neither proxies nor redirects."""
 
-    def __init__(self, certificate: Path) -> None:
+    def __init__(self) -> None:
         self.opener = urllib.request.OpenerDirector()
         self.opener.add_handler(urllib.request.HTTPHandler())
-        self.opener.add_handler(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=certificate)))
+        self.opener.add_handler(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=CERTIFICATE)))
         self.opener.add_handler(urllib.request.HTTPCookieProcessor())
 
     def send(self, method: str, url: str, body: Any = None, status: int = 200) -> Any:
@@ -58,34 +61,29 @@ class Browser:
 
 
 class Glewlwyd:
-    def __init__(self, url: str, directory: Path) -> None:
-        self.api = f"{url}/api"
+    def __init__(self, suite: Suite) -> None:
+        with closing(sqlite3.connect("glewlwyd.db")) as database:
+            database.executescript(f"PRAGMA synchronous = OFF; {SCHEMA.read_text()}")
+        certificates.create("tls", "-addext=subjectAltName=IP:127.0.0.1", "-addext=basicConstraints=critical,CA:FALSE")
+        port = free_port()
+        Path("glewlwyd.conf").write_text(SETTINGS.format(port=port))
+        self.server = suite.start("glewlwyd", "glewlwyd", "--config-file=glewlwyd.conf")
+        self.api = f"https://127.0.0.1:{port}/api"
         self.issuer = f"{self.api}/oidc"
-        self.directory = directory
-        self.certificate = directory / "tls.crt"
-        self.admin = Browser(self.certificate)
-
-    def wait_until_ready(self, process: subprocess.Popen[bytes]) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
-            try:
-                # The schema creates this administrator.
-                self.admin.send("POST", f"{self.api}/auth/", {"username": "admin", "password": "password"})
-                return
-            except OSError:
-                assert process.poll() is None and time.monotonic() < deadline, "glewlwyd did not start"
-                time.sleep(0.1)
+        self.server.wait_until("listen", lambda: fetch(self.api, root=CERTIFICATE))
+        self.admin = Browser()
+        # The schema creates this administrator.
+        self.admin.send("POST", f"{self.api}/auth/", {"username": "admin", "password": "password"})
 
     def plugin_with_new_key(self) -> dict[str, Any]:
-        key = self.directory / "signing.key"
-        run("openssl", "genrsa", "-out", key, "2048")
+        key = run("openssl", "genrsa", "2048").stdout
         claims = {"preferred_username": "username", "groups": "groups"}
         parameters = {
             "iss": self.issuer,
             "jwt-type": "rsa",
             "jwt-key-size": "256",
-            "key": key.read_text(),
-            "cert": run("openssl", "rsa", "-in", key, "-pubout"),
+            "key": key,
+            "cert": run("openssl", "rsa", "-pubout", stdin=key).stdout,
             "jwks-show": True,
             "auth-type-code-enabled": True,
             "pkce-allowed": True,
@@ -124,7 +122,7 @@ class Glewlwyd:
 
     def authorize(self, url: str) -> dict[str, str]:
         """Sends the requests of glewlwyd's login page as ann, and returns the redirect's code and state."""
-        browser = Browser(self.certificate)
+        browser = Browser()
         browser.send("POST", f"{self.api}/auth/", {"username": "ann", "password": PASSWORD})
         browser.send("PUT", f"{self.api}/auth/grant/shoal", {"scope": "openid"})
         target = browser.send("GET", f"{url}&g_continue", status=302)
@@ -133,96 +131,38 @@ class Glewlwyd:
         return {"code": query["code"], "state": query["state"]}
 
 
-@contextmanager
-def running_glewlwyd(directory: Path) -> Iterator[Glewlwyd]:
-    with closing(sqlite3.connect(directory / "glewlwyd.db")) as database:
-        database.executescript(f"PRAGMA synchronous = OFF; {SCHEMA.read_text()}")
-    run(
-        *["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=glewlwyd"],
-        *["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE"],
-        *["-keyout", directory / "tls.key", "-out", directory / "tls.crt"],
-    )
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    url = f"https://127.0.0.1:{port}"
-    settings = directory / "glewlwyd.conf"
-    settings.write_text(f"""
-        port={port}
-        bind_address="127.0.0.1"
-        external_url="{url}"
-        api_prefix="api"
-        log_mode="console"
-        log_level="WARNING"
-        use_secure_connection=true
-        secure_connection_key_file="{directory}/tls.key"
-        secure_connection_pem_file="{directory}/tls.crt"
-        user_module_path="{MODULES}/user"
-        client_module_path="{MODULES}/client"
-        user_auth_scheme_module_path="{MODULES}/scheme"
-        plugin_module_path="{MODULES}/plugin"
-        database={{ type="sqlite3"; path="{directory}/glewlwyd.db"; }};
-    """)
-    with subprocess.Popen(["glewlwyd", f"--config-file={settings}"]) as process:
-        try:
-            provider = Glewlwyd(url, directory)
-            provider.wait_until_ready(process)
-            yield provider
-        finally:
-            process.kill()
-
-
-@dataclass
-class Cluster:
-    binaries: Path
-    urls: list[str]
-    admin_token: str
-
-    def api(self, peer: int, path: str) -> str:
-        return f"{self.urls[peer]}/api/v1/{path}"
-
-    def shoal(self, *arguments: str | Path, token: str = "") -> str:
-        token = token or self.admin_token
-        return run(self.binaries / "shoal", *arguments, SHOAL_ENDPOINT=self.urls[0], SHOAL_TOKEN=token)
-
-
-@contextmanager
-def running_cluster(binaries: Path, directory: Path) -> Iterator[Cluster]:
-    try:
-        run(binaries / "testnet", "up", "--dir", directory, "--nodes", "3")
-        state = json.loads((directory / "testnet.json").read_text())["clusters"][0]
-        yield Cluster(binaries, [node["http"] for node in state["nodes"]], state["admin_token"])
-    finally:
-        run(binaries / "testnet", "down", "--dir", directory)
+def api(cluster: Cluster, peer: int, route: str) -> str:
+    return f"{cluster.peers[peer].url}/api/v1/{route}"
 
 
 def configure(cluster: Cluster, provider: Glewlwyd) -> None:
-    cluster.shoal("cluster", "config", "--url", cluster.urls[1])
+    cluster.shoal("cluster", "config", "--url", cluster.peers[1].url)
     cluster.shoal("group", "create", "team")
     cluster.shoal("user", "create", "ann")
-    provider.set_up(json.loads(cluster.shoal("oidc", "show", "--json"))["redirect_uri"])
-    secret = provider.directory / "client-secret"
+    provider.set_up(cluster.query("oidc", "show")["redirect_uri"])
+    secret = Path("client-secret")
     secret.write_text(f"{CLIENT_SECRET}\n")
     shown = cluster.shoal(
-        *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", provider.certificate],
+        *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", CERTIFICATE],
         *["--client-id", "shoal", "--client-secret-file", secret, "--scopes", "openid", "--map-group", "Staff=team"],
     )
     assert provider.issuer in shown and CLIENT_SECRET not in shown, shown
 
 
 def sign_in(cluster: Cluster, provider: Glewlwyd, expected_groups: list[str]) -> Browser:
-    browser = Browser(provider.certificate)
-    started = browser.send("POST", cluster.api(0, "oidc/start"), {})
-    user = browser.send("POST", cluster.api(1, "oidc/finish"), provider.authorize(started["url"]))
+    browser = Browser()
+    started = browser.send("POST", api(cluster, 0, "oidc/start"), {})
+    user = browser.send("POST", api(cluster, 1, "oidc/finish"), provider.authorize(started["url"]))
     # The local user ann is somebody else.
     assert user["name"] == "ann-2" and user["restricted"], user
-    account = browser.send("GET", cluster.api(2, "users/ann-2"))
+    account = browser.send("GET", api(cluster, 2, "users/ann-2"))
     assert account["groups"] == expected_groups, account
     return browser
 
 
 def check_sync(cluster: Cluster, browser: Browser, folder: Path) -> None:
-    home = browser.send("GET", cluster.api(0, "home"))["bucket"]
-    created = browser.send("POST", cluster.api(0, "tokens"), {}, status=201)
+    home = browser.send("GET", api(cluster, 0, "home"))["bucket"]
+    created = browser.send("POST", api(cluster, 0, "tokens"), {}, status=201)
     assert created["expires"], "the token does not expire"
     folder.mkdir()
     (folder / "note.txt").write_text("hello")
@@ -230,30 +170,26 @@ def check_sync(cluster: Cluster, browser: Browser, folder: Path) -> None:
     assert cluster.shoal("cat", f"{home}/note.txt", token=created["token"]) == "hello"
 
 
-def main() -> None:
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    with (
-        tempfile.TemporaryDirectory(prefix="shoal-oidc-") as scratch,
-        running_cluster(Path(sys.argv[1]).resolve(), Path(scratch, "cluster")) as cluster,
-    ):
-        with running_glewlwyd(Path(scratch)) as provider:
-            configure(cluster, provider)
-            provider.set_groups(["Staff", "Choir"])
-            sign_in(cluster, provider, ["team"])
-            provider.rotate_key()
-            provider.set_groups(["Choir"])
-            browser = sign_in(cluster, provider, [])
-        print("ok: sign-in across peers, group mapping and key rotation")
+def main(suite: Suite) -> None:
+    cluster = Cluster(suite, QUIC, size=3)
+    provider = Glewlwyd(suite)
+    configure(cluster, provider)
+    provider.set_groups(["Staff", "Choir"])
+    sign_in(cluster, provider, ["team"])
+    provider.rotate_key()
+    provider.set_groups(["Choir"])
+    browser = sign_in(cluster, provider, [])
+    print("ok: sign-in across peers, group mapping and key rotation")
 
-        browser.send("POST", cluster.api(0, "oidc/start"), {}, status=503)
-        Browser(provider.certificate).send("POST", cluster.api(0, "session"), {"token": cluster.admin_token})
-        check_sync(cluster, browser, Path(scratch, "folder"))
-        print("ok: administrators and devices work while the provider is down")
+    provider.server.kill()
+    browser.send("POST", api(cluster, 0, "oidc/start"), {}, status=503)
+    Browser().send("POST", api(cluster, 0, "session"), {"token": cluster.token})
+    check_sync(cluster, browser, suite.directory / "folder")
+    print("ok: administrators and devices work while the provider is down")
 
-        assert provider.issuer in cluster.shoal("oidc", "show", "ann-2")
-        cluster.shoal("oidc", "unlink", "ann-2")
-        browser.send("GET", cluster.api(0, "whoami"), status=401)
-        cluster.shoal("oidc", "remove")
-        assert json.loads(cluster.shoal("oidc", "show", "--json"))["provider"] is None
-        print("ok: unlink and remove")
+    assert provider.issuer in cluster.shoal("oidc", "show", "ann-2")
+    cluster.shoal("oidc", "unlink", "ann-2")
+    browser.send("GET", api(cluster, 0, "whoami"), status=401)
+    cluster.shoal("oidc", "remove")
+    assert cluster.query("oidc", "show")["provider"] is None
+    print("ok: unlink and remove")

@@ -1,86 +1,156 @@
 """A cluster on loopback whose peers can be killed and restarted, and its administrator's clients."""
 
-import hashlib
 import json
-import socket
-import urllib.request
-from contextlib import ExitStack, suppress
+import shutil
+from functools import cached_property
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
-from harness.processes import TIMEOUT_S, Background, run, wait_until
+from harness.network import fetch, free_port
+from harness.processes import Scope, eventually, run, wait_until
 
-
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+CLUSTER = "family"
+LOCAL_NAME = f"{CLUSTER}.local"
+CLUSTER_ROOT = Path("cluster-root.pem")
+QUIC = "--listen=/ip4/127.0.0.1/udp/0/quic-v1"
 
 
 class Peer:
-    def __init__(self, data: Path, stack: ExitStack) -> None:
-        self.data = data
-        self.stack = stack
-        self.port, self.s3_port, self.swarm_port = free_ports(3)
-        self.url = f"http://127.0.0.1:{self.port}"
+    def __init__(self, scope: Scope, name: str, address: str = "127.0.0.1", port: int = 0, s3_port: int = 0) -> None:
+        self.scope = scope
+        self.name = name
+        self.data = scope.directory / name
+        self.address = address
+        self.port = port or free_port()
+        self.s3_address = f"{address}:{s3_port or free_port()}"
+        self.s3_url = f"http://{self.s3_address}"
+        self.flags = [f"--data-dir={self.data}", f"--name={name}", "--mdns=false", f"--http={address}:{self.port}"]
+        self.flags += [f"--s3={self.s3_address}", f"--listen=/ip4/{address}/tcp/{free_port()}"]
 
-    def start(self, *flags: str) -> None:
-        command = ["shoald", f"--data-dir={self.data}", f"--name={self.data.name}", "--mdns=false", *flags]
-        command += [f"--http=127.0.0.1:{self.port}", f"--s3=127.0.0.1:{self.s3_port}"]
-        command += [f"--listen=/ip4/127.0.0.1/tcp/{self.swarm_port}"]
-        self.daemon = Background(command, self.data.with_suffix(".log"), self.stack)
-        wait_until(f"{self.data.name} to be ready", self.is_ready)
+    def launch(self, *flags: str, program: str = "shoald") -> None:
+        """Starts the daemon without waiting for it. The flags apply only to this start."""
+        self.has_tls = any(flag.startswith(("--tls=auto", "--acme-domain")) for flag in flags)
+        self.url = f"{'https' if self.has_tls else 'http'}://{self.address}:{self.port}"
+        self.daemon = self.scope.start(self.name, program, *self.flags, *flags)
+
+    def start(self, *flags: str, program: str = "shoald") -> None:
+        self.launch(*flags, program=program)
+        self.daemon.wait_until("be ready", self.is_ready)
 
     def is_ready(self) -> bool:
-        self.daemon.assert_running()
-        with suppress(OSError), urllib.request.urlopen(f"{self.url}/readyz", timeout=TIMEOUT_S):
-            return True
-        return False
+        # The root is fetched only once, so a peer that creates another fails the test.
+        if self.has_tls and not CLUSTER_ROOT.exists():
+            reply = fetch(f"http://{self.address}:{self.port}/ca.crt")
+            if reply.status != 200:
+                return False
+            CLUSTER_ROOT.write_bytes(reply.body)
+        return fetch(f"{self.url}/readyz", host=LOCAL_NAME, root=CLUSTER_ROOT).status == 200
 
 
 class Cluster:
-    def __init__(self, directory: Path, stack: ExitStack, size: int = 1) -> None:
-        self.peers = [Peer(directory / "peer0", stack)]
-        self.peers[0].start()
-        self.token = (self.peers[0].data / "admin-token").read_text().strip()
-        for number in range(1, size):
-            peer = Peer(directory / f"peer{number}", stack)
-            peer.start("--join", self.shoal("cluster", "invite").strip())
-            self.peers.append(peer)
-        wait_until("the voters", lambda: all(peer["raft"] == "voter" for peer in self.query("cluster", "peers")), 0.3)
-        self.s3_key = self.query("key", "create", "--s3")
+    """Commands and requests go through the first running peer, unless they name another."""
+
+    def __init__(self, scope: Scope, *flags: str, size: int = 1, program: str = "shoald", prefix: str = "peer") -> None:
+        self.peers = [self.new_peer(scope, f"{prefix}{number}", number) for number in range(size)]
+        self.peers[0].start(f"--cluster={CLUSTER}", *flags, program=program)
+        self.join_others("--join", *flags, program=program)
+
+    def new_peer(self, scope: Scope, name: str, number: int) -> Peer:
+        return Peer(scope, name)
+
+    def join_others(self, option: str, *flags: str, program: str = "shoald") -> None:
+        first, *others = self.peers
+        self.token = (first.data / "admin-token").read_text().strip()
+        for peer in others:
+            ticket = eventually(lambda: self.shoal("cluster", "invite", through=first)).strip()
+            peer.start(f"{option}={ticket}", *flags, program=program)
+        self.wait_for_voters()
+
+    def wait_for_voters(self) -> None:
+        def voters() -> int:
+            return sum(peer["raft"] == "voter" for peer in self.api("GET", "cluster")["peers"])
+
+        wait_until("the voters", lambda: len(self.peers) < 3 or voters() >= 3, 0.3)
+
+    def running(self) -> list[Peer]:
+        return [peer for peer in self.peers if peer.daemon.process.poll() is None]
 
     def urls(self) -> list[str]:
         return [peer.url for peer in self.peers]
 
-    def shoal(self, *arguments: str | Path, stdin: str = "", status: int = 0) -> str:
-        variables = {"SHOAL_ENDPOINT": self.peers[0].url, "SHOAL_TOKEN": self.token}
-        return run("shoal", *arguments, stdin=stdin, status=status, variables=variables).stdout
+    def start(self, *flags: str) -> None:
+        for peer in self.peers:
+            peer.launch(*flags)
+        for peer in self.peers:
+            peer.daemon.wait_until("be ready", peer.is_ready)
 
-    def query(self, *arguments: str) -> Any:
-        return json.loads(self.shoal("--json", *arguments))
+    def stop(self) -> None:
+        for peer in self.running():
+            peer.daemon.stop()
+
+    def kill(self) -> None:
+        for peer in self.peers:
+            peer.daemon.kill()
+
+    def recover(self, backup: str | Path, *flags: str) -> None:
+        """Kills the peers, deletes their metadata, and restores a backup as the manual describes."""
+        self.kill()
+        for peer in self.peers:
+            shutil.rmtree(peer.data / "metadata")
+        run("shoald", "recover", "--data-dir", self.peers[0].data, "--from", backup, "--yes")
+        self.peers[0].start(*flags)
+        self.join_others("--rejoin", *flags)
 
     def leader(self) -> Peer:
-        status: dict[str, Any] = {}
+        def find() -> Peer:
+            status = self.query("cluster", "status")
+            names = [peer["name"] for peer in status["peers"] if peer["peer_id"] == status["leader"]]
+            leaders = [peer for peer in self.running() if peer.name in names]
+            assert leaders, "no running peer is the leader"
+            return leaders[0]
 
-        def has_leader() -> bool:
-            status.update(self.query("cluster", "status"))
-            return bool(status["leader"])
+        return eventually(find)
 
-        wait_until("a leader", has_leader, 0.3)
-        name = next(peer["name"] for peer in status["peers"] if peer["peer_id"] == status["leader"])
-        return next(peer for peer in self.peers if peer.data.name == name)
+    def shoal(self, *arguments: str | Path, through: Peer | None = None, token: str = "", **options: Any) -> str:
+        peer = through or self.running()[0]
+        command = ["shoal", f"--ca-cert={CLUSTER_ROOT}"] if peer.has_tls else ["shoal"]
+        return run(*command, *arguments, SHOAL_ENDPOINT=peer.url, SHOAL_TOKEN=token or self.token, **options).stdout
 
-    def http(self, method: str, path: str, body: bytes | None = None, query: str = "", **headers: str) -> bytes:
-        headers["Authorization"] = f"Bearer {self.token}"
-        if body is not None:
+    def query(self, *arguments: str | Path, **options: Any) -> Any:
+        return json.loads(self.shoal("--json", *arguments, **options))
+
+    def http(self, method: str, path: str, body: Any = None, through: Peer | None = None, **options: Any) -> bytes:
+        """Sends bytes or a JSON document in a request that must succeed. The options are those of `fetch`."""
+        peer = through or self.running()[0]
+        headers = {"Authorization": f"Bearer {self.token}", **options.pop("headers", {})}
+        if isinstance(body, dict):
+            body = json.dumps(body).encode()
+            headers["Content-Type"] = "application/json"
+        elif body is not None:
             headers["Content-Type"] = "application/octet-stream"
-        request = urllib.request.Request(f"{self.peers[0].url}/{quote(path)}{query}", body, headers, method=method)
-        with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
-            return bytes(response.read())
+        trust: dict[str, Any] = {"host": LOCAL_NAME, "root": CLUSTER_ROOT} if peer.has_tls else {}
+        reply = fetch(peer.url + path, method, body or b"", headers, **trust | options)
+        assert reply.status < 300, f"{peer.name} answered {method} {path} with {reply.status}: {reply.body[:500]!r}"
+        return reply.body
 
-    def s3(self, method: str, path: str, text: str = "") -> None:
-        command = ["curl", "-sS", "--fail-with-body", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", method]
-        command += ["--user", f"{self.s3_key['access_key']}:{self.s3_key['secret_key']}", "--data-raw", text]
-        command += ["-H", f"x-amz-content-sha256: {hashlib.sha256(text.encode()).hexdigest()}"]
-        run(*command, "-H", "Content-Type: text/plain", f"http://127.0.0.1:{self.peers[0].s3_port}/{quote(path)}")
+    def api(self, method: str, route: str, body: Any = None) -> Any:
+        return json.loads(self.http(method, f"/api/v1/{route}", body) or "null")
+
+    def put(self, name: str, content: bytes) -> None:
+        self.api("PUT", f"objects/{name}", content)
+
+    def get(self, name: str, **options: Any) -> bytes:
+        return self.http("GET", f"/api/v1/objects/{name}", **options)
+
+    def add_restricted_user(self, name: str) -> str:
+        """Returns a token of the new user."""
+        self.shoal("user", "create", name, "--restricted")
+        return self.shoal("key", "create", "--user", name).strip()
+
+    def create_s3_key(self, user: str = "admin") -> tuple[str, str]:
+        key = self.query("key", "create", "--s3", "--user", user)
+        return key["access_key"], key["secret_key"]
+
+    @cached_property
+    def s3_key(self) -> tuple[str, str]:
+        return self.create_s3_key()

@@ -1,33 +1,22 @@
-"""Runs programs in a clean environment, and polls for their effects."""
+"""Runs programs and polls for their effects."""
 
 import ctypes
 import os
-import signal
+import re
 import subprocess
-import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any, TypeVar
 
 TIMEOUT_S = float(os.environ.get("E2E_TIMEOUT_S", "600"))
 CLONE_NEWNS = 0x00020000
 CLONE_NEWNET = 0x40000000
 
 Result = subprocess.CompletedProcess[str]
-
-
-def isolate(binaries: Path, scratch: Path) -> None:
-    """Hides the user's credentials, configuration and proxies from every program that starts later."""
-    for program in ("shoal", "shoald"):
-        if not (binaries / program).is_file():
-            sys.exit(f"{binaries} has no {program}")
-    kept = {name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"}
-    path = f"{binaries.resolve()}:{os.environ['PATH']}"
-    os.environ.clear()
-    os.environ.update(kept, PATH=path, HOME=str(scratch), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
-    os.chdir(scratch)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+T = TypeVar("T")
 
 
 def unshare(namespace: int) -> bool:
@@ -36,13 +25,11 @@ def unshare(namespace: int) -> bool:
 
 
 def run(
-    *command: str | Path, status: int | None = 0, stdin: str = "", variables: Mapping[str, str] | None = None
+    *command: str | Path, status: int | None = 0, stdin: str = "", cwd: Path | None = None, **variables: str
 ) -> Result:
     """Runs a command and checks its exit status, unless `status` is None."""
-    environment = {**os.environ, **(variables or {})}
-    result = subprocess.run(
-        command, input=stdin, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
-    )
+    options: dict[str, Any] = {"input": stdin, "cwd": cwd, "env": os.environ | variables, "timeout": TIMEOUT_S}
+    result = subprocess.run(command, capture_output=True, errors="replace", check=False, **options)
     assert status in (None, result.returncode), f"expected exit status {status}:\n{transcript(result)}"
     return result
 
@@ -61,33 +48,44 @@ def wait_until(
         time.sleep(interval_s)
 
 
-def eventually(check: Callable[[], None]) -> None:
+def eventually(check: Callable[[], T]) -> T:
     """Repeats a check until it passes, and raises its last failure after the timeout."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:
-            check()
-            return
+            return check()
         except (AssertionError, OSError):
             if time.monotonic() > deadline:
                 raise
         time.sleep(0.25)
 
 
-class Background:
-    """A process that appends its output to a log, and is killed when `stack` closes."""
+def memory_mib(pid: int, field: str = "VmHWM") -> int:
+    """Returns a size from /proc/PID/status, by default the peak resident size."""
+    found = re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
+    if not found:
+        raise ProcessLookupError(f"process {pid} has exited")
+    return int(found[1]) // 1024
 
-    def __init__(
-        self, command: Sequence[str | Path], log: Path, stack: ExitStack, variables: Mapping[str, str] | None = None
-    ) -> None:
-        self.log = log
-        environment = {**os.environ, **(variables or {})}
-        with log.open("a") as output:
-            print("$", *command, "&", file=output, flush=True)
-            self.process = subprocess.Popen(
-                command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
-            )
-        stack.callback(self.kill)
+
+@dataclass
+class Background:
+    process: subprocess.Popen[bytes]
+    log: Path
+
+    def wait_until(self, action: str, condition: Callable[[], object]) -> None:
+        """Waits through I/O errors, such as refused connections, but fails at once if the process exits."""
+
+        def holds() -> object:
+            self.assert_running()
+            with suppress(OSError):
+                return condition()
+            return False
+
+        wait_until(f"{self.log.stem} to {action}", holds, 0.1)
+
+    def reset_peak_memory(self) -> None:
+        Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
 
     def assert_running(self) -> None:
         status = self.process.poll()
@@ -108,6 +106,20 @@ class Background:
         assert status == 0, f"{self.log.stem} exited with {status} on SIGTERM"
 
 
-def print_logs(directory: Path, lines: int = 60) -> None:
-    for log in sorted(directory.glob("*.log")):
-        print(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-lines:], sep="\n")
+class Scope:
+    """A directory for data and logs, and the processes that are killed when `stack` closes."""
+
+    def __init__(self, directory: Path) -> None:
+        directory.mkdir(exist_ok=True)
+        self.directory = directory
+        self.stack = ExitStack()
+
+    def start(self, name: str, *command: str | Path, **variables: str) -> Background:
+        """Starts a program in the directory, and appends its output to NAME.log."""
+        log = self.directory / f"{name}.log"
+        options: dict[str, Any] = {"cwd": self.directory, "env": os.environ | variables, "stdin": subprocess.DEVNULL}
+        with log.open("a") as output:
+            print("$", *command, "&", file=output, flush=True)
+            background = Background(subprocess.Popen(command, stdout=output, stderr=output, **options), log)
+        self.stack.callback(background.kill)
+        return background

@@ -1,5 +1,6 @@
-"""A TCP proxy on loopback that counts a client's traffic, and can stall it in the middle of a transfer."""
+"""A TCP proxy on loopback that records a client's traffic and tokens, and can stall or refuse its requests."""
 
+import re
 import socket
 import threading
 from collections.abc import Iterator
@@ -7,8 +8,11 @@ from contextlib import ExitStack, contextmanager, suppress
 
 
 class Relay:
-    def __init__(self, port: int, stack: ExitStack) -> None:
-        self.peer = ("127.0.0.1", port)
+    def __init__(self, port: int | None, stack: ExitStack) -> None:
+        """Forwards to a loopback port. Without one, it keeps the start of each request in `refused`."""
+        self.port = port
+        self.refused: list[bytes] = []
+        self.tokens: set[str] = set()
         self.server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         stack.callback(self.server.shutdown, socket.SHUT_RDWR)
         self.url = f"http://127.0.0.1:{self.server.getsockname()[1]}"
@@ -24,7 +28,11 @@ class Relay:
                 threading.Thread(target=self.serve, args=[client], daemon=True).start()
 
     def serve(self, client: socket.socket) -> None:
-        with suppress(OSError), client, socket.create_connection(self.peer) as peer:
+        if self.port is None:
+            with client:
+                self.refused.append(client.recv(200))
+            return
+        with suppress(OSError), client, socket.create_connection(("127.0.0.1", self.port)) as peer:
             responses = threading.Thread(target=self.forward, args=[peer, client], daemon=True)
             responses.start()
             self.forward(client, peer)
@@ -36,6 +44,7 @@ class Relay:
             while data := source.recv(1 << 16):
                 with self.changed:
                     self.bytes += len(data)
+                    self.tokens.update(token.decode() for token in re.findall(rb"Bearer ([!-~]+)\r\n", data))
                     self.changed.wait_for(lambda: not self.is_stalled())
                 target.sendall(data)
         with suppress(OSError):

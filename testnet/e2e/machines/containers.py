@@ -1,35 +1,44 @@
 """A LAN of Debian containers that boot systemd. The test itself is on it as a laptop that resolves through Avahi."""
 
+import fcntl
 import os
 import re
 import shutil
 import signal
-import subprocess
+import uuid
 from pathlib import Path
 from unittest import SkipTest
 
+from harness.files import REPOSITORY
 from harness.processes import eventually, run, transcript
 
 from machines import cgroups
-from machines.fixture import REPOSITORY
 
 # `need_machine_tree` in lib.sh creates this directory in the cache.
 TREE = "shoal/machine-bookworm-2"
 SUBNET = "192.168.77"
 PACKAGE = "/media/shoal.deb"
+# The unit's sandbox mounts a new /proc, which shows the shared kernel's boot id. Peers with one id are one machine.
+OWN_BOOT_ID = "[Service]\nBindReadOnlyPaths=/etc/boot-id:/proc/sys/kernel/random/boot_id\n"
 
 
 class Lan:
-    def __init__(self, fixture):
-        self.fixture = fixture
+    def __init__(self, suite):
+        self.suite = suite
         self.host_count = 0
         is_root = Path("/proc/self/uid_map").read_text().split()[2] != "1"
         if not (is_root and cgroups.hierarchy() and os.access(cgroups.own_group(), os.W_OK)):
             raise SkipTest("containers need root and a writable cgroup v2 hierarchy")
-        self.tree = Path(fixture.environment.get("XDG_CACHE_HOME") or f"{fixture.environment['HOME']}/.cache", TREE)
+        environment = suite.caller_environment
+        self.tree = Path(environment.get("XDG_CACHE_HOME") or f"{environment['HOME']}/.cache", TREE)
         assert self.tree.is_dir(), f"{self.tree} is missing; run SHOAL_STEPS=home ./testnet/test"
         os.umask(0o022)
-        self.build_package()
+        # The tests of one run share the parent directory, and the first of them builds the package.
+        media = suite.directory.parent / "media"
+        with media.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not (media / "lib").exists():
+                self.build_package(media)
 
         # These mounts hide the machine's own systemd, D-Bus and Avahi, and its version 1 cgroups.
         run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
@@ -38,14 +47,13 @@ class Lan:
         run("ip", "address", "add", f"{SUBNET}.1/24", "dev", "lan")
         self.resolve_through(Container(self, "laptop", network="/proc/1/ns/net", has_avahi=True))
 
-    def build_package(self):
-        media = self.fixture.directory / "media"
-        command = [REPOSITORY / "node/deploy/package", "--binaries", self.fixture.binaries, "--output", media]
-        assert self.fixture.start("package", *command).process.wait() == 0, "cannot build the package"
+    def build_package(self, media):
+        command = [REPOSITORY / "node/deploy/package", "--binaries", self.suite.options.binaries, "--output", media]
+        assert self.suite.start("package", *command).process.wait() == 0, "cannot build the package"
         next(media.glob("*.deb")).rename(media / "shoal.deb")
         # A test build links a prebuilt RocksDB, which the package does not contain.
         (media / "lib").mkdir()
-        for library in re.findall(r"=> (/.*) \(", run("ldd", self.fixture.binaries / "shoald").stdout):
+        for library in re.findall(r"=> (/.*) \(", run("ldd", self.suite.options.binaries / "shoald").stdout):
             if not library.startswith(("/lib", "/usr/lib")):
                 shutil.copy(library, media / "lib")
 
@@ -66,7 +74,7 @@ class Lan:
 
 class Container:
     def __init__(self, lan, name, network, has_avahi):
-        self.fixture = lan.fixture
+        self.suite = lan.suite
         self.name = name
         self.network = network
         # The layers are in memory, because the temporary directory may itself be on an overlay.
@@ -84,22 +92,26 @@ class Container:
         (self.root / "etc/ld.so.conf.d/00-rocksdb.conf").write_text("/media/lib\n")
         for unit in ["timers.target", *([] if has_avahi else ["avahi-daemon.service", "avahi-daemon.socket"])]:
             (self.root / "etc/systemd/system" / unit).symlink_to("/dev/null")
-        self.fixture.stack.callback(self.save_journal)
+        drop_ins = self.root / "usr/lib/systemd/system/shoald.service.d"
+        drop_ins.mkdir()
+        (drop_ins / "boot-id.conf").write_text(OWN_BOOT_ID)
+        self.suite.stack.callback(self.save_journal)
         self.boot()
         self.run("ldconfig")
 
     def boot(self):
-        group_name = f"{self.fixture.directory.name}/{self.name}"
+        (self.root / "etc/boot-id").write_text(f"{uuid.uuid4()}\n")
+        group_name = f"{self.suite.options.cgroup}/{self.name}"
         cgroups.remove(group_name)
         group = cgroups.own_group() / group_name
         group.mkdir(parents=True)
         command = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group, "systemd-nspawn", "--boot"]
         command += [f"--directory={self.root}", f"--machine={self.name}", f"--network-namespace-path={self.network}"]
         command += ["--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--settings=no"]
-        command += ["--console=passive", f"--bind-ro={self.fixture.directory}/media:/media"]
+        command += ["--console=passive", f"--bind-ro={self.suite.directory.parent}/media:/media"]
         # A real machine has Landlock, which older versions of nspawn filter out.
         command.append("--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self")
-        self.nspawn = self.fixture.start(f"{self.name}-nspawn", *command)
+        self.nspawn = self.suite.start(f"{self.name}-nspawn", *command)
 
         def has_booted():
             self.nspawn.assert_running()
@@ -131,14 +143,13 @@ class Container:
         return Path(f"/proc/{self.pid}/root{path}")
 
     def journal(self, *options):
-        command = ["journalctl", f"--directory={self.root}/var/log/journal", "--all", *options]
-        return subprocess.run(command, capture_output=True, text=True, errors="replace", check=False).stdout
+        return run("journalctl", f"--directory={self.root}/var/log/journal", "--all", *options, status=None).stdout
 
     def save_journal(self):
-        (self.fixture.directory / f"{self.name}-avahi.log").write_text(self.journal("--unit=avahi*", "-n", "10"))
+        (self.suite.directory / f"{self.name}-avahi.log").write_text(self.journal("--unit=avahi*", "-n", "10"))
         programs = ["SYSLOG_IDENTIFIER=shoald", "SYSLOG_IDENTIFIER=shoal"]
         services = self.journal(*programs, "+", "UNIT=shoald.service", "+", "PRIORITY=3")
-        (self.fixture.directory / f"{self.name}-journal.log").write_text(services)
+        (self.suite.directory / f"{self.name}-journal.log").write_text(services)
 
 
 class Host(Container):

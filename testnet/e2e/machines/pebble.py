@@ -5,10 +5,10 @@ import signal
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness import certificates
 from harness.processes import eventually, run
 
-from machines import certificates
-from machines.peers import PORT
+from machines.peers import PORT, certificate_of
 
 DOMAIN = "files.shoal.test"
 ACME_ROOT = Path("acme-root.pem")
@@ -22,7 +22,7 @@ exec curl -fsS -d "{\"host\": \"$2\", \"value\": \"$3\"}" "http://DNS_API/$actio
 
 
 class Pebble:
-    def __init__(self, fixture, validity_s=3600):
+    def __init__(self, suite, validity_s=3600):
         certificates.create("pebble-ca")
         certificates.sign("pebble", "pebble-ca", "IP:127.0.0.1")
         settings = {
@@ -35,18 +35,18 @@ class Pebble:
         }
         Path("pebble.json").write_text(json.dumps({"pebble": settings}))
         unused = ["-http01=", "-https01=", "-tlsalpn01=", "-defaultIPv6="]
-        fixture.start("dns", "pebble-challtestsrv", f"-dns01={DNS}", f"-management={DNS_API}", *unused)
+        suite.start("dns", "pebble-challtestsrv", f"-dns01={DNS}", f"-management={DNS_API}", *unused)
         # By default, Pebble sleeps, rejects nonces and skips validations at random.
         variables = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0", "PEBBLE_AUTHZREUSE": "0"}
-        self.server = fixture.start("pebble", "pebble", "-config=pebble.json", f"-dnsserver={DNS}", **variables)
+        self.server = suite.start("pebble", "pebble", "-config=pebble.json", f"-dnsserver={DNS}", **variables)
         root_url = f"https://{settings['managementListenAddress']}/roots/0"
         eventually(lambda: run("curl", "-fsS", "--cacert", "pebble-ca.pem", "-o", ACME_ROOT, root_url))
         # No peer listens on this address.
         eventually(lambda: self.point_domain_at("127.0.0.1"))
 
         self.flags = [f"--acme-domain={DOMAIN}", f"--acme-directory=https://{settings['listenAddress']}/dir"]
-        self.flags.append(f"--acme-ca-cert={fixture.directory}/pebble-ca.pem")
-        self.dns_command = fixture.directory / "dns-command"
+        self.flags.append(f"--acme-ca-cert={suite.directory}/pebble-ca.pem")
+        self.dns_command = suite.directory / "dns-command"
         self.dns_command.write_text(DNS_COMMAND)
         self.dns_command.chmod(0o755)
         self.dns_flags = [*self.flags, f"--acme-dns-command={self.dns_command}"]
@@ -72,7 +72,7 @@ def shared_certificate(peers, other_than=None):
     served = []
 
     def check():
-        served[:] = [peer.certificate(DOMAIN, ACME_ROOT) for peer in peers]
+        served[:] = [certificate_of(peer, DOMAIN, ACME_ROOT) for peer in peers]
         assert other_than not in served, "a peer still serves the previous certificate"
         assert all(certificate == served[0] for certificate in served), served
 

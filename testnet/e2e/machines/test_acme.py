@@ -2,11 +2,12 @@
 
 import re
 
+from harness import certificates
+from harness.cluster import CLUSTER_ROOT, LOCAL_NAME
 from harness.processes import eventually, run, wait_until
 
-from machines import certificates
 from machines.pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
-from machines.peers import CLUSTER_ROOT, LOCAL_NAME, Cluster, expiry, never_failing
+from machines.peers import Machines, certificate_of, expiry, never_failing
 
 # The last third must cover an election and the 10 s delay after an interrupted order.
 VALIDITY_S = 120
@@ -18,9 +19,9 @@ def orders(peer):
     return peer.daemon.log.read_text().count("ordering an ACME certificate")
 
 
-def test_renewal(fixture):
-    pebble = Pebble(fixture, VALIDITY_S)
-    cluster = Cluster(fixture, "--tls=auto")
+def test_renewal(suite):
+    pebble = Pebble(suite, VALIDITY_S)
+    cluster = Machines(suite, "--tls=auto")
     cluster.upload()
     cluster.stop()
     with pebble.paused():
@@ -33,10 +34,10 @@ def test_renewal(fixture):
     print(f"{leader.name} led, and {follower.name} answered the challenge")
 
     survivors = [peer for peer in cluster.peers if peer is not leader]
-    with never_failing(lambda: cluster.assert_files(survivors, DOMAIN, ACME_ROOT)):
+    with never_failing(lambda: cluster.assert_files(survivors, host=DOMAIN, root=ACME_ROOT)):
         with pebble.paused():
             before = orders(leader)
-            wait_until("the leader to start renewing", lambda: orders(leader) > before, 0.5, VALIDITY_S)
+            wait_until("the leader to start renewing", lambda: orders(leader) > before, 0.5)
             leader.daemon.kill()
         second = shared_certificate(survivors, other_than=first)
     assert expiry(second) > expiry(first)
@@ -47,26 +48,26 @@ def test_renewal(fixture):
     shared_certificate(cluster.peers, other_than=first)
 
 
-def test_no_quorum(fixture):
-    pebble = Pebble(fixture)
-    cluster = Cluster(fixture, *pebble.dns_flags)
+def test_no_quorum(suite):
+    pebble = Pebble(suite)
+    cluster = Machines(suite, *pebble.dns_flags)
     certificate = shared_certificate(cluster.peers)
     last, *others = cluster.peers
     for peer in others:
         peer.daemon.kill()
     probe = ["curl", "-sS", "--cacert", CLUSTER_ROOT, "-o", "/dev/null", "-w", "%{http_code}", f"{last.url}/readyz"]
     wait_until("the loss of the quorum", lambda: run(*probe).stdout == "503", 0.5)
-    assert last.certificate(DOMAIN, ACME_ROOT) == certificate
+    assert certificate_of(last, DOMAIN, ACME_ROOT) == certificate
 
     last.daemon.kill()
-    last.start(*pebble.dns_flags)
+    last.launch(*pebble.dns_flags)
     assert shared_certificate([last]) == certificate
     assert run(*probe).stdout == "503"
 
 
-def test_dns_after_failed_order(fixture):
-    pebble = Pebble(fixture)
-    cluster = Cluster(fixture, *pebble.flags, size=1)
+def test_dns_after_failed_order(suite):
+    pebble = Pebble(suite)
+    cluster = Machines(suite, *pebble.flags, size=1)
 
     def doctor_explains():
         problems = str([it for it in cluster.certificate_findings() if it["severity"] != "ok"])
@@ -77,7 +78,8 @@ def test_dns_after_failed_order(fixture):
     eventually(doctor_explains)
     assert pebble.issued() == 0
 
-    cluster.peers[0].restart(*pebble.dns_flags)
+    cluster.stop()
+    cluster.start(*pebble.dns_flags)
     shared_certificate(cluster.peers)
     calls = [line.split() for line in pebble.dns_command.with_suffix(".calls").read_text().splitlines()]
     record = [f"_acme-challenge.{DOMAIN}.", calls[0][-1]]
@@ -85,11 +87,11 @@ def test_dns_after_failed_order(fixture):
     eventually(cluster.assert_certificates_are_healthy)
 
 
-def test_name_constraints(fixture):
-    cluster = Cluster(fixture, "--tls=auto", size=1)
+def test_name_constraints(suite):
+    cluster = Machines(suite, "--tls=auto", size=1)
     assert cluster.shoal("cluster", "ca").strip() == CLUSTER_ROOT.read_text().strip()
     # Unlike the CLI, a plain request gets an uncompressed backup.
-    backup = cluster.peers[0].get("/api/v1/cluster/backup", token=cluster.token)
+    backup = cluster.http("GET", "/api/v1/cluster/backup")
     keys = set(PKCS8_KEY.findall(backup))
     assert len(keys) == 1, f"the backup has {len(keys)} P-256 keys"
     CLUSTER_ROOT.with_suffix(".key").write_bytes(keys.pop())

@@ -27,8 +27,8 @@ trailer <</Root 1 0 R>>
 """
 
 
-def test_three_machines(fixture):
-    lan = Lan(fixture)
+def test_three_machines(suite):
+    lan = Lan(suite)
     attic = lan.add_host("attic", has_avahi=True)
     cellar = lan.add_host("cellar")
     study = lan.add_host("study", has_avahi=True)
@@ -39,7 +39,7 @@ def test_three_machines(fixture):
 
     welcome = Welcome(set_up_on_terminal(attic, CLUSTER))
     assert welcome.url == f"https://{CLUSTER}.local:4780", welcome.url
-    browser = Browser(fixture, welcome.root)
+    browser = Browser(suite, welcome.root)
     browser.step("acceptInvitation", welcome.invitation, PASSWORD)
     run(*welcome.login, stdin=PASSWORD)
     tickets = [run("shoal", "cluster", "invite").stdout.strip() for _ in range(2)]
@@ -149,9 +149,9 @@ def check_journals(hosts, secrets, tickets=()):
             assert not any(secret in line for secret in forbidden), f"the journal has a secret: {line}"
 
 
-def test_neighbours(fixture):
+def test_neighbours(suite):
     """One cluster listens on port 443. A user without root then creates another with the same name."""
-    lan = Lan(fixture)
+    lan = Lan(suite)
     ours = lan.add_host("ours")
     theirs = lan.add_host("theirs", has_avahi=True)
     install(ours)
@@ -178,9 +178,9 @@ def test_neighbours(fixture):
     check_journals([ours, theirs], [first.secret, second.secret, token.read_text().strip()])
 
 
-def test_loose_disk(fixture):
+def test_loose_disk(suite):
     """The sandboxed service notices that its disk is unmounted, and uses it again without a restart."""
-    host = Lan(fixture).add_host("attic")
+    host = Lan(suite).add_host("attic")
     host.add_disk("/mnt/usb")
     install(host)
     type_on(host, *SETUP, "--cluster", CLUSTER, "--blocks-dir", "/mnt/usb")

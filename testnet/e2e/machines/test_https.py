@@ -5,13 +5,13 @@ import time
 from harness.processes import eventually, wait_until
 
 from machines.pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
-from machines.peers import Cluster, expiry
+from machines.peers import Machines, certificate_of, expiry
 
 LIFETIME_S = 45
 
 
-def test_turn_on(fixture):
-    cluster = Cluster(fixture)
+def test_turn_on(suite):
+    cluster = Machines(suite)
     cluster.upload()
     eventually(lambda: cluster.shoal("cluster", "upgrade"))
     assert cluster.query("cluster", "config")["feature_level"] >= 5
@@ -19,21 +19,21 @@ def test_turn_on(fixture):
     eventually(cluster.assert_certificates_are_healthy)
 
 
-def test_expired(fixture):
-    pebble = Pebble(fixture, LIFETIME_S)
+def test_expired(suite):
+    pebble = Pebble(suite, LIFETIME_S)
     flags = [*pebble.flags, f"--tls-lifetime={LIFETIME_S}s"]
     pebble.point_domain_at("127.0.0.10")
-    cluster = Cluster(fixture, *flags)
+    cluster = Machines(suite, *flags)
     cluster.upload()
-    old = [shared_certificate(cluster.peers), *(peer.certificate() for peer in cluster.peers)]
+    old = [shared_certificate(cluster.peers), *(certificate_of(peer) for peer in cluster.peers)]
     cluster.stop()
     # A peer may have renewed a certificate just before it stopped.
     expired_at = time.time() + LIFETIME_S + 1
     assert max(map(expiry, old)) < expired_at, old
-    wait_until("the certificates to expire", lambda: time.time() > expired_at, 1, 2 * LIFETIME_S)
+    wait_until("the certificates to expire", lambda: time.time() > expired_at, 1)
 
     cluster.start(*flags)
     cluster.assert_files(cluster.peers)
     shared_certificate(cluster.peers)
-    cluster.assert_files(cluster.peers, DOMAIN, ACME_ROOT)
+    cluster.assert_files(cluster.peers, host=DOMAIN, root=ACME_ROOT)
     eventually(cluster.assert_certificates_are_healthy)

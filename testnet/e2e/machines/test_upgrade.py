@@ -1,29 +1,28 @@
 """Released daemons and clients, together with this build."""
 
 import os
-import random
-import shutil
 from pathlib import Path
 from unittest import SkipTest
 
+from harness.files import random_bytes
 from harness.processes import eventually, run
 
-from machines.peers import Cluster
+from machines.peers import Machines
 
 
-def released(fixture, variable):
-    if not (paths := fixture.environment.get(variable)):
+def released(suite, variable):
+    if not (paths := suite.caller_environment.get(variable)):
         raise SkipTest(f"{variable} names no released program")
-    return paths.split(os.pathsep)
+    return [suite.caller_directory / path for path in paths.split(os.pathsep)]
 
 
 def level(cluster):
     return cluster.query("cluster", "config")["feature_level"]
 
 
-def test_rolling(fixture):
-    [daemon] = released(fixture, "SHOAL_RELEASED")
-    cluster = Cluster(fixture, program=daemon)
+def test_rolling(suite):
+    [daemon] = released(suite, "SHOAL_RELEASED")
+    cluster = Machines(suite, program=daemon)
     cluster.upload()
     before = level(cluster)
     print(f"starting on {daemon}, at feature level {before}")
@@ -37,7 +36,7 @@ def test_rolling(fixture):
 
 def use_client(client, bucket):
     """Runs everyday commands with the saved login."""
-    files = {"note": b"a note", "photo": random.Random(bucket).randbytes(3_000_000)}
+    files = {"note": b"a note", "photo": random_bytes(bucket, 3_000_000)}
     Path(bucket).mkdir()
     for name, content in files.items():
         Path(bucket, name).write_bytes(content)
@@ -51,10 +50,9 @@ def use_client(client, bucket):
     return {f"{bucket}/{name}": content for name, content in files.items()}
 
 
-def test_clients(fixture):
-    clients = released(fixture, "SHOAL_RELEASED_CLIENTS")
-    cluster = Cluster(fixture, "--tls=auto", size=1)
-    [peer] = cluster.peers
+def test_clients(suite):
+    clients = released(suite, "SHOAL_RELEASED_CLIENTS")
+    cluster = Machines(suite, "--tls=auto", size=1)
     assert level(cluster) >= 5
     link = cluster.shoal("cluster", "ca", "--link").strip()
     for number, client in enumerate(clients):
@@ -67,7 +65,5 @@ def test_clients(fixture):
         run("shoal", "ls")
 
         cluster.stop()
-        shutil.rmtree(peer.data / "metadata")
-        run("shoald", "recover", f"--data-dir={peer.data}", "--from=saved.backup", "--yes")
-        cluster.start("--tls=auto")
+        cluster.recover("saved.backup", "--tls=auto")
         cluster.assert_files(cluster.peers)

@@ -7,17 +7,19 @@ Each part starts each system afresh. Traffic counts both hops. TMPDIR selects th
 import argparse
 import filecmp
 import os
+import shutil
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.processes import CLONE_NEWNET, isolate, print_logs, run, unshare, wait_until
-from two_way.computer import MIB
+from harness.files import MIB
+from harness.processes import CLONE_NEWNET, memory_mib, run, unshare, wait_until
+from harness.suite import Suite, absolute_path
 
 from measure.sync_systems import Shoal, Syncthing, System
 
@@ -119,32 +121,28 @@ def cpu_seconds(pid: int) -> float:
     return (int(user) + int(kernel)) / os.sysconf("SC_CLK_TCK")
 
 
-def memory_mib(pid: int, field: str) -> float:
-    return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]) / 1024
-
-
-def small(system: System) -> Results:
+def test_small(system: System) -> Results:
     return {Measure("5,000 files of 4 KiB, s", speedup=5): send_files(system, "small", 5000, 4096)}
 
 
-def large(system: System) -> Results:
+def test_large(system: System) -> Results:
     return {Measure("512 MiB in files of 4 MiB, s", speedup=2.5): send_files(system, "large", 128, 4 * MIB)}
 
 
-def edit(system: System) -> Results:
+def test_edit(system: System) -> Results:
     send_files(system, "edit", 1, 4096)
     median = statistics.median(send_edit(system, "edit/0/0", 0) for _ in range(9))
     return {Measure("One edit, median s", speedup=3): median}
 
 
-def blocks(system: System) -> Results:
+def test_blocks(system: System) -> Results:
     send_files(system, "image", 1, 256 * MIB)
     before = traffic_mib()
     send_edit(system, "image/0/0", 100 * MIB + 4096)
     return {Measure("1 KiB changed in 256 MiB, MiB sent", maximum=3): traffic_mib() - before}
 
 
-def rename(system: System) -> Results:
+def test_rename(system: System) -> Results:
     send_files(system, "old", 128, 4 * MIB)
     before = traffic_mib()
     new = (system.source / "old").rename(system.source / "new")
@@ -154,7 +152,7 @@ def rename(system: System) -> Results:
     return {Measure("A 512 MiB folder renamed, MiB sent", maximum=1): traffic_mib() - before}
 
 
-def idle(system: System) -> Results:
+def test_idle(system: System) -> Results:
     """Reports the higher figure of the two clients, which keep running after they have transferred the files."""
     send_files(system, "idle", 100_000, 64)
     time.sleep(30)
@@ -173,50 +171,40 @@ def limited(system: System, direction: str) -> Results:
     return {Measure(f"{direction} limited to {LIMIT_MIB} MiB/s, MiB/s"): rate}
 
 
-PARTS: dict[str, Callable[[System], Results]] = {
-    **{part.__name__: part for part in (small, large, edit, blocks, rename, idle)},
-    "limit-upload": lambda system: limited(system, "Upload"),
-    "limit-download": lambda system: limited(system, "Download"),
-}
+test_limit_upload = partial(limited, direction="Upload")
+test_limit_download = partial(limited, direction="Download")
 
 
-def run_part(part: str, scratch: Path, syncthing: Path | None) -> Results:
+def run_part(suite: Suite, part: str, syncthing: Path | None) -> Results:
     """Runs one part on Syncthing if its program is given, and otherwise on Shoal."""
-    with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=scratch)))
-        flags = [f"--{part}={LIMIT_MIB}MiB"] if part.startswith("limit-") else []
-        try:
-            system = Syncthing(directory, stack, syncthing) if syncthing else Shoal(directory, stack, *flags)
-            settle(system)
-            # The first file proves that both hops are connected.
-            send_files(system, "warm-up", 1, 1)
-            return PARTS[part](system)
-        except BaseException:
-            print_logs(directory, lines=20)
-            raise
+    results: Results = {}
+    flags = [f"--{part.replace('_', '-')}={LIMIT_MIB}MiB"] if part.startswith("limit_") else []
+    with suite.case(f"{part}-syncthing" if syncthing else part) as scope:
+        system = Syncthing(scope, syncthing) if syncthing else Shoal(scope, *flags)
+        settle(system)
+        # The first file proves that both hops are connected.
+        send_files(system, "warm-up", 1, 1)
+        results.update(suite.tests[part](system))
+    shutil.rmtree(scope.directory)
+    return results
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binaries", type=Path, help="directory with shoal and shoald")
-    parser.add_argument("parts", nargs="*", default=[], metavar="PART", help=f"{', '.join(PARTS)} (default: all)")
-    parser.add_argument("--syncthing", type=Path, metavar="PATH", help="Syncthing 2 (default: measure only Shoal)")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.parts) - PARTS.keys():
-        parser.error(f"unknown parts: {', '.join(unknown)}")
-    syncthing = arguments.syncthing.resolve(strict=True) if arguments.syncthing else None
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--syncthing", type=absolute_path, metavar="PATH", help="Syncthing 2 (default: only Shoal)")
+
+
+def main(suite: Suite) -> None:
+    syncthing = suite.options.syncthing
     if not unshare(CLONE_NEWNET):
         sys.exit("cannot create a network namespace; run this as root or under `unshare --map-root-user`")
     run("ip", "link", "set", "lo", "up")
-    with tempfile.TemporaryDirectory(prefix="shoal-two-way-bench-") as scratch:
-        isolate(arguments.binaries, Path(scratch))
-        for program in filter(None, ["shoal", syncthing]):
-            print(run(program, "--version").stdout, end="")
-        print("\n| Measure | Shoal | Syncthing | Target |\n|---|---|---|---|", flush=True)
-        for part in arguments.parts or PARTS:
-            ours = run_part(part, Path(scratch), None)
-            theirs = run_part(part, Path(scratch), syncthing) if syncthing and not part.startswith("limit-") else {}
-            for measure, value in ours.items():
-                other = f"{theirs[measure]:.2f}" if theirs else "-"
-                verdict = measure.verdict(value, theirs.get(measure))
-                print(f"| {measure.label} | {value:.2f} | {other} | {verdict} |", flush=True)
+    for program in filter(None, ["shoal", syncthing]):
+        print(run(program, "--version").stdout, end="")
+    rows = []
+    for part in suite.tests:
+        ours = run_part(suite, part, None)
+        theirs = run_part(suite, part, syncthing) if syncthing and not part.startswith("limit_") else {}
+        for measure, value in ours.items():
+            other = f"{theirs[measure]:.2f}" if theirs else "-"
+            rows.append(f"| {measure.label} | {value:.2f} | {other} | {measure.verdict(value, theirs.get(measure))} |")
+    print("\n| Measure | Shoal | Syncthing | Target |", "|---|---|---|---|", *rows, "", sep="\n")

@@ -2,14 +2,14 @@
 
 import copy
 import json
-import urllib.request
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 from xml.etree import ElementTree
 
-from harness.cluster import Cluster, free_ports
-from harness.processes import TIMEOUT_S, Background, run
+from harness.cluster import Cluster
+from harness.network import fetch, free_port
+from harness.processes import Background, Scope, run
 from two_way.computer import Computer
 
 SYNCTHING_OPTIONS = {
@@ -34,9 +34,9 @@ class System(Protocol):
 
 
 class Shoal:
-    def __init__(self, directory: Path, stack: ExitStack, *flags: str) -> None:
-        cluster = Cluster(directory, stack)
-        self.computers = [Computer(directory / name, "bench/shared", stack) for name in ("laptop", "desktop")]
+    def __init__(self, scope: Scope, *flags: str) -> None:
+        cluster = Cluster(scope)
+        self.computers = [Computer(scope, name, "bench/shared") for name in ("laptop", "desktop")]
         self.source = self.computers[0].folder
         self.destination = self.computers[1].folder
         self.clients: list[Background] = []
@@ -56,12 +56,12 @@ def child(parent: ElementTree.Element, path: str) -> ElementTree.Element:
 
 
 class SyncthingDevice:
-    def __init__(self, program: Path, home: Path, port: int, gui_port: int) -> None:
+    def __init__(self, program: Path, home: Path) -> None:
         self.program = program
         self.home = home
         self.folder = home.with_suffix(".folder")
-        self.address = f"tcp://127.0.0.1:{port}"
-        self.gui = f"127.0.0.1:{gui_port}"
+        self.address = f"tcp://127.0.0.1:{free_port()}"
+        self.gui = f"127.0.0.1:{free_port()}"
         (self.folder / ".stfolder").mkdir(parents=True)
         run(program, "generate", "--home", home, "--no-port-probing")
         self.config = ElementTree.parse(home / "config.xml").getroot()
@@ -82,33 +82,31 @@ class SyncthingDevice:
             self.config.append(device)
         ElementTree.ElementTree(self.config).write(self.home / "config.xml")
 
-    def start(self, stack: ExitStack) -> Background:
+    def start(self, scope: Scope) -> Background:
         command = [str(self.program), "serve", f"--home={self.home}", "--no-browser", "--no-restart", "--no-upgrade"]
         # Without this variable, the process is only a monitor, and its child would be neither measured nor killed.
-        return Background(command, self.home.with_suffix(".log"), stack, {"STMONITORED": "yes"})
+        return scope.start(self.home.name, *command, STMONITORED="yes")
 
     def is_idle(self) -> bool:
         headers = {"X-API-Key": child(self.config, "gui/apikey").text or ""}
-        request = urllib.request.Request(f"http://{self.gui}/rest/db/status?folder=bench", headers=headers)
-        with suppress(OSError), urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
-            status = json.load(response)
+        with suppress(OSError, json.JSONDecodeError):
+            status = json.loads(fetch(f"http://{self.gui}/rest/db/status?folder=bench", headers=headers).body)
             return bool(status["state"] == "idle" and status["needTotalItems"] == 0)
         return False
 
 
 class Syncthing:
-    def __init__(self, directory: Path, stack: ExitStack, program: Path) -> None:
-        ports = free_ports(6)
+    def __init__(self, scope: Scope, program: Path) -> None:
         names = ("server", "laptop", "desktop")
-        self.devices = [SyncthingDevice(program, directory / name, ports.pop(), ports.pop()) for name in names]
+        self.devices = [SyncthingDevice(program, scope.directory / name) for name in names]
         server, laptop, desktop = self.devices
         server.configure(laptop, desktop)
         laptop.configure(server)
         desktop.configure(server)
-        server.start(stack)
+        server.start(scope)
         self.source = laptop.folder
         self.destination = desktop.folder
-        self.clients = [laptop.start(stack), desktop.start(stack)]
+        self.clients = [laptop.start(scope), desktop.start(scope)]
 
     def is_idle(self) -> bool:
         return all(device.is_idle() for device in self.devices)

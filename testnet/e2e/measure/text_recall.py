@@ -10,17 +10,17 @@ import codecs
 import email
 import email.policy
 import hashlib
-import os
 import re
 import subprocess
-import sys
 import tempfile
 import unicodedata
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.processes import TIMEOUT_S, run
+from harness.suite import Suite, absolute_path
+
 RECALL_MIN = 0.95
-TIMEOUT_S = 300
 WRITER_TEXT = "txt:Text (encoded):UTF8"
 # Every sheet as UTF-8, with values as they are entered rather than as they are formatted.
 CALC_TEXT = "csv:Text - txt - csv (StarCalc):9,34,76,1,,0,false,true,false,false,false,-1"
@@ -45,12 +45,8 @@ def as_typed(text: str) -> str:
     return re.sub(forms, lambda form: unicodedata.normalize("NFKC", form[0]), text.replace("\xad", ""))
 
 
-def run(*command: str | Path) -> str:
-    return subprocess.run(command, capture_output=True, check=True, timeout=TIMEOUT_S).stdout.decode(errors="replace")
-
-
 def pdf_text(path: Path) -> str:
-    return run("pdftotext", "-enc", "UTF-8", path, "-")
+    return run("pdftotext", "-enc", "UTF-8", path, "-").stdout
 
 
 def plain_text(path: Path) -> str:
@@ -115,23 +111,21 @@ class References:
             return "\n".join(pdf_text(path) if path.suffix == ".pdf" else path.read_text("utf-8") for path in paths)
 
 
-def check_format(kind: str, paths: list[Path], references: References, shoald: Path, env: dict[str, str]) -> bool:
+def check_format(kind: str, paths: list[Path], references: References, command: list[str]) -> bool:
     """Prints the recall of one format and of its weak files, and returns whether it is high enough."""
     found = total = 0
     recalls = []
     for path in paths:
         try:
             expected = words(as_typed(references.text(path)))
-        except (subprocess.SubprocessError, ValueError, LookupError) as error:
+        except (AssertionError, subprocess.SubprocessError, ValueError, LookupError) as error:
             print(f"  {path.name}: not counted, no reference: {error}")
             continue
         if not expected:
             print(f"  {path.name}: not counted, the reference has no words")
             continue
         with path.open("rb") as file:
-            result = subprocess.run(
-                [shoald, "extract-text"], stdin=file, capture_output=True, env=env, check=False, timeout=TIMEOUT_S
-            )
+            result = subprocess.run(command, stdin=file, capture_output=True, check=False, timeout=TIMEOUT_S)
         missing = expected - words(result.stdout.decode())
         found += len(expected) - len(missing)
         total += len(expected)
@@ -147,27 +141,23 @@ def check_format(kind: str, paths: list[Path], references: References, shoald: P
     return found / total >= RECALL_MIN
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("bin_dir", type=Path, help="the folder that holds shoald")
-    parser.add_argument("samples_dir", type=Path, help="a folder of documents, searched recursively")
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("samples_dir", type=absolute_path, help="a folder of documents, searched recursively")
     parser.add_argument("--hide-pdftotext", action="store_true", help="measure Shoal's built-in PDF parser")
-    parser.add_argument("--cache", type=Path, metavar="DIR", help="keep LibreOffice's texts here between runs")
+    parser.add_argument("--cache", type=absolute_path, metavar="DIR", help="keep LibreOffice's texts here between runs")
     parser.add_argument("--format", action="append", choices=FORMATS, help="check only this format (repeatable)")
-    args = parser.parse_args()
-    shoald = args.bin_dir.resolve() / "shoald"
-    if not shoald.is_file():
-        parser.error(f"{shoald} does not exist; run ./testnet/build")
+
+
+def main(suite: Suite) -> None:
+    args = suite.options
     samples: dict[str, list[Path]] = {}
-    for path in sorted(args.samples_dir.resolve().rglob("*")):
+    for path in sorted(args.samples_dir.rglob("*")):
         if path.is_file() and (kind := path.suffix[1:].lower()) in (args.format or FORMATS):
             samples.setdefault(kind, []).append(path)
-    if not samples:
-        parser.error(f"{args.samples_dir} has no documents to check")
-    with tempfile.TemporaryDirectory() as scratch:
-        references = References(Path(scratch), args.cache or Path(scratch))
-        references.cache.mkdir(parents=True, exist_ok=True)
-        env = {**os.environ, "PATH": scratch} if args.hide_pdftotext else dict(os.environ)
-        failed = [kind for kind, paths in samples.items() if not check_format(kind, paths, references, shoald, env)]
-    if failed:
-        sys.exit(f"Recall is below {RECALL_MIN:.0%} for: {', '.join(failed)}")
+    assert samples, f"{args.samples_dir} has no documents to check"
+    references = References(suite.directory, args.cache or suite.directory)
+    references.cache.mkdir(parents=True, exist_ok=True)
+    prefix = ["env", f"PATH={suite.directory}"] if args.hide_pdftotext else []
+    command = [*prefix, f"{args.binaries}/shoald", "extract-text"]
+    failed = [kind for kind, paths in samples.items() if not check_format(kind, paths, references, command)]
+    assert not failed, f"recall is below {RECALL_MIN:.0%} for: {', '.join(failed)}"

@@ -2,196 +2,103 @@
 
 Each client runs against a peer directly, and then over HTTPS through nginx as the manual configures it.
 Needs rclone, restic, aws, s3cmd, nginx and openssl, and the boto3 module.
+`--full` uses five peers and up to 2,000 files, and kills the leader for each client.
 """
 
-import argparse
-import hashlib
-import json
 import os
 import random
 import shutil
-import signal
-import subprocess
-import sys
-import tempfile
-import time
-import urllib.error
-import urllib.request
+import socket
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from typing import Any
+from functools import partial
 
-import boto3
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+from harness.cluster import QUIC, Cluster
+from harness.files import AWKWARD_NAMES, MIB, assert_same, files_in
+from harness.network import fetch
+from harness.processes import run, wait_until
 
 from s3 import proxies
+from s3.boto import check_unusual_requests, client, error_code
 
-MIB = 1 << 20
-COMMAND_TIMEOUT_S = 900
 FULL_FILES = {"rclone": 2000, "restic": 2000}
-NAMES = [
-    "plain.txt", "two  spaces", "trailing space ", " leading space", "plus+sign", "100%", "%2F%20",
-    "a&b=c", "what?", "#hash", "semi;colon,comma", "<xml>", "'single' \"double\"", "back\\slash",
-    "tilde~star*", "[a]{b}(c)", "colon:at@$!", "caret^pipe|`", "größe", "日本語", "🐟", "e\u0301",
-    ".hidden", "dots...", "-dash", "x" * 200,
-]  # fmt: skip
-
-
-def run(*command):
-    result = subprocess.run(
-        [str(part) for part in command],
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=COMMAND_TIMEOUT_S,
-    )
-    if result.returncode != 0:
-        raise AssertionError(f"{result.args} exited with {result.returncode}:\n{result.stderr[-3000:]}")
-    return result.stdout
 
 
 def make_tree(root, count, large_mib):
     """Writes `count` files with awkward names. Some are empty, and one needs a multipart upload."""
     rng = random.Random(count)
     for number in range(count - 1):
-        folder, name = divmod(number, len(NAMES))
-        path = root / f"{folder} {NAMES[folder % len(NAMES)]}" / NAMES[name]
+        folder, name = divmod(number, len(AWKWARD_NAMES))
+        path = root / f"{folder} {AWKWARD_NAMES[folder % len(AWKWARD_NAMES)]}" / AWKWARD_NAMES[name]
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(rng.randbytes(rng.choice([0, 1, 700, 9000, 70000])))
     (root / "large.bin").write_bytes(rng.randbytes(large_mib * MIB + 123))
 
 
-def files(root):
-    return {str(path.relative_to(root)): path for path in sorted(root.rglob("*")) if path.is_file()}
+class Target(Cluster):
+    """A cluster whose last peer is the one to kill. S3 clients use the proxy, or else the first peer."""
 
-
-def assert_same(left, right, describe=lambda path: hashlib.sha256(path.read_bytes()).digest()):
-    a, b = ({(name, describe(path)) for name, path in files(root).items()} for root in (left, right))
-    assert a and a == b, f"{left} and {right} differ: {sorted(a ^ b)[:5]}"
-
-
-def error_code(request):
-    try:
-        request()
-    except ClientError as error:
-        return error.response["Error"]["Code"]
-    return None
-
-
-class Cluster:
-    """A `testnet` cluster. S3 clients use `endpoint`: the proxy, or a peer that stays up."""
-
-    def __init__(self, binaries, directory, peers):
-        self.binaries, self.directory = binaries, directory
-        self.testnet("up", "--nodes", peers)
-        self.state = json.loads((directory / "testnet.json").read_text())["clusters"][0]
-        self.nodes = self.state["nodes"]
-        self.gateway, self.victim, self.is_victim_up = self.nodes[0], None, False
-        self.proxy: str | None = None
-
-    def testnet(self, command, *arguments):
-        run(self.binaries / "testnet", command, "--dir", self.directory, *arguments)
-
-    def shoal(self, *arguments):
-        options = ["--endpoint", self.gateway["http"], "--token", self.state["admin_token"]]
-        return run(self.binaries / "shoal", *options, *arguments)
-
-    def get(self, path):
-        headers = {"Authorization": f"Bearer {self.state['admin_token']}"}
-        request = urllib.request.Request(f"{self.gateway['http']}/api/v1/{path}", headers=headers)
-        with urllib.request.urlopen(request, timeout=60) as response:
-            return json.load(response)
+    proxy = None
+    victim = None
 
     @property
     def endpoint(self):
-        return self.proxy or self.gateway["s3"]
-
-    def bucket(self, name: str) -> str:
-        """Returns a bucket name that the other route does not use."""
-        return f"{name}-proxied" if self.proxy else name
-
-    def proxied_peers(self) -> list[str]:
-        """Returns the S3 addresses of two peers that are up."""
-        return [node["s3"].removeprefix("http://") for node in self.nodes if node is not self.victim][:2]
+        return self.proxy or self.peers[0].s3_url
 
     def prepare_failure(self):
         """Restarts the previous victim, and makes the leader the next one."""
-        if self.victim:
-            self.testnet("restart", self.victim["name"])
-        deadline = time.monotonic() + COMMAND_TIMEOUT_S
-        while True:
-            assert time.monotonic() < deadline, "the cluster has no leader or too few voters"
-            status = self.get("cluster")
-            voters = sum(peer["raft"] == "voter" for peer in status["peers"])
-            if status["leader"] and voters >= 3:
-                break
-            time.sleep(0.2)
-        self.victim = next(node for node in self.nodes if node["peer_id"] == status["leader"])
-        self.gateway = next(node for node in self.nodes if node is not self.victim)
-        self.is_victim_up = True
+        if self.victim and self.victim not in self.running():
+            self.victim.start(QUIC)
+        self.wait_for_voters()
+        self.victim = self.leader()
+        self.peers.sort(key=lambda peer: peer is self.victim)
 
     def upload(self, bucket, work):
         """Runs `work`. If the victim is up, kills it once the bucket has gained an object."""
-        before = self.get(f"buckets/{bucket}")["objects"]
+        describe = partial(self.api, "GET", f"buckets/{bucket}")
+        before = describe()["objects"]
         with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(work)
-            if self.is_victim_up:
-                while not running.done() and self.get(f"buckets/{bucket}")["objects"] == before:
-                    time.sleep(0.05)
-                self.testnet("kill", self.victim["name"])
-                self.is_victim_up = False
-                moment = "after" if running.done() else "during"
-                print(f"  killed the leader, {self.victim['name']}, {moment} the upload", flush=True)
-            running.result()
+            upload = pool.submit(work)
+            if self.victim in self.running():
+                wait_until("the first object", lambda: upload.done() or describe()["objects"] != before)
+                self.victim.daemon.kill()
+                print(f"  killed the leader {'after' if upload.done() else 'during'} the upload", flush=True)
+            upload.result()
+
+    def rclone(self, *arguments):
+        options = ["--s3-provider=Other", f"--s3-endpoint={self.endpoint}", "--s3-env-auth", "--s3-upload-cutoff=8M"]
+        run("rclone", *options, *arguments)
 
 
-def rclone_command(cluster):
-    state = cluster.state
-    options = [
-        "--s3-provider=Other",
-        f"--s3-endpoint={cluster.endpoint}",
-        f"--s3-access-key-id={state['access_key']}",
-        f"--s3-secret-access-key={state['secret_key']}",
-        "--s3-upload-cutoff=8M",
-    ]
-    return lambda *arguments: run("rclone", *options, *arguments)
-
-
-def check_rclone(cluster, tree, _):
-    rclone, bucket = rclone_command(cluster), cluster.bucket("rclone")
+def test_rclone(cluster, bucket, tree, _):
     remote = f":s3:{bucket}"
-    rclone("mkdir", remote)
-    cluster.upload(bucket, lambda: rclone("copy", "--transfers=16", tree, remote))
-    rclone("check", tree, remote)
-    rclone("check", "--download", tree, remote)
-    rclone("moveto", f"{remote}/large.bin", f"{remote}/moved.bin")
-    rclone("purge", remote)
+    cluster.rclone("mkdir", remote)
+    cluster.upload(bucket, lambda: cluster.rclone("copy", "--transfers=16", tree, remote))
+    cluster.rclone("check", tree, remote)
+    cluster.rclone("check", "--download", tree, remote)
+    cluster.rclone("moveto", f"{remote}/large.bin", f"{remote}/moved.bin")
+    cluster.rclone("purge", remote)
 
 
-def check_restic(cluster, tree, work):
-    def restic(*arguments):
-        return run("restic", "--no-cache", "--repo", f"s3:{cluster.endpoint}/{bucket}", *arguments)
-
-    bucket = cluster.bucket("restic")
+def test_restic(cluster, bucket, tree, work):
+    repository = f"s3:{cluster.endpoint}/{bucket}"
+    restic = partial(run, "restic", "--no-cache", "--repo", repository, RESTIC_PASSWORD="test")
     source = work / "source"
     shutil.copytree(tree, source)
     restic("init")
-    cluster.upload(bucket, lambda: restic("backup", "--pack-size", 4, source))
+    cluster.upload(bucket, lambda: restic("backup", "--pack-size=4", source))
     (source / "large.bin").write_bytes(b"replaced")
     restic("backup", source)
-    restic("forget", "--keep-last", 1, "--prune")
+    restic("forget", "--keep-last=1", "--prune")
     restic("check", "--read-data")
     restic("restore", "latest", "--target", work / "restored")
     assert_same(source, work / "restored" / source.relative_to("/"))
 
 
-def check_aws(cluster, tree, work):
+def test_aws(cluster, bucket, tree, work):
     def aws(*arguments):
         options = ["--endpoint-url", cluster.endpoint, "--ca-bundle", os.environ["SSL_CERT_FILE"]]
-        return run("aws", *options, "s3", *arguments)
+        return run("aws", *options, "s3", *arguments).stdout
 
-    bucket = cluster.bucket("aws")
     remote = f"s3://{bucket}"
     aws("mb", remote)
     cluster.upload(bucket, lambda: aws("sync", tree, f"{remote}/tree"))
@@ -203,15 +110,14 @@ def check_aws(cluster, tree, work):
     aws("rb", "--force", remote)
 
 
-def check_s3cmd(cluster, tree, work):
+def test_s3cmd(cluster, bucket, tree, work):
     def s3cmd(*arguments):
         host = cluster.endpoint.partition("://")[2]
-        keys = [f"--{name}={cluster.state[name]}" for name in ("access_key", "secret_key")]
+        keys = [f"--access_key={cluster.s3_key[0]}", f"--secret_key={cluster.s3_key[1]}"]
         tls = f"--ca-certs={os.environ['SSL_CERT_FILE']}" if cluster.proxy else "--no-ssl"
         options = [tls, f"--host={host}", f"--host-bucket={host}", "--multipart-chunk-size-mb=5"]
-        return run("s3cmd", *options, *keys, *arguments)
+        return run("s3cmd", *options, *keys, *arguments).stdout
 
-    bucket = cluster.bucket("s3cmd")
     remote = f"s3://{bucket}"
     s3cmd("mb", remote)
     cluster.upload(bucket, lambda: s3cmd("sync", f"{tree}/", f"{remote}/"))
@@ -222,21 +128,11 @@ def check_s3cmd(cluster, tree, work):
     s3cmd("rb", "--recursive", "--force", remote)
 
 
-def check_boto3(cluster, tree, work):
-    def client(prefix="", secret=None):
-        return boto3.client(
-            "s3",
-            endpoint_url=cluster.endpoint,
-            verify=os.environ["SSL_CERT_FILE"],
-            region_name="eu-north-1",
-            aws_access_key_id=cluster.state[f"{prefix}access_key"],
-            aws_secret_access_key=secret or cluster.state[f"{prefix}secret_key"],
-            config=Config(signature_version="s3v4"),
-        )
-
-    s3, bucket = client(), cluster.bucket("boto")
+def test_boto3(cluster, bucket, tree, work):
+    client_with = partial(client, cluster.endpoint, region="eu-north-1")
+    s3 = client_with(cluster.s3_key)
     s3.create_bucket(Bucket=bucket)
-    cluster.upload(bucket, lambda: [s3.upload_file(str(p), bucket, k) for k, p in files(tree).items()])
+    cluster.upload(bucket, lambda: [s3.upload_file(str(p), bucket, k) for k, p in files_in(tree).items()])
     for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket, MaxKeys=17):
         for entry in page["Contents"]:
             path = work / "copy" / entry["Key"]
@@ -245,54 +141,23 @@ def check_boto3(cluster, tree, work):
     assert_same(tree, work / "copy")
 
     large = {"Bucket": bucket, "Key": "large.bin"}
-    with urllib.request.urlopen(s3.generate_presigned_url("get_object", large), timeout=60) as response:
-        assert response.read() == (tree / "large.bin").read_bytes()
-    assert error_code(lambda: client(secret="wrong").get_object(**large)) == "SignatureDoesNotMatch"
-    assert error_code(lambda: client("alt_").get_object(**large)) in ("AccessDenied", "NoSuchBucket")
-    cluster.shoal("grant", bucket, "--user", "s3-alt", "--read")
-    assert error_code(lambda: client("alt_").head_object(**large)) is None
-    assert error_code(lambda: client("alt_").delete_object(**large)) == "AccessDenied"
+    assert fetch(s3.generate_presigned_url("get_object", large)).body == (tree / "large.bin").read_bytes()
+    guest = client_with(cluster.create_s3_key("guest"))
+    assert error_code(lambda: client_with((cluster.s3_key[0], "wrong")).get_object(**large)) == "SignatureDoesNotMatch"
+    assert error_code(lambda: guest.get_object(**large)) in ("AccessDenied", "NoSuchBucket")
+    cluster.shoal("grant", bucket, "--user", "guest", "--read")
+    assert error_code(lambda: guest.head_object(**large)) is None
+    assert error_code(lambda: guest.delete_object(**large)) == "AccessDenied"
     check_unusual_requests(s3, bucket)
 
 
-def check_unusual_requests(s3: Any, bucket: str) -> None:
-    """Sends what a proxy's defaults would alter or refuse, and a browser upload."""
-    metadata = {"under_score": "a", "dotted.name": "b", "long": "c" * 8000}
-    disposition = 'attachment; filename="größe\u202fAM.html"'
-    for key in ["double//slash", "/leading", "dot/./dot/../segments"]:
-        name = {"Bucket": bucket, "Key": key}
-        s3.put_object(**name, Body=b"<p>" * 999, ContentType="text/html", Metadata=metadata)
-        assert s3.head_object(**name)["Metadata"] == metadata
-        assert s3.list_objects_v2(Bucket=bucket, Prefix=key)["Contents"][0]["Key"] == key
-    name = {"Bucket": bucket, "Key": "page"}
-    etag = s3.put_object(**name, Body=b"<p>" * 999, ContentType="text/html", ContentDisposition=disposition)["ETag"]
-    request = urllib.request.Request(s3.generate_presigned_url("get_object", name), headers={"Accept-Encoding": "gzip"})
-    with urllib.request.urlopen(request, timeout=60) as response:
-        assert (response.headers["ETag"], response.read()) == (etag, b"<p>" * 999)
-        assert response.headers["Content-Disposition"].encode("latin-1").decode() == disposition
-
-    form = s3.generate_presigned_post(bucket, "form/${filename}", Conditions=[["content-length-range", 1, 4]])
-    start = "--edge\r\nContent-Disposition: form-data; name="
-    fields = "".join(f'{start}"{field}"\r\n\r\n{value}\r\n' for field, value in form["fields"].items())
-    for content, status in [("data", 204), ("too long", 400), ("", 400)]:
-        body = f'{fields}{start}"file"; filename="a.txt"\r\n\r\n{content}\r\n--edge--\r\n'.encode()
-        request = urllib.request.Request(form["url"], body, {"Content-Type": "multipart/form-data; boundary=edge"})
-        try:
-            with urllib.request.urlopen(request, timeout=60) as response:
-                actual = response.status
-        except urllib.error.HTTPError as error:
-            actual = error.code
-        assert actual == status, f"a form with {content!r} got {actual}"
-    assert s3.get_object(Bucket=bucket, Key="form/a.txt")["Body"].read() == b"data"
-
-
-def check_preserve(cluster, _, work):
+def test_preserve(cluster, _bucket, _tree, work):
     """`shoal --preserve` and `rclone --metadata` read each other's modes and times."""
 
     def attributes(path):
         return path.stat().st_mode, path.stat().st_mtime_ns
 
-    rclone, source = rclone_command(cluster), work / "source"
+    source = work / "source"
     source.mkdir()
     for mode, mtime_ns in [(0o600, 1_000_000_000_123_456_789), (0o755, 86_400 * 10**9), (0o444, 1_050_000_000)]:
         path = source / f"{mode:o}"
@@ -300,71 +165,36 @@ def check_preserve(cluster, _, work):
         path.chmod(mode)
         os.utime(path, ns=(mtime_ns, mtime_ns))
     cluster.shoal("sync", "--preserve", source, "shoal://preserve/shoal")
-    rclone("copy", "--metadata", ":s3:preserve/shoal", work / "by-rclone")
+    cluster.rclone("copy", "--metadata", ":s3:preserve/shoal", work / "by-rclone")
     assert_same(source, work / "by-rclone", attributes)
-    rclone("copy", "--metadata", source, ":s3:preserve/rclone")
+    cluster.rclone("copy", "--metadata", source, ":s3:preserve/rclone")
     cluster.shoal("sync", "--preserve", "shoal://preserve/rclone", work / "by-shoal")
     assert_same(source, work / "by-shoal", attributes)
-    summary = json.loads(cluster.shoal("sync", "--preserve", "--json", source, "shoal://preserve/rclone"))
+    summary = cluster.query("sync", "--preserve", source, "shoal://preserve/rclone")
     assert summary["unchanged"] == 3, summary
 
 
-CHECKS = {
-    "rclone": check_rclone,
-    "restic": check_restic,
-    "aws": check_aws,
-    "s3cmd": check_s3cmd,
-    "boto3": check_boto3,
-    "preserve": check_preserve,
-}
+def main(suite):
+    def run_test(name, bucket, is_large):
+        with suite.case(bucket) as scope:
+            tree = scope.directory / "tree"
+            make_tree(tree, *((FULL_FILES.get(name, 300), 40) if is_large else (30, 9)))
+            suite.tests[name](cluster, bucket, tree, scope.directory)
 
-
-def run_checks(cluster: Cluster, scratch: Path, names: list[str], full: bool) -> list[str]:
-    """Runs the checks on the cluster's current route, and returns those that failed."""
-    failed = []
-    for name in names:
-        start, label = time.monotonic(), f"{name} through nginx" if cluster.proxy else name
-        if not cluster.proxy and (not cluster.victim or (full and name != "preserve")):
+    proxies.create_certificate()
+    cluster = Target(suite, QUIC, size=5 if suite.options.full else 3)
+    cluster.add_restricted_user("guest")
+    os.environ.update(AWS_ACCESS_KEY_ID=cluster.s3_key[0], AWS_SECRET_ACCESS_KEY=cluster.s3_key[1])
+    clients = [name for name in suite.tests if name != "preserve"]
+    for name in suite.tests:
+        if not cluster.victim or (suite.options.full and name in clients):
             cluster.prepare_failure()
-        work = scratch / cluster.bucket(name)
-        is_large = full and not cluster.proxy
-        make_tree(work / "tree", *((FULL_FILES.get(name, 300), 40) if is_large else (30, 9)))
-        try:
-            CHECKS[name](cluster, work / "tree", work)
-            print(f"{label}: ok ({time.monotonic() - start:.0f} s)", flush=True)
-        except (AssertionError, BotoCoreError, ClientError, OSError, subprocess.TimeoutExpired) as error:
-            print(f"{label}: FAILED: {error}", flush=True)
-            failed.append(label)
-    return failed
+        run_test(name, name, suite.options.full)
 
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binaries", type=Path, help="directory with shoal, shoald and testnet")
-    parser.add_argument("--full", action="store_true", help="five peers, up to 2,000 files, and a kill for each client")
-    parser.add_argument("--only", action="append", choices=CHECKS, help="run only this check (repeatable)")
-    arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    failed = []
-    with tempfile.TemporaryDirectory(prefix="shoal-s3-") as scratch:
-        scratch = Path(scratch)
-        # The clients must not see the user's own credentials, configuration or proxies.
-        path = os.environ["PATH"]
-        os.environ.clear()
-        os.environ.update(PATH=path, HOME=str(scratch), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
-        certificate = proxies.create_certificate(scratch)
-        os.environ.update(SSL_CERT_FILE=str(certificate))
-        cluster = Cluster(arguments.binaries.resolve(), scratch / "net", 5 if arguments.full else 3)
-        try:
-            os.environ.update(
-                AWS_ACCESS_KEY_ID=cluster.state["access_key"],
-                AWS_SECRET_ACCESS_KEY=cluster.state["secret_key"],
-                RESTIC_PASSWORD="test",
-            )
-            names = arguments.only or list(CHECKS)
-            failed += run_checks(cluster, scratch, names, arguments.full)
-            with proxies.nginx(scratch / "nginx", cluster.proxied_peers(), certificate) as cluster.proxy:
-                failed += run_checks(cluster, scratch, [name for name in names if name != "preserve"], arguments.full)
-        finally:
-            cluster.testnet("down")
-    return 1 if failed else 0
+    # A bound socket that does not listen refuses connections, and no other program can take its port.
+    offline = suite.stack.enter_context(socket.socket())
+    offline.bind(("127.0.0.1", 0))
+    upstreams = [f"127.0.0.1:{offline.getsockname()[1]}", *(peer.s3_address for peer in cluster.peers[:2])]
+    cluster.proxy = proxies.start_nginx(suite, {proxies.S3: upstreams})
+    for name in clients:
+        run_test(name, f"{name}-through-nginx", is_large=False)

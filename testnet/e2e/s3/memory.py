@@ -1,30 +1,28 @@
 """Checks that a form POST and a single-chunk PUT are stored without the daemon's memory growing with them.
 
-An ordinary PUT of the same size first sets the baseline. Needs only the standard library.
+An ordinary PUT of the same size first sets the baseline. Each upload has 128 MiB, or 1 GiB with `--full`.
+Needs the boto3 module.
 """
 
-import argparse
 import base64
 import hashlib
 import hmac
 import http.client
-import json
-import os
 import random
-import re
-import signal
-import subprocess
-import sys
-import tempfile
 import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from itertools import chain
-from pathlib import Path
 
-MIB = 1 << 20
-TIMEOUT_S = 900
+from harness.cluster import Cluster
+from harness.files import MIB
+from harness.processes import TIMEOUT_S, memory_mib
+from harness.suite import Suite
+
+from s3 import boto
+
 # How far an upload's peak may exceed the baseline's. Buffering even the small body would exceed it.
 GROWTH_MIB_MAX = 48
 ALGORITHM = "AWS4-HMAC-SHA256"
@@ -58,6 +56,7 @@ class Client:
 
     def __init__(self, address: str, access_key: str, secret_key: str) -> None:
         self.address = address
+        self.s3 = boto.client(f"http://{address}", (access_key, secret_key))
         self.date = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         self.scope = f"{self.date[:8]}/us-east-1/s3/aws4_request"
         self.credential = f"{access_key}/{self.scope}"
@@ -78,17 +77,12 @@ class Client:
         fields = f"Credential={self.credential},SignedHeaders={names},Signature={signature}"
         return headers | {"authorization": f"{ALGORITHM} {fields}"}
 
-    def send(self, method: str, path: str, headers: dict[str, str], *body: bytes | Content) -> str:
-        """Sends a request that must succeed, and returns the SHA-256 of the response body."""
-        connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT_S)
-        try:
-            pieces = chain.from_iterable([part] if isinstance(part, bytes) else part for part in body)
+    def send(self, method: str, path: str, headers: dict[str, str], *body: bytes | Content) -> None:
+        pieces = chain.from_iterable([part] if isinstance(part, bytes) else part for part in body)
+        with closing(http.client.HTTPConnection(self.address, timeout=TIMEOUT_S)) as connection:
             connection.request(method, path, pieces, headers | {"content-length": str(sum(map(len, body)))})
             response = connection.getresponse()
             assert response.status < 300, f"{method} {path}: {response.status} {response.read().decode()}"
-            return sha256(iter(lambda: response.read(MIB), b""))
-        finally:
-            connection.close()
 
 
 def ordinary_put(client: Client, path: str, content: Content) -> None:
@@ -96,16 +90,7 @@ def ordinary_put(client: Client, path: str, content: Content) -> None:
 
 
 def form_post(client: Client, _: str, content: Content) -> None:
-    fields = {
-        "bucket": BUCKET,
-        "key": content.name,
-        "x-amz-algorithm": ALGORITHM,
-        "x-amz-credential": client.credential,
-        "x-amz-date": client.date,
-    }
-    policy = {"expiration": "2100-01-01T00:00:00Z", "conditions": [{name: fields[name]} for name in fields]}
-    fields["policy"] = base64.b64encode(json.dumps(policy).encode()).decode()
-    fields["x-amz-signature"] = client.sign(fields["policy"])
+    fields = client.s3.generate_presigned_post(BUCKET, content.name)["fields"]
     boundary = "shoal-memory-check"
     start = f"--{boundary}\r\nContent-Disposition: form-data; name="
     head = "".join(f'{start}"{name}"\r\n\r\n{value}\r\n' for name, value in fields.items())
@@ -144,63 +129,22 @@ def signed_chunk(client: Client, path: str, content: Content) -> None:
 UPLOADS: list[Callable[[Client, str, Content], None]] = [ordinary_put, form_post, unsigned_chunk, signed_chunk]
 
 
-def memory_mib(pid: int, field: str) -> int:
-    return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]) // 1024
-
-
-def wait_for_key(daemon: subprocess.Popen[bytes], directory: Path) -> tuple[str, str, str]:
-    """Returns the daemon's S3 address and a new access key and secret."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while True:
-        log = (directory / "log").read_text()
-        assert daemon.poll() is None and time.monotonic() < deadline, f"the daemon did not start:\n{log}"
-        addresses = dict(re.findall(r" (http|s3)=(127\.0\.0\.1:\d+)\s", log))
-        if len(addresses) == 2 and "daemon started" in log:
-            token = (directory / "data/admin-token").read_text().strip()
-            headers = {"authorization": f"Bearer {token}", "content-type": "application/json"}
-            connection = http.client.HTTPConnection(addresses["http"], timeout=TIMEOUT_S)
-            connection.request("POST", "/api/v1/s3-keys", json.dumps({"user": "admin"}), headers)
-            response = connection.getresponse()
-            if response.status == 201:
-                key = json.load(response)
-                return addresses["s3"], key["access_key"], key["secret_key"]
-        time.sleep(0.1)
-
-
-def measure(pid: int, login: tuple[str, str, str], mib: int) -> bool:
-    """Prints the daemon's memory around each upload, and returns whether it stayed flat."""
-    client = Client(*login)
-    client.send("PUT", f"/{BUCKET}", client.headers("PUT", f"/{BUCKET}"))
+def main(suite: Suite) -> None:
+    cluster = Cluster(suite, "--replicas=1")
+    (peer,) = cluster.peers
+    login = (peer.s3_address, *cluster.s3_key)
+    mib = 1024 if suite.options.full else 128
+    s3 = Client(*login).s3
+    s3.create_bucket(Bucket=BUCKET)
     contents, peaks = [Content(upload.__name__, mib) for upload in UPLOADS], []
     for upload, content in zip(UPLOADS, contents, strict=True):
-        # This resets the kernel's record of the peak resident size.
-        Path(f"/proc/{pid}/clear_refs").write_text("5")
-        before = memory_mib(pid, "VmRSS")
+        peer.daemon.reset_peak_memory()
+        before = memory_mib(peer.daemon.process.pid, "VmRSS")
         upload(Client(*login), f"/{BUCKET}/{content.name}", content)
-        peaks.append(memory_mib(pid, "VmHWM"))
+        peaks.append(memory_mib(peer.daemon.process.pid, "VmHWM"))
         print(f"{content.name}: {mib} MiB stored; resident {before} MiB before, peak {peaks[-1]} MiB", flush=True)
     # Reads fill the block cache, so they come after all measurements.
     for content in contents:
-        client, path = Client(*login), f"/{BUCKET}/{content.name}"
-        assert client.send("GET", path, client.headers("GET", path)) == sha256(content), f"{path} differs"
-    return max(peaks) <= peaks[0] + GROWTH_MIB_MAX
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binaries", type=Path, help="directory with shoald")
-    parser.add_argument("--full", action="store_true", help="upload 1 GiB each time instead of 128 MiB")
-    arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    command = [str(arguments.binaries.resolve() / "shoald"), "--data-dir", "data", "--replicas", "1"]
-    command += ["--mdns", "false", "--listen", "/ip4/127.0.0.1/tcp/0", "--http", "127.0.0.1:0", "--s3", "127.0.0.1:0"]
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("SHOAL_")}
-    with tempfile.TemporaryDirectory(prefix="shoal-s3-memory-") as scratch, open(f"{scratch}/log", "wb") as log:
-        daemon = subprocess.Popen(command, cwd=scratch, env=environment | {"HOME": scratch}, stdout=log, stderr=log)
-        try:
-            is_flat = measure(daemon.pid, wait_for_key(daemon, Path(scratch)), 1024 if arguments.full else 128)
-        finally:
-            daemon.kill()
-            daemon.wait()
-    print("memory: ok" if is_flat else f"memory: FAILED: a peak is over {GROWTH_MIB_MAX} MiB above the first")
-    return 0 if is_flat else 1
+        body = s3.get_object(Bucket=BUCKET, Key=content.name)["Body"]
+        assert sha256(body.iter_chunks(MIB)) == sha256(content), f"{content.name} differs"
+    assert max(peaks) <= peaks[0] + GROWTH_MIB_MAX, f"a peak is over {GROWTH_MIB_MAX} MiB above the first"

@@ -2,20 +2,14 @@
 
 import json
 import os
-import random
 from collections.abc import Mapping
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness.processes import Background, Result, run, transcript, wait_until
+from harness.processes import Background, Result, Scope, run, transcript, wait_until
 
-MIB = 1 << 20
 Files = Mapping[str, bytes]
-
-
-def random_bytes(seed: str, size: int) -> bytes:
-    return random.Random(seed).randbytes(size)
 
 
 def numbered(count: int) -> dict[str, bytes]:
@@ -23,10 +17,10 @@ def numbered(count: int) -> dict[str, bytes]:
 
 
 class Computer:
-    def __init__(self, home: Path, remote: str, stack: ExitStack) -> None:
-        self.home = home
+    def __init__(self, scope: Scope, name: str, remote: str) -> None:
+        self.home = home = scope.directory / name
         self.remote = f"shoal://{remote}"
-        self.stack = stack
+        self.scope = scope
         self.client = ["shoal"]
         self.folder = home / "folder"
         self.log = home.with_suffix(".log")
@@ -37,7 +31,7 @@ class Computer:
             Path(directory).mkdir(mode=0o700)
 
     def run(self, *command: str | Path, status: int | None = 0, stdin: str = "") -> Result:
-        result = run(*command, status=status, stdin=stdin, variables=self.variables)
+        result = run(*command, status=status, stdin=stdin, cwd=None, **self.variables)
         with self.log.open("a") as log:
             log.write(transcript(result))
         return result
@@ -46,7 +40,7 @@ class Computer:
         return self.run(*self.client, *arguments, status=status, stdin=stdin)
 
     def start(self, *arguments: str | Path) -> Background:
-        return Background([*self.client, *arguments], self.log, self.stack, self.variables)
+        return self.scope.start(self.home.name, *self.client, *arguments, **self.variables)
 
     def sync(self, *flags: str, status: int | None = 0) -> Result:
         return self.shoal("sync", "--two-way", *flags, self.folder, self.remote, status=status)

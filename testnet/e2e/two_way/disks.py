@@ -8,9 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from unittest import SkipTest
 
+from harness.files import MIB
 from harness.processes import CLONE_NEWNS, Background, run, unshare, wait_until
 
-from two_way.computer import MIB
 from two_way.fixture import Fixture
 
 
@@ -28,7 +28,7 @@ class Disk:
         self.image = image
         # Not every kernel has an exFAT driver.
         self.driver = "exfat-fuse" if file_system == "exfat" else file_system
-        self.path = fixture.directory / image.stem
+        self.path = fixture.scope.directory / image.stem
         self.path.mkdir()
         with image.open("xb") as file:
             file.truncate(size)
@@ -37,7 +37,7 @@ class Disk:
             run(f"mkfs.{file_system}", *options, image)
             os.fsync(file.fileno())
         self.mount()
-        fixture.stack.callback(self.unmount)
+        fixture.scope.stack.callback(self.unmount)
 
     def mount(self) -> None:
         run("mount", "-t", self.driver, "-o", "loop", self.image, self.path)
@@ -85,7 +85,7 @@ class VolatileDisk(Disk):
     """A disk whose image is on an outer XFS image. The outer page cache acts as the drive's write cache."""
 
     def __init__(self, fixture: Fixture, file_system: str) -> None:
-        self.outer = Disk(fixture, fixture.directory / "outer.img", "xfs", 1024 * MIB)
+        self.outer = Disk(fixture, fixture.scope.directory / "outer.img", "xfs", 1024 * MIB)
         super().__init__(fixture, self.outer.path / "disk.img", file_system)
         self.outer.flush()
 

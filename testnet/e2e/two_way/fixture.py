@@ -1,12 +1,12 @@
 """What each test receives: a directory, a bucket name, and computers that are logged in to a cluster."""
 
-import json
-from contextlib import ExitStack
+import hashlib
 from dataclasses import dataclass
 from functools import cached_property
-from pathlib import Path
+from urllib.parse import quote
 
 from harness.cluster import Cluster
+from harness.processes import Scope, run
 from harness.relay import Relay
 
 from two_way.computer import Computer, Files
@@ -14,9 +14,8 @@ from two_way.computer import Computer, Files
 
 @dataclass
 class Fixture:
-    directory: Path
+    scope: Scope
     cluster: Cluster
-    stack: ExitStack
     full: bool
     can_mount: bool
     # The command with which the laptop runs the Windows client.
@@ -25,7 +24,7 @@ class Fixture:
 
     @property
     def bucket(self) -> str:
-        return self.directory.name.replace("_", "-")
+        return self.scope.directory.name.replace("_", "-")
 
     @property
     def remote(self) -> str:
@@ -33,23 +32,22 @@ class Fixture:
 
     @cached_property
     def relay(self) -> Relay:
-        return Relay(self.cluster.peers[0].port, self.stack)
+        return Relay(self.cluster.peers[0].port, self.scope.stack)
 
     def use_own_cluster(self, size: int = 1) -> None:
         """Replaces the shared cluster with one that the test may break."""
-        self.cluster = Cluster(self.directory, self.stack, size)
+        self.cluster = Cluster(self.scope, size=size)
 
     def use_restricted_user(self) -> str:
         """Creates the bucket and a user who may write only to it, as whom later computers log in."""
         user = f"user-{self.bucket}"
-        self.cluster.shoal("user", "create", user, "--restricted")
+        self.token = self.cluster.add_restricted_user(user)
         self.cluster.shoal("bucket", "create", self.bucket)
         self.cluster.shoal("grant", self.bucket, "--user", user, "--write")
-        self.token = self.cluster.shoal("key", "create", "--user", user).strip()
         return user
 
     def computer(self, name: str, relayed: bool = False) -> Computer:
-        computer = Computer(self.directory / name, self.remote, self.stack)
+        computer = Computer(self.scope, name, self.remote)
         if self.windows_client and name == "laptop":
             computer.client = self.windows_client
         urls = [self.relay.url] if relayed else self.cluster.urls()
@@ -67,14 +65,20 @@ class Fixture:
         return laptop, desktop
 
     def put(self, name: str, content: bytes) -> None:
-        self.cluster.http("PUT", f"api/v1/objects/{self.remote}/{name}", content)
+        self.cluster.put(quote(f"{self.remote}/{name}"), content)
 
     def get(self, name: str) -> bytes:
-        return self.cluster.http("GET", f"api/v1/objects/{self.remote}/{name}")
+        return self.cluster.get(quote(f"{self.remote}/{name}"))
+
+    def s3(self, method: str, path: str, text: str = "") -> None:
+        command = ["curl", "-sS", "--fail-with-body", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", method]
+        command += ["--user", ":".join(self.cluster.s3_key), "--data-raw", text]
+        command += ["-H", f"x-amz-content-sha256: {hashlib.sha256(text.encode()).hexdigest()}"]
+        run(*command, "-H", "Content-Type: text/plain", f"{self.cluster.peers[0].s3_url}/{quote(path)}")
 
     def objects(self) -> dict[str, str]:
         """Returns the current version of each object in the remote folder, except folder markers."""
-        page = json.loads(self.cluster.http("GET", f"api/v1/objects/{self.bucket}", query="?limit=1000"))
+        page = self.cluster.api("GET", f"objects/{self.bucket}?limit=1000")
         assert not page.get("next"), "the bucket has more than one page of objects"
         rows = (row for row in page["objects"] if row["key"].startswith("shared/") and not row["key"].endswith("/"))
         return {row["key"].removeprefix("shared/"): row["version"] for row in rows}

@@ -22,7 +22,7 @@ def test_watch(fixture: Fixture) -> None:
     laptop.wait_for_file("moved/deep/file", b"created")
     laptop.write({"moved/deep/file": b"edited"})
     desktop.wait_for_file("moved/deep/file", b"edited")
-    fixture.cluster.s3("DELETE", f"{fixture.remote}/file1")
+    fixture.s3("DELETE", f"{fixture.remote}/file1")
     for computer, watch in zip((laptop, desktop), watches, strict=True):
         computer.wait_for_file("file1", None)
         computer.wait_for_activity("up_to_date")
@@ -67,7 +67,7 @@ def add_folder(fixture: Fixture) -> Computer:
     """Logs in with a restricted user's password, and registers a folder with one file."""
     user = fixture.use_restricted_user()
     fixture.cluster.shoal("user", "passwd", user, stdin="correct horse\n")
-    laptop = Computer(fixture.directory / "laptop", fixture.remote, fixture.stack)
+    laptop = Computer(fixture.scope, "laptop", fixture.remote)
     laptop.shoal("login", *fixture.cluster.urls(), "--user", user, stdin="correct horse\n")
     laptop.write({"note": b"local"})
     laptop.shoal("folder", "add", "--no-service", laptop.folder, laptop.remote)

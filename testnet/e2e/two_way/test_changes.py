@@ -3,7 +3,9 @@
 import os
 import shutil
 
-from two_way.computer import Computer, converge, numbered, random_bytes
+from harness.files import random_bytes
+
+from two_way.computer import Computer, converge, numbered
 from two_way.fixture import Fixture
 
 
@@ -50,13 +52,13 @@ def test_native_bucket(fixture: Fixture) -> None:
 
 
 def test_versioned_bucket(fixture: Fixture) -> None:
-    fixture.cluster.s3("PUT", fixture.bucket)
+    fixture.s3("PUT", fixture.bucket)
     fixture.cluster.shoal("bucket", "versioning", "enable", fixture.bucket)
     exchange_changes(fixture)
 
 
 def test_unversioned_bucket(fixture: Fixture) -> None:
-    fixture.cluster.s3("PUT", fixture.bucket)
+    fixture.s3("PUT", fixture.bucket)
     exchange_changes(fixture)
 
 
@@ -122,16 +124,16 @@ def test_executable_bit(fixture: Fixture) -> None:
 def test_other_apis(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(numbered(7))
     cluster = fixture.cluster
-    dav = f"dav/{fixture.remote}"
-    cluster.s3("PUT", f"{fixture.remote}/file0", "S3")
-    cluster.s3("DELETE", f"{fixture.remote}/file1")
-    cluster.s3("PUT", f"{fixture.remote}-sibling/file", "outside the prefix")
+    dav = f"/dav/{fixture.remote}"
+    fixture.s3("PUT", f"{fixture.remote}/file0", "S3")
+    fixture.s3("DELETE", f"{fixture.remote}/file1")
+    fixture.s3("PUT", f"{fixture.remote}-sibling/file", "outside the prefix")
     cluster.http("PUT", f"{dav}/file2", b"WebDAV")
     cluster.http("DELETE", f"{dav}/file3")
-    cluster.http("MOVE", f"{dav}/file4", Destination=f"{cluster.peers[0].url}/{dav}/moved")
+    cluster.http("MOVE", f"{dav}/file4", headers={"Destination": f"{cluster.peers[0].url}{dav}/moved"})
     cluster.http("MKCOL", f"{dav}/collection")
     fixture.put("file5", b"HTTP")
-    cluster.http("DELETE", f"api/v1/objects/{fixture.remote}/file6")
+    cluster.api("DELETE", f"objects/{fixture.remote}/file6")
     before = fixture.objects()
     converge(laptop, desktop, {"file0": b"S3", "file2": b"WebDAV", "moved": b"content 4", "file5": b"HTTP"})
     assert (laptop.folder / "collection").is_dir()

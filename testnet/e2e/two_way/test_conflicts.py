@@ -4,9 +4,10 @@ import os
 import re
 import shutil
 
+from harness.files import MIB, random_bytes
 from harness.processes import wait_until
 
-from two_way.computer import MIB, converge, random_bytes
+from two_way.computer import converge
 from two_way.fixture import Fixture
 
 

@@ -2,9 +2,10 @@
 
 from functools import partial
 
+from harness.files import MIB, random_bytes
 from harness.processes import wait_until
 
-from two_way.computer import MIB, Computer, Files, converge, numbered, random_bytes
+from two_way.computer import Computer, Files, converge, numbered
 from two_way.disks import Disk, VolatileDisk
 from two_way.fixture import Fixture
 from two_way.test_changes import exchange_case_renames
@@ -82,7 +83,7 @@ def power_cut(fixture: Fixture, file_system: str) -> None:
 
 
 def full_disk(fixture: Fixture, file_system: str) -> None:
-    disk = Disk(fixture, fixture.directory / "disk.img", file_system)
+    disk = Disk(fixture, fixture.scope.directory / "disk.img", file_system)
     exchange = Exchange(fixture, disk)
     for sender in (exchange.desktop, exchange.laptop):
         with fixture.relay.stalling_after(exchange.edit(sender) // 4):
@@ -102,7 +103,7 @@ def full_disk(fixture: Fixture, file_system: str) -> None:
 
 
 def test_unmounted_disk(fixture: Fixture) -> None:
-    disk = Disk(fixture, fixture.directory / "disk.img", "ext4")
+    disk = Disk(fixture, fixture.scope.directory / "disk.img", "ext4")
     laptop = fixture.computer("laptop")
     laptop.folder = disk.path
     laptop.write(numbered(2))
@@ -128,6 +129,6 @@ def full_test_exfat(fixture: Fixture) -> None:
     """The file system of memory cards ignores case, and has no modes, hard links or precise times."""
     laptop = fixture.computer("laptop")
     desktop = fixture.computer("desktop")
-    laptop.folder = Disk(fixture, fixture.directory / "card.img", "exfat").path / "folder"
+    laptop.folder = Disk(fixture, fixture.scope.directory / "card.img", "exfat").path / "folder"
     exchange_case_renames(laptop, desktop)
     assert not desktop.executables()

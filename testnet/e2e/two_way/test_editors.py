@@ -1,20 +1,17 @@
 """Three watching clients work on a real tree with real programs, while the leader and each client are killed."""
 
 import shutil
-from pathlib import Path
 
+from clients.editors import LIBREOFFICE, VIM
+from harness.files import REPOSITORY
 from harness.processes import eventually, wait_until
 
 from two_way.computer import Computer, assert_identical
 from two_way.fixture import Fixture
 
-TESTNET = Path(__file__).resolve().parent.parent
-
 
 def vim(computer: Computer, name: str, line: str) -> None:
-    # By default, vim makes no backup of a file in a temporary directory.
-    command = ["vim", "-u", "NONE", "-i", "NONE", "-N", "-es", "-c", "set backupskip="]
-    computer.run(*command, "-c", f"call append('$', '{line}')", "-c", "wq", computer.folder / name)
+    computer.run(*VIM, "-c", f"call append('$', '{line}')", "-c", "wq", computer.folder / name)
 
 
 def git(computer: Computer, *arguments: str) -> str:
@@ -25,7 +22,7 @@ def git(computer: Computer, *arguments: str) -> str:
 def create_project(computer: Computer) -> None:
     """Creates a repository whose two branches differ by edits, a renamed folder, a deletion and a mode."""
     project = computer.folder / "project"
-    shutil.copytree(TESTNET.parents[1] / "docs", project)
+    shutil.copytree(REPOSITORY / "docs", project)
     git(computer, "init", "--quiet", "--template=", "--initial-branch=main")
     git(computer, "add", ".")
     git(computer, "commit", "--quiet", "-m", "Add the manual")
@@ -65,7 +62,7 @@ class Team:
         line = f"turn {turn} on {branch}"
         if self.fixture.full:
             letter = people[0].folder / "letter.odt"
-            people[0].run("/usr/bin/python3", TESTNET / "clients/libreoffice_save.py", letter, stdin=f"draft\n{line}\n")
+            people[0].run(*LIBREOFFICE, letter, stdin=f"draft\n{line}\n")
             self.saved["letter.odt"] = letter.read_bytes()
         git(people[0], "checkout", "--quiet", branch)
         for index, computer in enumerate(people):

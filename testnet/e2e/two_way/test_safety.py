@@ -1,6 +1,7 @@
 """Accidents on either side end in a merge or a stop, and destroy nothing."""
 
 import shutil
+from functools import partial
 
 from harness.processes import run
 
@@ -57,20 +58,15 @@ def restore_old_copy(fixture: Fixture, in_place: bool) -> None:
     desktop.assert_keeps(b"after the restore", b"content 2")
 
 
-def test_restored_folder(fixture: Fixture) -> None:
-    restore_old_copy(fixture, in_place=False)
-
-
-def test_restored_in_place(fixture: Fixture) -> None:
-    restore_old_copy(fixture, in_place=True)
+test_restored_folder = partial(restore_old_copy, in_place=False)
+test_restored_in_place = partial(restore_old_copy, in_place=True)
 
 
 def test_recovered_cluster(fixture: Fixture) -> None:
     """Work that the cluster has forgotten returns to it, from a watch and from a one-off run."""
     fixture.use_own_cluster()
-    (peer,) = fixture.cluster.peers
     laptop, desktop = fixture.pair(numbered(3))
-    backup = fixture.directory / "metadata.backup"
+    backup = fixture.scope.directory / "metadata.backup"
     fixture.cluster.shoal("cluster", "backup", backup)
     laptop.write({"file0": b"laptop's edit", "from laptop": b"laptop's file"})
     laptop.sync()
@@ -79,10 +75,7 @@ def test_recovered_cluster(fixture: Fixture) -> None:
     desktop.wait_for_file("from laptop", b"laptop's file")
     desktop.wait_for_activity("up_to_date")
 
-    peer.daemon.kill()
-    shutil.rmtree(peer.data / "metadata")
-    run("shoald", "recover", "--data-dir", peer.data, "--from", backup, "--yes")
-    peer.start()
+    fixture.cluster.recover(backup)
     laptop.write({"later": b"later"})
     # The watch may upload the same files at the same time.
     assert laptop.sync(status=None).returncode in (0, 4)

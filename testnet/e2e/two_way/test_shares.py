@@ -1,6 +1,8 @@
 """A recipient syncs a shared folder while its owner renames it, changes the access and revokes it."""
 
-from two_way.computer import MIB, Computer, numbered, random_bytes
+from harness.files import MIB, random_bytes
+
+from two_way.computer import Computer, numbered
 from two_way.fixture import Fixture
 
 # Too few files for a mass deletion, whose confirmation would hide a wrong plan.
@@ -16,9 +18,8 @@ def recipient(fixture: Fixture, *flags: str) -> Computer:
     """Returns the computer of a restricted user who has synced the shared folder."""
     for name, content in FILES.items():
         fixture.put(name, content)
-    fixture.cluster.shoal("user", "create", fixture.bucket, "--restricted")
+    fixture.token = fixture.cluster.add_restricted_user(fixture.bucket)
     give(fixture, *flags)
-    fixture.token = fixture.cluster.shoal("key", "create", "--user", fixture.bucket).strip()
     computer = fixture.computer("laptop")
     fixture.token = None
     computer.remote = "shoal://Shared/shared"

@@ -1,6 +1,10 @@
 """Only changed blocks cross the network."""
 
-from two_way.computer import MIB, converge, numbered, random_bytes
+from functools import partial
+
+from harness.files import MIB, random_bytes
+
+from two_way.computer import converge, numbered
 from two_way.fixture import Fixture
 
 # An allowance for requests, listings and interior blocks.
@@ -25,7 +29,9 @@ def test_renames(fixture: Fixture) -> None:
     assert fixture.history("new/film") == history
 
 
-def send_changed_blocks(fixture: Fixture, two_way: bool) -> None:
+def send_changed_blocks(fixture: Fixture, two_way: bool, restricted: bool) -> None:
+    if restricted:
+        fixture.use_restricted_user()
     laptop = fixture.computer("laptop", relayed=True)
     desktop = fixture.computer("desktop", relayed=True)
     # Files of 32 MiB or more use resumable uploads.
@@ -42,22 +48,10 @@ def send_changed_blocks(fixture: Fixture, two_way: bool) -> None:
         desktop.assert_files({"image": content})
 
 
-def test_blocks(fixture: Fixture) -> None:
-    send_changed_blocks(fixture, two_way=True)
-
-
-def test_blocks_restricted(fixture: Fixture) -> None:
-    fixture.use_restricted_user()
-    send_changed_blocks(fixture, two_way=True)
-
-
-def test_blocks_one_way(fixture: Fixture) -> None:
-    send_changed_blocks(fixture, two_way=False)
-
-
-def test_blocks_one_way_restricted(fixture: Fixture) -> None:
-    fixture.use_restricted_user()
-    send_changed_blocks(fixture, two_way=False)
+test_blocks = partial(send_changed_blocks, two_way=True, restricted=False)
+test_blocks_restricted = partial(send_changed_blocks, two_way=True, restricted=True)
+test_blocks_one_way = partial(send_changed_blocks, two_way=False, restricted=False)
+test_blocks_one_way_restricted = partial(send_changed_blocks, two_way=False, restricted=True)
 
 
 def test_bandwidth_limits(fixture: Fixture) -> None:
