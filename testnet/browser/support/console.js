@@ -2,7 +2,9 @@
 
 import { readFile } from "node:fs/promises";
 import { expect, test } from "@playwright/test";
-import axe from "axe-core";
+import { findViolations } from "./accessibility.js";
+
+const FULL = process.env.SHOAL_FULL === "1";
 
 export class Console {
   constructor(page, cluster) {
@@ -140,53 +142,44 @@ export class Console {
     return { name: download.suggestedFilename(), bytes: await readFile(await download.path()) };
   }
 
-  async expectAccessible() {
+  async expectAccessible(tag) {
     // A dialog that another one covers stays busy until that one is answered.
     const busy = '.spinner:not(dialog:has(~ dialog) *), [aria-busy="true"]';
     await expect(this.page.locator(busy)).toHaveCount(0);
-    if (!(await this.page.evaluate(() => "axe" in window))) await this.page.evaluate(axe.source);
-    const findings = await this.page.evaluate(async () => {
-      const { violations } = await window.axe.run({
-        iframes: false,
-        preload: false,
-        resultTypes: ["violations"],
-      });
-      return violations
-        .filter(({ impact }) => impact === "serious" || impact === "critical")
-        .flatMap(({ id, nodes }) =>
-          nodes.map((node) => `${id}: ${node.target}: ${node.failureSummary}`),
-        );
-    });
-    expect.soft(findings).toEqual([]);
+    expect.soft(await findViolations(this.page, tag)).toEqual([]);
   }
 
-  /** Checks the page at phone, tablet and desktop width, and saves a screenshot of each. */
+  /** Saves a screenshot for people to look at. No test reads it, so a default run saves none. */
+  async screenshot(name, fullPage = false) {
+    if (!FULL && test.info().project.name !== "screenshots") return;
+    const path = test.info().outputPath(`${name}.png`);
+    await this.page.screenshot({ path, fullPage, caret: "initial" });
+  }
+
+  /** Checks the page at phone, tablet and desktop width. */
   async capture(name) {
     for (const width of [390, 800, 1200, 1440]) {
       await this.page.setViewportSize({ width, height: 900 });
       await this.expectNoOverflow();
-      await this.page.screenshot({
-        path: test.info().outputPath(`${name}-${width}.png`),
-        caret: "initial",
-      });
+      await this.screenshot(`${name}-${width}`);
     }
     await this.expectAccessible();
   }
 
-  /** Checks the page in both themes at phone and desktop width, and saves a screenshot of each. */
+  /** Checks the page in both themes at phone and desktop width. */
   async inspect(name) {
-    for (const width of [390, 1440]) {
+    // Every rule runs at each width and in each theme. Only colours depend on the combination.
+    for (const [width, colorScheme, tag] of [
+      [390, "light", "cat.color"],
+      [390, "dark"],
+      [1440, "dark", "cat.color"],
+      [1440, "light"],
+    ]) {
       await this.page.setViewportSize({ width, height: 900 });
-      for (const colorScheme of ["dark", "light"]) {
-        await this.page.emulateMedia({ colorScheme });
-        await this.expectAccessible();
-        await this.expectNoOverflow();
-        await this.page.screenshot({
-          path: test.info().outputPath(`${name}-${width}-${colorScheme}.png`),
-          fullPage: true,
-          caret: "initial",
-        });
-      }
+      await this.page.emulateMedia({ colorScheme });
+      await this.expectAccessible(FULL ? undefined : tag);
+      await this.expectNoOverflow();
+      await this.screenshot(`${name}-${width}-${colorScheme}`, true);
     }
   }
 

@@ -4,7 +4,7 @@ import { expect, test } from "../support/fixtures.js";
 import { photo } from "../support/samples.js";
 import { expectViewed, viewerOf } from "../support/viewer.js";
 
-test("a link with a password shows a grid, the viewer and a PDF", async ({
+test("a link with a password shows a grid, the viewer and a PDF @pdf", async ({
   ui,
   page,
   browser,

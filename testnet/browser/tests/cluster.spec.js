@@ -35,10 +35,10 @@ threePeers(
       expect(bytes.equals(await cluster.read("survey", `trip/${path}`)), path).toBe(true);
     }
     await ui.expectAccessible();
-    await page.screenshot({ path: info.outputPath("degraded.png") });
+    await ui.screenshot("degraded");
     await expect(ui.region("Repair")).toContainText("With 1 peer offline");
     await expect(ui.region("Repair")).toContainText(/Under-replicated\s*(Not counted|At least)/);
-    await ui.region("Repair").screenshot({ path: info.outputPath("repair-at-risk.png") });
+    await ui.screenshot("repair-at-risk", true);
 
     const warning = page.getByRole("status", { name: "Cluster warning" });
     await expect(warning).toBeHidden();
@@ -63,7 +63,7 @@ threePeers(
     await expect(ui.region("Locks")).toContainText("Unavailable until quorum is restored");
     await expect(ui.button("Add a machine")).toBeDisabled();
     await ui.expectAccessible();
-    await page.screenshot({ path: info.outputPath("no-quorum.png") });
+    await ui.screenshot("no-quorum");
 
     await cluster.restart(victim);
     await expect(ui.region("Locks")).toContainText("No locks are held");

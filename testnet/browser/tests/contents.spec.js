@@ -4,7 +4,7 @@ import { expect, test } from "../support/fixtures.js";
 
 const CARD = "Search inside documents";
 
-test("a new bucket's PDF is found by its text and opens at the page", async ({ ui, page }) => {
+test("a new bucket's PDF is found by its text and opens at the page @pdf", async ({ ui, page }) => {
   await page.setContent(`<p>Cover</p><p style="break-before: page">Contents</p>
     <p style="break-before: page">Descale the samovar monthly.</p>`);
   const pdf = await page.pdf();

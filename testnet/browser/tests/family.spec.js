@@ -2,7 +2,7 @@
 
 import { expect, testWithOwnCluster } from "../support/fixtures.js";
 import { photo } from "../support/samples.js";
-import { unzip } from "../support/zip.js";
+import { expectArchive } from "../support/zip.js";
 
 const test = testWithOwnCluster(3);
 
@@ -98,9 +98,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
 
   await test.step("download it, as its owner and signed out through another peer", async () => {
     const expected = Object.fromEntries(chosen.map((name) => [name, photos[name]]));
-    expect(unzip((await ui.download(() => ui.click("Download 1 selected"))).bytes)).toEqual(
-      expected,
-    );
+    expectArchive((await ui.download(() => ui.click("Download 1 selected"))).bytes, expected);
 
     await visitor.page.goto(link);
     await expect(visitor.page.locator("body")).not.toContainText("IMG_");
@@ -111,7 +109,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await visitor.expectAccessible();
     const { name, bytes } = await visitor.download(() => visitor.link("Download as ZIP").click());
     expect(name).toBe("beach.zip");
-    expect(unzip(bytes)).toEqual(expected);
+    expectArchive(bytes, expected);
   });
 
   await test.step("keep the session after its peer dies", async () => {

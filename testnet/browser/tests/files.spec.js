@@ -157,7 +157,7 @@ test("rename and delete ask first and touch only what was chosen", async ({
   expect(await cluster.text("tidy", "new/1")).toBe("dir/1");
 });
 
-test("images, audio, video, text and PDF have previews", async ({ ui, page, cluster }) => {
+test("images, audio, video, text and PDF have previews @pdf", async ({ ui, page, cluster }) => {
   await page.setContent("<h1>Tide tables</h1>");
   const [pdf, video] = [await page.pdf(), await webm(page)];
   await ui.signIn();

@@ -2,7 +2,7 @@
 
 import { expect, test } from "../support/fixtures.js";
 import { seededBytes, svg } from "../support/samples.js";
-import { unzip } from "../support/zip.js";
+import { expectArchive } from "../support/zip.js";
 
 async function share(cluster, document) {
   return (await cluster.api("POST", "shares", document)).path;
@@ -83,7 +83,7 @@ test("a folder with a password is browsed and downloaded", async ({
   await ui.inspect("visitor-folder");
   const { name, bytes } = await ui.download(() => ui.link("Download as ZIP").click());
   expect(name).toBe("2024.zip");
-  expect(unzip(bytes)).toEqual({
+  expectArchive(bytes, {
     "_img src=x onerror=alert(1)_.txt": files["<img src=x onerror=alert(1)>.txt"],
     "day 1/fjørd.raw": files["day 1/fjørd.raw"],
     "notes.txt": files["notes.txt"],
@@ -159,7 +159,7 @@ test("a short and a long selection both download as a ZIP", async ({
   for (const selected of [names.slice(0, 2), names.slice(1)]) {
     const { name, bytes } = await ui.download(() => start(selected));
     expect(name).toBe("all.zip");
-    expect(unzip(bytes)).toEqual(Object.fromEntries(selected.map((it) => [it, Buffer.from(it)])));
+    expectArchive(bytes, Object.fromEntries(selected.map((it) => [it, Buffer.from(it)])));
   }
   expectedErrors.push(/status of 404.*\/zip\//);
   await start(["gone.txt"]);

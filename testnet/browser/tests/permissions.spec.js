@@ -38,7 +38,7 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await ui.complete("Save");
   await expect(row).toContainText("Read and write");
   await ui.expectAccessible();
-  await page.screenshot({ path: test.info().outputPath("grants.png") });
+  await ui.screenshot("grants");
   await ui.click("Revoke", row);
   await ui.complete("Revoke");
   await expect(page.getByText("No grants")).toBeVisible();
@@ -59,12 +59,12 @@ test("an administrator restricts a user, grants access and reads the audit log",
     "create restricted user",
   ]);
   await ui.expectAccessible();
-  await page.screenshot({ path: test.info().outputPath("audit.png") });
+  await ui.screenshot("audit");
   await page.setViewportSize({ width: 390, height: 900 });
   await ui.expectNoOverflow();
 });
 
-test("an administrator sets and removes a user's quota", async ({ ui, page, cluster }) => {
+test("an administrator sets and removes a user's quota", async ({ ui, cluster }) => {
   await cluster.api("POST", "users", { name: "tenant", restricted: true });
   const quota = () => cluster.api("GET", "users/tenant/quota");
   await ui.signIn("users");
@@ -75,7 +75,7 @@ test("an administrator sets and removes a user's quota", async ({ ui, page, clus
   await ui.act("Quota", "tenant");
   await expect(ui.dialog.getByLabel("Bucket quota")).toHaveValue("0");
   await ui.expectAccessible();
-  await page.screenshot({ path: test.info().outputPath("quota.png") });
+  await ui.screenshot("quota");
   await ui.complete("Save", { "Bucket quota": "" });
   expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: null });
 });
