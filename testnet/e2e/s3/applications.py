@@ -113,7 +113,7 @@ REMOVAL_TASKS = """
 
 def recipe(site: Site, heading: str, language: str) -> list[str]:
     blocks = manual.code_blocks("using/applications.md", heading, language)
-    return [block.replace("http://127.0.0.1:4781", site.endpoint) for block in blocks]
+    return [block.replace("https://home.local:4781", site.endpoint) for block in blocks]
 
 
 def shell(script: str, scope: Scope, **variables: str) -> str:
