@@ -6,9 +6,6 @@ set -euo pipefail
 caller_dir=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Cargo reuses artefacts only between calls with the same profile, packages and settings.
-cargo_flags=(--config testnet/quick-build.toml --release --workspace --locked)
-
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
 have() { command -v "$1" >/dev/null; }
@@ -35,6 +32,7 @@ as_root() {
 install_packages() { # PACKAGE...
     [ $# -gt 0 ] || return 0
     have apt-get || fail "install these packages and try again: $*"
+    [ "$(id -u)" -eq 0 ] || have sudo || fail "ask an administrator to run: apt-get install $*"
     say "Installing with apt-get: $*"
     as_root apt-get update -qq
     # Debian starts a package's service on installation unless policy-rc.d forbids it.
@@ -219,15 +217,24 @@ select_rocksdb() {
     fi
 }
 
-prepare_build() {
+# Installs the build tools, and selects the profile of run_cargo.
+prepare_build() { # [PROFILE]
+    profile=${1:-dev}
     need_cargo
-    need_programs c++:g++ cmake:cmake make:make
+    need_programs c++:g++ make:make
     have_libclang || install_packages libclang-dev clang
     select_rocksdb
+    # Seed AWS-LC from the operating system. Measuring CPU jitter would delay every process that a test starts.
+    if [[ $profile == @(dev|checked) ]]; then export AWS_LC_SYS_NO_JITTER_ENTROPY=1; fi
 }
 
+# Cargo derives the features of dependencies from the selected packages, so every call selects them all.
 run_cargo() { # SUBCOMMAND [ARGUMENT...]
-    cargo "$1" "${cargo_flags[@]}" "${@:2}"
+    cargo "$1" --profile "$profile" --workspace --locked "${@:2}"
+}
+
+bin_dir() { # PROFILE
+    echo "$(target_dir)/${1/#dev/debug}"
 }
 
 target_dir() {

@@ -49,7 +49,9 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
-      - run: ./testnet/test ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
+      - run: ${{ (inputs.full || github.event_name == 'schedule') && './testnet/test --full' || '.ci/run' }}
+        env:
+          CARGO_TARGET_DIR: target
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -1,7 +1,7 @@
 # Build from the repository's root: docker build -f node/deploy/docker/Dockerfile -t shoal .
 
 FROM rust:1.95-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends clang cmake libclang-dev
+RUN apt-get update && apt-get install -y --no-install-recommends clang libclang-dev
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \

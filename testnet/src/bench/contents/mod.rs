@@ -123,7 +123,7 @@ pub(super) async fn run(
         "the extraction part needs --contents-pdfs"
     );
     if cfg!(debug_assertions) {
-        progress("a test build optimises the index and SQLite only with testnet/search-build.toml");
+        progress("this is a test build; measure with the binaries of ./testnet/build");
     }
     let mut flags = flags.to_vec();
     flags.extend(["--memory".to_owned(), format!("{}MiB", args.memory_mib)]);
