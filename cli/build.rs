@@ -1,6 +1,6 @@
 //! Links the allocator's options into the client on Linux.
 
-const ALLOCATOR_OPTIONS: &str = "src/platform/allocator.c";
+const ALLOCATOR_OPTIONS: &str = "src/allocator.c";
 
 fn main() {
     println!("cargo::rerun-if-changed={ALLOCATOR_OPTIONS}");

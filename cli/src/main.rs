@@ -1,23 +1,26 @@
 //! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
 //!
-//! A module imports only those listed after it: `commands`, `transfer`, `client`, `args`, `output`,
-//! `failure`, `platform`.
+//! This crate is the command layer. `args` defines the command line, `commands` runs it on the crates
+//! below, and `render` has the layouts that several commands share.
 
 mod args;
-mod client;
 mod commands;
-mod failure;
-mod output;
-mod platform;
-mod transfer;
+mod render;
 
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
+use cli_base::failure::Failure;
+use cli_base::output;
 use protocol_base::{Fault, Kind};
 
 use crate::args::{Action, Command, parse};
-use crate::failure::Failure;
+
+// glibc would keep the memory of a large first sync for as long as a watch runs. It would also
+// return each transfer buffer to the kernel at once. The options are in allocator.c.
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Threads for network I/O. Hashing and file I/O use the blocking threads.
 const WORKER_THREADS: usize = 2;

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
+use cli_base::value::{duration, identifier};
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
-
-use super::value::{duration, identifier};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("change").requires("bucket").requires("grantee")))]

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-
+use cli_base::value::{Limit, byte_limit, bytes, count_limit, duration, identifier};
 use protocol_base::erasure::StorageClass;
 use protocol_base::limits::TOKEN_TTL_MS_MAX;
 use protocol_base::timeouts::TimeoutPreset;
@@ -12,7 +12,6 @@ use protocol_metadata::metadata::address::parse_base_url;
 
 use super::access::AccountCommand;
 use super::bucket_settings::SettingCommand;
-use super::value::{Limit, byte_limit, bytes, count_limit, duration, identifier};
 
 /// The shortest and longest lease of a lock. A shorter one would not survive a leader election,
 /// which takes a second or two. A longer one would let a crashed holder block the lock for too

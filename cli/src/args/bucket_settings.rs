@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum, value_parser};
+use cli_base::target::BucketPrefix;
+use cli_base::value::identifier;
 
-use super::target::BucketPrefix;
-use super::value::identifier;
 use super::webhook::NotificationCommand;
 
 #[derive(Debug, Subcommand)]

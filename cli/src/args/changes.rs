@@ -1,8 +1,7 @@
 //! The arguments of `shoal watch`.
 
 use clap::Args;
-
-use super::target::BucketPrefix;
+use cli_base::target::BucketPrefix;
 
 #[derive(Debug, Args)]
 pub(crate) struct ChangesArgs {

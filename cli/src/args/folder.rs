@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use cli_base::pattern::Pattern;
+use cli_base::target::{BucketPrefix, SCHEME};
 
-use super::Pattern;
 use super::sync::rate;
-use super::target::{BucketPrefix, SCHEME};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FolderCommand {

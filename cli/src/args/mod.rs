@@ -6,21 +6,19 @@ pub(crate) mod bucket_settings;
 mod car;
 pub(crate) mod changes;
 pub(crate) mod folder;
-pub(crate) mod moment;
 mod object;
 pub(crate) mod oidc;
 pub(crate) mod parse;
-mod pattern;
 #[cfg(test)]
 mod reference;
 pub(crate) mod share;
 pub(crate) mod sync;
 mod sync_watch;
-pub(crate) mod target;
-mod value;
 pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
+use cli_base::value;
+use cli_client::profile::ConnectionOptions;
 
 pub(crate) use access::{
     AccountCommand, AuditArgs, GrantArgs, GroupCommand, Members, SessionCommand,
@@ -32,14 +30,9 @@ pub(crate) use admin::{
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
-    Append, Cat, ChunkerName, Copy, Download, Labels, List, Move, Preconditions, Publish, Remove,
-    Restore, Search, Stat, Storage, Tags, Update, Upload, Versions, Write,
+    Append, Cat, Copy, Download, List, Move, Publish, Remove, Restore, Search, Stat, Tags, Update,
+    Upload, Versions, Write,
 };
-pub(crate) use pattern::Pattern;
-pub(crate) use value::{Match, Range, Tag};
-
-/// Files transferred concurrently unless `--jobs` is given.
-pub(crate) const JOBS_DEFAULT: u8 = 8;
 
 /// Store, retrieve and search files in a Shoal cluster
 #[derive(Debug, Parser)]
@@ -84,6 +77,13 @@ pub(crate) struct Common {
     /// Print JSON with a stable schema
     #[arg(long, global = true)]
     pub(crate) json: bool,
+}
+
+impl Common {
+    pub(crate) fn connection(&self) -> ConnectionOptions {
+        let Self { endpoints, token, profile, ca_cert, json: _ } = self.clone();
+        ConnectionOptions { endpoints, token, profile, ca_cert }
+    }
 }
 
 #[derive(Debug, Subcommand)]

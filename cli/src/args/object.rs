@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use cli_base::moment::Moment;
+use cli_base::pattern::Pattern;
+use cli_base::target::{BucketPrefix, Destination, Name, Target};
+use cli_base::value::{Match, Range, Tag};
+use cli_client::request::Preconditions;
+use cli_transfer::upload::options::{Labels, Storage};
+use protocol_base::dag::Chunker;
 use protocol_base::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, REPLICAS_MAX};
-
-use super::Pattern;
-use super::moment::Moment;
-use super::value::{Match, Range, Tag};
-use crate::args::target::{BucketPrefix, Destination, Name, Target};
 
 #[derive(Debug, Args)]
 pub(crate) struct Upload {
@@ -34,16 +36,16 @@ pub(crate) struct Upload {
     #[arg(long)]
     pub(crate) follow_symlinks: bool,
     #[command(flatten)]
-    pub(crate) labels: Labels,
+    pub(crate) labels: LabelArgs,
     #[command(flatten)]
-    pub(crate) conditions: Preconditions,
+    pub(crate) conditions: PreconditionArgs,
     #[command(flatten)]
-    pub(crate) storage: Storage,
+    pub(crate) storage: StorageArgs,
 }
 
 /// Object metadata.
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Labels {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LabelArgs {
     /// Tag to set (repeatable)
     #[arg(long = "tag", value_name = "K=V", requires = "to")]
     pub(crate) tags: Vec<Tag>,
@@ -58,9 +60,16 @@ pub(crate) struct Labels {
     pub(crate) preserve: bool,
 }
 
+impl From<&LabelArgs> for Labels {
+    fn from(args: &LabelArgs) -> Self {
+        let LabelArgs { tags, public, content_type, preserve } = args.clone();
+        Self { tags, public, content_type, preserve }
+    }
+}
+
 /// What must be true of the object that is written to.
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Preconditions {
+#[derive(Clone, Debug, Args)]
+pub(crate) struct PreconditionArgs {
     /// Require this current version or CID at the destination; `*` requires that it exists
     #[arg(long, value_name = "V", requires = "to")]
     pub(crate) if_match: Option<Match>,
@@ -69,22 +78,31 @@ pub(crate) struct Preconditions {
     pub(crate) if_none_match: Option<Match>,
 }
 
-impl Preconditions {
-    /// Whether a version or CID is named, which cannot hold for several objects.
-    pub(crate) fn names_one_version(&self) -> bool {
-        self.if_match.iter().chain(&self.if_none_match).any(Match::is_specific)
+impl From<&PreconditionArgs> for Preconditions {
+    fn from(args: &PreconditionArgs) -> Self {
+        Self { if_match: args.if_match.clone(), if_none_match: args.if_none_match.clone() }
     }
 }
 
 /// How content is stored.
-#[derive(Clone, Copy, Debug, Default, Args)]
-pub(crate) struct Storage {
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct StorageArgs {
     /// Replicas to write now; repair later restores the cluster's replication factor. Disables resuming [default: the cluster's factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
     pub(crate) replicas: Option<u8>,
     /// How to split files into blocks; `fastcdc` deduplicates better between versions but gives different CIDs
     #[arg(long, value_enum)]
     pub(crate) chunker: Option<ChunkerName>,
+}
+
+impl From<StorageArgs> for Storage {
+    fn from(args: StorageArgs) -> Self {
+        let chunker = match args.chunker {
+            None | Some(ChunkerName::Fixed) => Chunker::Fixed,
+            Some(ChunkerName::Fastcdc) => Chunker::FastCdc,
+        };
+        Self { replicas: args.replicas, chunker }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -262,7 +280,7 @@ pub(crate) struct Copy {
     #[arg(long, value_name = "TYPE")]
     pub(crate) content_type: Option<String>,
     #[command(flatten)]
-    pub(crate) conditions: Preconditions,
+    pub(crate) conditions: PreconditionArgs,
 }
 
 #[derive(Debug, Args)]
@@ -277,7 +295,7 @@ pub(crate) struct Move {
     #[arg(short, long)]
     pub(crate) recursive: bool,
     #[command(flatten)]
-    pub(crate) conditions: Preconditions,
+    pub(crate) conditions: PreconditionArgs,
 }
 
 #[derive(Debug, Args)]
@@ -292,7 +310,7 @@ pub(crate) struct Update {
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
     #[command(flatten)]
-    pub(crate) storage: Storage,
+    pub(crate) storage: StorageArgs,
 }
 
 #[derive(Debug, Args)]

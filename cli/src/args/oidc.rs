@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use cli_base::value::{duration, identifier};
 use protocol_api::oidc::OidcGroupMapping;
-
-use super::value::{duration, identifier};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum OidcCommand {

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-
-use super::target::BucketPrefix;
-use super::value::{bytes, identifier};
+use cli_base::target::BucketPrefix;
+use cli_base::value::{bytes, identifier};
 
 const LINK_OPTIONS: [&str; 6] = ["expires", "password", "upload", "max_size", "max_files", "label"];
 

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
-
-use super::target::{BucketPrefix, SCHEME};
-use super::{JOBS_DEFAULT, Pattern};
+use cli_base::pattern::Pattern;
+use cli_base::target::{BucketPrefix, SCHEME};
+use cli_base::value;
+use cli_transfer::JOBS_DEFAULT;
 
 /// The lowest bandwidth limit. Below it, one block would take minutes.
 const RATE_MIN: u64 = 16 << 10;
@@ -77,7 +78,7 @@ impl SyncArgs {
 
 /// Parses a bandwidth limit, in bytes per second.
 pub(crate) fn rate(text: &str) -> Result<u64, String> {
-    let rate = super::value::bytes(&text.trim_end_matches("/s").replace("KB", "kB"))
+    let rate = value::bytes(&text.trim_end_matches("/s").replace("KB", "kB"))
         .map_err(|_| "expected bytes per second, such as 500kB or 2MiB")?;
     if rate < RATE_MIN {
         return Err(format!("expected at least {}KiB per second", RATE_MIN >> 10));

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
+use cli_base::value::identifier;
 
 use super::bucket_settings::{Bucket, Document, Removal};
-use super::value::identifier;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WebhookCommand {

@@ -1,6 +1,12 @@
 //! `shoal user` and `shoal key`: manage users and tokens. A new token is printed once and not
 //! stored.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::{ApiRequest, millis};
 use protocol_api::{
     Account, AccountList, NewToken, NewUser, SecretDetails, SetQuota, SetUser, Token, TokenDetails,
     TokenList, UserDetails,
@@ -8,18 +14,9 @@ use protocol_api::{
 use reqwest::Method;
 use serde_json::json;
 
-use crate::args::target::segment;
 use crate::args::{KeyCommand, UserCommand};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::Pages;
-use crate::client::request::{ApiRequest, millis};
-use crate::failure::Failure;
-use crate::output;
 
 /// Runs a `shoal user` subcommand.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn users(
     endpoints: &Endpoints,
     subcommand: &UserCommand,
@@ -107,9 +104,6 @@ fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {
 }
 
 /// Runs a `shoal key` subcommand.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn keys(
     endpoints: &Endpoints,
     subcommand: &KeyCommand,

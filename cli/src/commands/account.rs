@@ -2,6 +2,13 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::target::segment;
+use cli_base::{address, output};
+use cli_client::discovery::{base_text, link_base};
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::{ApiRequest, millis};
 use protocol_api::oidc::{SignedInBrowser, SignedInBrowsers};
 use protocol_api::{
     Account, BrowserSession, InvitationLink, NewInvitation, SecretText, SetPassword, User,
@@ -12,15 +19,7 @@ use serde_json::json;
 
 use super::access::role;
 use super::{ca, secret};
-use crate::args::target::segment;
 use crate::args::{AccountCommand, SessionCommand};
-use crate::client::address;
-use crate::client::discovery::{base_text, link_base};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::Pages;
-use crate::client::request::{ApiRequest, millis};
-use crate::failure::Failure;
-use crate::output;
 
 pub(super) async fn run(
     endpoints: &Endpoints,

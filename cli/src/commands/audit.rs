@@ -1,13 +1,13 @@
 //! `shoal audit`: prints the log of administrative actions.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::ApiRequest;
 use protocol_api::{AuditLog, AuditRecord};
 
 use crate::args::AuditArgs;
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::Pages;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,

@@ -5,6 +5,13 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 
+use cli_base::failure::{Failure, io_fault};
+use cli_base::{output, platform};
+use cli_client::endpoint::{Endpoint, Endpoints, IDLE_TIMEOUT, Routing, UNAVAILABLE_TIMEOUT};
+use cli_client::error::EndpointError;
+use cli_client::request::ApiRequest;
+use cli_client::response::root_cause;
+use cli_transfer::download::partial::{already_exists, existing};
 use protocol_base::sealing::{BackupEncryptor, SALT_BYTES, Secret};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::{
@@ -16,14 +23,6 @@ use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
 use super::settings::explain_missing_route;
-use crate::client::endpoint::{Endpoint, Endpoints, IDLE_TIMEOUT, Routing, UNAVAILABLE_TIMEOUT};
-use crate::client::error::EndpointError;
-use crate::client::request::ApiRequest;
-use crate::client::response::root_cause;
-use crate::failure::{Failure, io_fault};
-use crate::output;
-use crate::platform;
-use crate::transfer::download::partial::{already_exists, existing};
 
 const OPERATION: &str = "back up the metadata";
 

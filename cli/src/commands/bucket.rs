@@ -1,19 +1,19 @@
 //! `shoal bucket`: creates, describes, changes and removes buckets.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::read_bucket_report;
+use cli_client::request::ApiRequest;
 use protocol_api::{BucketInfo, BucketReport, BucketUpdate, Indexing, LifecycleRuleInfo};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::args::target::segment;
 use crate::args::{BucketCommand, BucketSettings};
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::read_bucket_report;
-use crate::client::request::ApiRequest;
 use crate::commands::{bucket_settings, class, contents, list};
-use crate::failure::Failure;
-use crate::output;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,

@@ -1,5 +1,12 @@
 //! `shoal cluster ca`: prints or replaces the root certificate of the cluster's own CA.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::discovery::link_base;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use cli_client::trust::{ClusterRoot, is_public_name};
+use cli_client::{profile, status};
 use protocol_api::{PeerDetails, RootCertificate};
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, Url};
@@ -7,13 +14,6 @@ use serde_json::json;
 
 use super::confirm::confirm;
 use crate::args::CaArgs;
-use crate::client::discovery::link_base;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::client::trust::{ClusterRoot, is_public_name};
-use crate::client::{profile, status};
-use crate::failure::Failure;
-use crate::output;
 
 pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Result<(), Failure> {
     let mut root = endpoints.root().await?;

@@ -2,6 +2,13 @@
 
 use std::path::Path;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::Target;
+use cli_client::endpoint::Endpoints;
+use cli_transfer::download::car_export::CarExport;
+use cli_transfer::download::target::FileTarget;
+use cli_transfer::upload::car_import;
 use protocol_base::cid::VersionedCid;
 use protocol_base::dag::Content;
 use protocol_base::{Fault, Kind};
@@ -9,13 +16,7 @@ use serde_json::json;
 
 use super::download::{is_stdout, origin, resolve};
 use crate::args::CarCommand;
-use crate::args::target::Target;
-use crate::client::endpoint::Endpoints;
-use crate::failure::Failure;
-use crate::output::{self, ObjectRow};
-use crate::transfer::download::car_export::CarExport;
-use crate::transfer::download::target::FileTarget;
-use crate::transfer::upload::car_import;
+use crate::render::ObjectRow;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,

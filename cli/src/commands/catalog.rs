@@ -1,17 +1,14 @@
 //! `shoal catalog`: lists known clusters and the state of their cached catalogs.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{Clusters, KnownCluster, SearchState};
 
 use crate::args::CatalogCommand;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 /// Shows the clusters that the first responding peer knows.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     subcommand: &CatalogCommand,

@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::changes::{Feed, FeedEvent, is_transient};
+use cli_client::endpoint::Endpoints;
 use protocol_api::{FeedReset, ObjectChange};
 use serde_json::json;
 
 use crate::args::changes::ChangesArgs;
-use crate::client::changes::{Feed, FeedEvent, is_transient};
-use crate::client::endpoint::Endpoints;
-use crate::failure::Failure;
-use crate::output;
 
 /// The pause after every endpoint has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, Progress};
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::read_bucket;
+use cli_client::request::ApiRequest;
 use protocol_api::{BucketInfo, ClassList, ClassPreview, Conversion};
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
 
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::read_bucket;
-use crate::client::request::ApiRequest;
 use crate::commands::settings::explain_missing_route;
-use crate::failure::Failure;
-use crate::output::{self, Progress};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -7,6 +7,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, Progress};
+use cli_base::target::segment;
+use cli_client::endpoint::{Endpoints, REQUEST_TIMEOUT};
+use cli_client::request::{ApiRequest, millis};
+use cli_client::status;
 use protocol_api::{
     Capacity, CapacityState, Cluster, CreateInvite, DetailedStatus, Indexing, Invited, Invites,
     Peer, PeerDetails, SetClusterOptions, SetClusterSettings, SetPeer, Status,
@@ -16,14 +22,9 @@ use reqwest::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::args::target::segment;
 use crate::args::{ClusterCommand, Invite, PeerChange};
-use crate::client::endpoint::{Endpoints, REQUEST_TIMEOUT};
-use crate::client::request::{ApiRequest, millis};
-use crate::client::status;
 use crate::commands::{backup, ca, contents, replace, settings, setup_line};
-use crate::failure::Failure;
-use crate::output::{self, Progress};
+use crate::render;
 
 /// How long one drain request waits. It must be well below the request timeout.
 const DRAIN_POLL: Duration = Duration::from_secs(5);
@@ -33,9 +34,6 @@ const _: () = assert!(DRAIN_POLL.as_secs() * 2 < REQUEST_TIMEOUT.as_secs());
 const CAPACITY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a subcommand against the first peer that responds.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     subcommand: &ClusterCommand,
@@ -44,7 +42,7 @@ pub(crate) async fn run(
     match subcommand {
         ClusterCommand::Status if !json && output::is_terminal() => {
             let snapshot = status::fetch(endpoints).await?;
-            output::status::print(
+            render::status::print(
                 &snapshot.status,
                 &snapshot.classes,
                 &snapshot.details,
@@ -59,7 +57,7 @@ pub(crate) async fn run(
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
             let detailed = detailed_status(endpoints).await.unwrap_or_default();
-            let sizes = output::status::block_sizes(&detailed.report.status);
+            let sizes = render::status::block_sizes(&detailed.report.status);
             let backlog =
                 indexing(endpoints, &detailed.report.status, &detailed.peer_details).await;
             let capacity = detailed.report.status.capacity;
@@ -90,7 +88,7 @@ pub(crate) async fn run(
                 space += &format!("  logical {logical}  stored {stored}");
             }
             for witness in witnesses {
-                space += &format!("  witness {}", output::status::name(witness));
+                space += &format!("  witness {}", render::status::name(witness));
             }
             if let Some(safety) = &detailed.safety {
                 space += &format!("  {}", safety.summary);

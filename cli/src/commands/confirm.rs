@@ -2,10 +2,9 @@
 
 use std::io::{self, IsTerminal};
 
+use cli_base::output;
 use protocol_base::{Fault, Kind};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-
-use crate::output;
 
 const ANSWER_BYTES_MAX: u64 = 256;
 

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::{Name, Target};
+use cli_client::endpoint::{Endpoints, Routing};
+use cli_client::request::ApiRequest;
+use cli_client::response::body;
 use protocol_api::{Indexing, TRUNCATED_HEADER, TextInfo};
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::json;
-
-use crate::args::target::{Name, Target};
-use crate::client::endpoint::{Endpoints, Routing};
-use crate::client::request::ApiRequest;
-use crate::client::response::body;
-use crate::failure::Failure;
-use crate::output;
 
 /// How long a command waits for the state of indexing before it prints its output without it.
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,20 +1,21 @@
 //! `shoal cp` and `shoal mv`, for one object or a folder. No content is transferred.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::{BucketPrefix, Destination, Name};
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::read_object;
+use cli_client::request::{ApiRequest, Preconditions};
+use cli_client::shared::follow_folder;
+use cli_transfer::filter::Filter;
+use cli_transfer::remote::Folder;
+use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt};
 use protocol_api::{Object, ObjectOp};
 use protocol_base::{Fault, Kind};
 
-use crate::args::target::{BucketPrefix, Destination, Name};
-use crate::args::{Copy, Move, Preconditions};
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::read_object;
-use crate::client::request::ApiRequest;
-use crate::client::shared::follow_folder;
-use crate::failure::Failure;
-use crate::output::{self, ObjectRow};
-use crate::transfer::filter::Filter;
-use crate::transfer::remote::Folder;
-use crate::transfer::report::Report;
+use crate::args::{Copy, Move};
+use crate::render::{self, ObjectRow};
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;
@@ -27,13 +28,17 @@ pub(crate) async fn copy(endpoints: &Endpoints, args: &Copy, json: bool) -> Resu
         tags: (!args.tags.is_empty()).then(|| tags.clone().collect()),
         content_type: args.content_type.clone(),
     };
-    Operation { endpoints, verb: "copy", from, to, conditions, op }.run(*recursive, json).await
+    Operation { endpoints, verb: "copy", from, to, conditions: conditions.into(), op }
+        .run(*recursive, json)
+        .await
 }
 
 pub(crate) async fn rename(endpoints: &Endpoints, args: &Move, json: bool) -> Result<(), Failure> {
     let Move { from, to, conditions, recursive } = args;
     let op = &|from: &Name| ObjectOp::Move { from: from.source(None) };
-    Operation { endpoints, verb: "move", from, to, conditions, op }.run(*recursive, json).await
+    Operation { endpoints, verb: "move", from, to, conditions: conditions.into(), op }
+        .run(*recursive, json)
+        .await
 }
 
 struct Operation<'a> {
@@ -41,7 +46,7 @@ struct Operation<'a> {
     verb: &'static str,
     from: &'a str,
     to: &'a str,
-    conditions: &'a Preconditions,
+    conditions: Preconditions,
     op: &'a dyn Fn(&Name) -> ObjectOp,
 }
 
@@ -50,7 +55,7 @@ impl Operation<'_> {
         let endpoints = self.endpoints;
         if !recursive {
             let (from, to) = self.names().map_err(|reason| self.fault(Kind::Invalid, &reason))?;
-            return output::object(self.request(&from, &to).send(endpoints).await?, json);
+            return render::object(self.request(&from, &to).send(endpoints).await?, json);
         }
         let (folder, plan) = &self.plan().await?;
         let (report, mut rows) = (&Report::new(true), Vec::new());
@@ -70,7 +75,7 @@ impl Operation<'_> {
             while let Some(response) = responses.next().await {
                 match response {
                     Ok(object) if json => rows.push(ObjectRow::of(object)),
-                    Ok(object) => report.line(&output::object_line(&object)),
+                    Ok(object) => report.line(&render::object_line(&object)),
                     Err(fault) => report.fail(fault),
                 }
             }
@@ -97,7 +102,7 @@ impl Operation<'_> {
 
     fn request(&self, from: &Name, to: &Name) -> ApiRequest {
         let operation = format!("{} {from} to {to}", self.verb);
-        ApiRequest::on_object(to, &(self.op)(from), operation).conditions(self.conditions)
+        ApiRequest::on_object(to, &(self.op)(from), operation).conditions(&self.conditions)
     }
 
     fn fault(&self, kind: Kind, reason: &str) -> Fault {

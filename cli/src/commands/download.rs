@@ -7,28 +7,30 @@
 use std::path::{Path, PathBuf, is_separator};
 
 use bytes::Bytes;
+use cli_base::failure::{Failure, io_fault, stdout_failure};
+use cli_base::output::{self, Progress};
+use cli_base::platform;
+use cli_base::target::{BucketPrefix, Target};
+use cli_base::value::Range;
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::{cid_of, read_downloadable};
+use cli_client::origin::Origin;
+use cli_sync::{SyncContext, SyncOptions, pull};
+use cli_transfer::dag::dag_fault;
+use cli_transfer::download::fetch::{DownloadSize, Fetch, FetchError};
+use cli_transfer::download::target::FileTarget;
+use cli_transfer::download::tree;
+use cli_transfer::filter::Filter;
+use cli_transfer::remote::Folder;
+use cli_transfer::report::Report;
+use cli_transfer::{JOBS_DEFAULT, preserve};
 use protocol_api::{FileAttributes, Object};
 use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
 
-use crate::args::target::{BucketPrefix, Target};
-use crate::args::{Cat, Download, JOBS_DEFAULT, Range};
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::{cid_of, read_downloadable};
-use crate::client::origin::Origin;
+use crate::args::{Cat, Download};
 use crate::commands::{import, object};
-use crate::failure::{Failure, io_fault, stdout_failure};
-use crate::output::{self, ObjectRow, Progress};
-use crate::platform;
-use crate::transfer::dag::dag_fault;
-use crate::transfer::download::fetch::{DownloadSize, Fetch, FetchError};
-use crate::transfer::download::target::FileTarget;
-use crate::transfer::download::tree;
-use crate::transfer::filter::Filter;
-use crate::transfer::preserve;
-use crate::transfer::remote::Folder;
-use crate::transfer::report::Report;
-use crate::transfer::sync::{SyncContext, SyncOptions, pull};
+use crate::render::ObjectRow;
 
 const PRESERVE_NEEDS: &str =
     "--preserve needs a named file as the source and a regular file as the output";

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, JsonRows};
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use cli_client::status;
 use protocol_api::{FsckPage, FsckProblem, FsckState};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
 use super::lost;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::client::status;
-use crate::failure::Failure;
-use crate::output::{self, JsonRows};
 
 /// Timeout for one page, which covers at least one object of any size.
 pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);

@@ -1,15 +1,15 @@
 //! `shoal grant`: lists, gives and revokes access to buckets.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{GROUP_PREFIX, Grant, GrantAccess, GrantDetails, Grants, SetGrant};
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::GrantArgs;
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,

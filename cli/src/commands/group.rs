@@ -1,15 +1,15 @@
 //! `shoal group`: manages groups and their members.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{Group, GroupDetails, Groups, NewGroup};
 use reqwest::Method;
 use serde_json::json;
 
-use crate::args::target::segment;
 use crate::args::{GroupCommand, Members};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 pub(super) async fn run(
     endpoints: &Endpoints,

@@ -1,12 +1,11 @@
 //! `shoal home`: shows or creates the user's private bucket.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::home::fetch;
 use protocol_api::Home;
 use protocol_base::{Fault, Kind};
-
-use crate::client::endpoint::Endpoints;
-use crate::client::home::fetch;
-use crate::failure::Failure;
-use crate::output;
 
 pub(super) async fn run(endpoints: &Endpoints, create: bool, json: bool) -> Result<(), Failure> {
     let home = fetch(endpoints, create).await?;

@@ -5,15 +5,15 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::target::{Name, Target};
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{Imported, Object, ObjectOp, UploadBegun};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
-use crate::args::target::{Name, Target};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
+use crate::render;
 
 /// The timeout, which allows for a terabyte over a slow link. Ending the command cancels the
 /// import.
@@ -39,7 +39,7 @@ pub(crate) async fn run(
     let begin = ApiRequest::write(Method::POST, "uploads", format!("import {cid}"));
     let response: UploadBegun = begin.send(endpoints).await?;
     match import_and_commit(endpoints, *cid, name, &response.upload).await {
-        Ok(object) => output::object(object, json),
+        Ok(object) => render::object(object, json),
         Err(fault) => {
             let path = format!("uploads/{}", response.upload);
             // If this fails, the upload's lease expires.

@@ -2,22 +2,23 @@
 //!
 //! Each page is printed before the next is requested, so a large bucket needs little memory.
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, JsonRows};
+use cli_base::target::{BucketPrefix, Name};
+use cli_client::endpoint::Endpoints;
+use cli_client::home::check_spelling;
+use cli_client::listing::{Pages, list_request, public_versions};
+use cli_client::request::ApiRequest;
+use cli_client::shared::{SharedPath, is_folder, received};
 use protocol_api::{
     Bucket, BucketInfo, BucketReport, BucketReportList, ObjectInfo, ObjectInfoList, SharedItem,
     VersionInfoList,
 };
 use protocol_base::{Fault, Kind};
 
-use crate::args::target::{BucketPrefix, Name};
 use crate::args::{List, Versions};
-use crate::client::endpoint::Endpoints;
-use crate::client::home::check_spelling;
-use crate::client::listing::{Pages, list_request, public_versions};
-use crate::client::request::ApiRequest;
-use crate::client::shared::{SharedPath, is_folder, received};
 use crate::commands::{home, share_people, trash};
-use crate::failure::Failure;
-use crate::output::{self, JsonRows, visibility};
+use crate::render::visibility;
 
 /// Lists buckets, objects or pins.
 ///

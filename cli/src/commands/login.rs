@@ -2,6 +2,14 @@
 
 use std::path::PathBuf;
 
+use cli_base::failure::{Failure, io_fault};
+use cli_base::{address, output, platform};
+use cli_client::discovery::{base_text, discover};
+use cli_client::endpoint::{Endpoints, linked_root};
+use cli_client::profile::{self, Profile, Profiles};
+use cli_client::request::ApiRequest;
+use cli_client::token::Token;
+use cli_client::trust::{Trust, link_fingerprint};
 use protocol_api::{Login, SecretDetails, SecretText, User};
 use protocol_base::Fault;
 use reqwest::Method;
@@ -9,15 +17,6 @@ use serde_json::json;
 
 use super::secret;
 use crate::args::Common;
-use crate::client::address;
-use crate::client::discovery::{base_text, discover};
-use crate::client::endpoint::{Endpoints, linked_root};
-use crate::client::profile::{self, Profile, Profiles};
-use crate::client::request::ApiRequest;
-use crate::client::token::Token;
-use crate::client::trust::{Trust, link_fingerprint};
-use crate::failure::{Failure, io_fault};
-use crate::{output, platform};
 
 /// Verifies a token, or creates one with the password of `user`, and saves it. A failed login leaves
 /// the saved profiles unchanged.

@@ -3,15 +3,16 @@
 //! `shoal rm` is not enough for that, because a trash period or versioning keeps the lost version.
 #![expect(clippy::disallowed_methods, reason = "the client runs outside Env")]
 
+use cli_base::output;
+use cli_base::target::Name;
+use cli_client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
+use cli_client::request::ApiRequest;
 use protocol_api::{FsckProblem, FsckState, Object, Status};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::timeout;
 
-use crate::args::target::Name;
-use crate::client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
-use crate::client::request::ApiRequest;
-use crate::output;
+use crate::render;
 
 /// Fails while a disk is absent, because the objects that appear lost may be on it.
 pub(super) fn check_disks(status: &Status) -> Result<(), Fault> {
@@ -22,7 +23,7 @@ pub(super) fn check_disks(status: &Status) -> Result<(), Fault> {
                 "possible data loss: the unreadable objects may be on the disk {} of {}; reconnect it and \
                  mount it again, or give it up with `shoal cluster replace PEER --disk DIR`",
                 disk.path,
-                output::status::name(&member.peer),
+                render::status::name(&member.peer),
             );
             return Err(Fault::new(Kind::Corrupt, detail));
         }

@@ -1,64 +1,65 @@
 //! Dispatches a parsed command to the module that implements it.
 
-pub(crate) mod access;
+mod access;
 mod account;
-pub(crate) mod audit;
-pub(crate) mod backup;
-pub(crate) mod bucket;
+mod audit;
+mod backup;
+mod bucket;
 mod bucket_settings;
 mod ca;
 mod car;
-pub(crate) mod catalog;
+mod catalog;
 mod changes;
 mod class;
-pub(crate) mod cluster;
+mod cluster;
 mod confirm;
 mod contents;
-pub(crate) mod copy;
-pub(crate) mod doctor;
-pub(crate) mod download;
+mod copy;
+mod doctor;
+mod download;
 mod folder;
-pub(crate) mod fsck;
-pub(crate) mod grant;
+mod fsck;
+mod grant;
 mod group;
 mod home;
-pub(crate) mod import;
-pub(crate) mod list;
-pub(crate) mod lock;
-pub(crate) mod login;
+mod import;
+mod list;
+mod lock;
+mod login;
 mod lost;
-pub(crate) mod object;
+mod object;
 mod oidc;
-pub(crate) mod patch;
-pub(crate) mod publish;
-pub(crate) mod queue;
+mod patch;
+mod publish;
+mod queue;
 mod quota;
-pub(crate) mod remove;
-pub(crate) mod repair;
+mod remove;
+mod repair;
 mod replace;
 mod restore;
 mod s3_key;
-pub(crate) mod search;
-pub(crate) mod secret;
-pub(crate) mod settings;
+mod search;
+mod secret;
+mod settings;
 mod setup_line;
 mod share;
 mod share_people;
 mod shared_paths;
-pub(crate) mod stat;
-pub(crate) mod sync;
-pub(crate) mod top;
+mod stat;
+mod sync;
+mod sync_sides;
+mod top;
 mod trash;
-pub(crate) mod upload;
+mod upload;
 mod webhook;
 
 use clap::CommandFactory;
+use cli_base::failure::{Failure, io_fault};
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::profile;
 
 use crate::args::{Action, Cli, Command, LocalCommand};
-use crate::client::endpoint::Endpoints;
-use crate::client::profile;
-use crate::failure::{Failure, io_fault};
-use crate::output;
 
 pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
     let options = &cli.common;
@@ -67,7 +68,7 @@ pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
             if let Command::Sync(args) = &**command {
                 return Box::pin(sync::run(options, args)).await;
             }
-            let endpoints = &profile::endpoints(options)?;
+            let endpoints = &profile::endpoints(&options.connection())?;
             shared_paths::resolve(endpoints, command).await?;
             remote(endpoints, command, options.json).await
         }

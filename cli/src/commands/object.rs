@@ -3,25 +3,24 @@
 
 use std::collections::BTreeMap;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::Name;
+use cli_base::value::Tag;
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::read_for_update;
+use cli_client::request::ApiRequest;
 use protocol_api::{Object, ObjectOp};
 use protocol_base::{Cid, Fault, Kind};
 
-use crate::args::target::Name;
-use crate::args::{Restore, Tag, Tags};
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::read_for_update;
-use crate::client::request::ApiRequest;
+use crate::args::{Restore, Tags};
 use crate::commands::restore;
-use crate::failure::Failure;
-use crate::output;
+use crate::render;
 
 /// Attempts of a read-modify-write that keeps conflicting with other writers.
 pub(crate) const UPDATE_ATTEMPTS_MAX: u32 = 8;
 
 /// Rejects `--version` for a CID.
-///
-/// # Errors
-/// [`Kind::Invalid`].
 pub(crate) fn reject_version(cid: Cid, version: Option<&str>) -> Result<(), Fault> {
     match version {
         None => Ok(()),
@@ -47,7 +46,7 @@ pub(crate) async fn restore(
     let op = ObjectOp::Restore { version: version.clone() };
     let request = ApiRequest::on_object(name, &op, format!("restore version {version} of {name}"));
     let object = request.if_match(if_match.as_ref()).send(endpoints).await?;
-    output::object(object, json)
+    render::object(object, json)
 }
 
 /// Sets, removes or shows tags. Concurrent changes to other tags are preserved.
@@ -83,7 +82,7 @@ pub(crate) async fn tag(endpoints: &Endpoints, args: &Tags, json: bool) -> Resul
 
 fn show(object: Object, json: bool) -> Result<(), Failure> {
     if json {
-        return output::object(object, json);
+        return render::object(object, json);
     }
     let lines =
         object.tags.iter().map(|(name, value)| output::plain(&format!("{name}={value}")) + "\n");

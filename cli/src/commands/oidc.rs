@@ -3,6 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::{ApiRequest, millis};
 use protocol_api::SecretText;
 use protocol_api::oidc::{OidcLink, OidcSettings, SetOidcProvider};
 use protocol_base::{Fault, Kind, duration};
@@ -11,11 +16,6 @@ use serde_json::json;
 
 use super::webhook::{read_ca, read_text};
 use crate::args::oidc::{OidcChanges, OidcCommand};
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::{ApiRequest, millis};
-use crate::failure::Failure;
-use crate::output;
 
 const PROVIDER_PATH: &str = "oidc/provider";
 

@@ -5,25 +5,23 @@
 
 use std::path::Path;
 
+use cli_base::failure::Failure;
+use cli_base::output::Progress;
+use cli_base::target::Name;
+use cli_base::value::Match;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use cli_transfer::upload::send::StreamUpload;
+use cli_transfer::upload::source::Source;
 use protocol_api::Object;
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Deserialize;
 
-use protocol_base::{Fault, Kind};
-
-use crate::args::target::Name;
-use crate::args::{Append, Match, Write};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output::{self, Progress};
-use crate::transfer::upload::send::StreamUpload;
-use crate::transfer::upload::source::Source;
+use crate::args::{Append, Write};
+use crate::render;
 
 /// Overwrites a range of an object.
-///
-/// # Errors
-/// A read error from the source, or the most specific error from the endpoints.
 pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
     let operation = format!("write to {} at byte {}", args.name, args.offset);
     let request = patch(&args.name, operation, args.if_match.as_ref());
@@ -62,5 +60,5 @@ async fn run(
             format!("cannot {}: invalid response: {error}", request.operation),
         )
     })?;
-    output::object(object, json)
+    render::object(object, json)
 }

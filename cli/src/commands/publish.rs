@@ -5,6 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::{BucketPrefix, Name, Target, segment};
+use cli_client::discovery::link_base;
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::{Pages, list_request, public_versions};
+use cli_client::metadata::read_bucket;
+use cli_client::request::ApiRequest;
+use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{
     BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent, VersionInfoList,
@@ -15,15 +24,6 @@ use reqwest::{Method, Url};
 use serde::Serialize;
 
 use crate::args::Publish;
-use crate::args::target::{BucketPrefix, Name, Target, segment};
-use crate::client::discovery::link_base;
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, list_request, public_versions};
-use crate::client::metadata::read_bucket;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::report::Report;
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;

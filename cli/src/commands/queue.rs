@@ -1,20 +1,17 @@
 //! `shoal queue`: shows a peer's job queue, and retries or discards failed jobs.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{DeadLetter, Moved, Queue};
 use protocol_base::Kind;
 use reqwest::Method;
 
 use crate::args::{JobSelection, QueueCommand};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
 use crate::commands::repair::seconds;
-use crate::failure::Failure;
-use crate::output;
 
 /// Shows the queue of the first peer that responds, or acts on its failed jobs.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     subcommand: Option<&QueueCommand>,
@@ -49,9 +46,6 @@ pub(crate) async fn run(
 }
 
 /// Returns the queue of the first peer that responds.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn queue(endpoints: &Endpoints) -> Result<Queue, Failure> {
     Ok(ApiRequest::get("queue", "read the queue").send(endpoints).await?)
 }

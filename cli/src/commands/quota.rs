@@ -1,13 +1,12 @@
 //! `shoal user quota`: shows or changes what a user may store.
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, bytes_text};
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{QuotaReport, SetQuota, UserDetails};
 use reqwest::Method;
-
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output::{self, bytes_text};
 
 /// Applies `change`, if it has any field, and prints the quota of `user` or of the caller.
 pub(super) async fn run(

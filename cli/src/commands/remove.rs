@@ -1,5 +1,11 @@
 //! `shoal rm`: removes objects, versions, folders and pins, and empties the trash.
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, JsonRows};
+use cli_base::target::{BucketPrefix, Name, Target};
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::{Pages, list_request};
+use cli_client::request::ApiRequest;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{Deleted, Listing, TrashRequest};
 use protocol_base::{Cid, Fault, Kind};
@@ -7,13 +13,7 @@ use reqwest::Method;
 use serde::Serialize;
 
 use crate::args::Remove;
-use crate::args::target::{BucketPrefix, Name, Target};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Pages, list_request};
-use crate::client::request::ApiRequest;
 use crate::commands::{object, trash};
-use crate::failure::Failure;
-use crate::output::{self, JsonRows};
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;

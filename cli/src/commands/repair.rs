@@ -1,20 +1,17 @@
 //! `shoal repair`, `shoal scrub` and `shoal gc`: show repair and scrub progress, and start a scrub
 //! or garbage collection.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{RepairReport, RepairStatus, ScrubProgress};
 use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
 use crate::commands::queue;
-use crate::failure::Failure;
-use crate::output;
 
 /// Shows the cluster's repair progress.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn run(
     endpoints: &Endpoints,
     subcommand: &RepairCommand,
@@ -51,9 +48,6 @@ pub(crate) async fn run(
 }
 
 /// Shows or starts the scrub of the first peer that responds.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn scrub(
     endpoints: &Endpoints,
     subcommand: &ScrubCommand,
@@ -83,9 +77,6 @@ pub(crate) async fn scrub(
 }
 
 /// Starts garbage collection on every online peer.
-///
-/// # Errors
-/// The most specific error from the endpoints.
 pub(crate) async fn collect(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
     let request = ApiRequest::write(Method::POST, "repair/collect", "start garbage collection");
     request.execute(endpoints).await?;

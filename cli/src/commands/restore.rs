@@ -13,6 +13,13 @@ use std::collections::BTreeMap;
 use std::sync::Once;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::moment::Moment;
+use cli_base::output;
+use cli_base::target::{BucketPrefix, segment};
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use cli_transfer::report::Report;
 use protocol_api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -20,28 +27,10 @@ use serde::Serialize;
 
 use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
-use crate::args::moment::Moment;
-use crate::args::target::{BucketPrefix, segment};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::Page;
-use crate::client::request::ApiRequest;
 use crate::commands::trash;
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::report::Report;
 
 /// Timeout for one check, which looks for the blocks of objects of any size.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(600);
-
-impl Page for RestorePlan {
-    fn row_count(&self) -> usize {
-        self.steps.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
 
 /// The JSON output.
 #[derive(Debug, Default, Serialize)]

@@ -1,12 +1,11 @@
 //! `shoal key create --s3`: creates an S3 access key and prints its credentials.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{NewToken, S3KeySecret};
 use reqwest::Method;
-
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 /// Creates an S3 key and prints it as the environment variables that S3 clients read.
 pub(super) async fn create(

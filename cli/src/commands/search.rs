@@ -1,5 +1,9 @@
 //! `shoal search`: searches names, tags and contents, and prints the hits and any gaps in them.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{
     ContentCoverage, Hit, Marked, SearchHit, SearchPage, SearchState, Searched, Snippet,
 };
@@ -8,11 +12,8 @@ use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
 
 use crate::args::Search;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
 use crate::commands::contents::PEER_TOO_OLD;
-use crate::failure::Failure;
-use crate::output::{self, Highlighter};
+use crate::render::highlight::Highlighter;
 
 /// A cached catalog is reported as old once it has missed this many refresh periods.
 const STALE_REFRESH_PERIODS: u32 = 2;
@@ -27,9 +28,6 @@ const WARNINGS_PER_STATE_MAX: usize = 3;
 const SNIPPET_INDENT: usize = 13;
 
 /// Runs the search on the first peer that responds.
-///
-/// # Errors
-/// A syntax error in the query, or the most specific error from the endpoints.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
     let query = query(args)?;
     let mut all = SearchPage::default();
@@ -275,7 +273,7 @@ mod tests {
 
     use super::{cluster, query, row, warnings};
     use crate::args::Search;
-    use crate::output::Highlighter;
+    use crate::render::highlight::Highlighter;
 
     fn args(words: &[&str], tags: &[&str]) -> Search {
         Search {

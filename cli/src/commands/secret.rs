@@ -3,12 +3,11 @@
 
 use std::io::{self, IsTerminal};
 
+use cli_base::output;
+use cli_base::platform::HiddenInput;
+use cli_client::token::TOKEN_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-
-use crate::client::token::TOKEN_BYTES_MAX;
-use crate::output;
-use crate::platform::HiddenInput;
 
 /// Reads one line, without its line break. On a terminal, prompts and hides what is typed.
 pub(crate) async fn read(prompt: &str) -> Result<String, Fault> {

@@ -3,6 +3,11 @@
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::discovery;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{
     Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, SetClusterOptions,
     SetClusterSettings, SetEncryption, SetGc,
@@ -11,12 +16,6 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::client::discovery;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 /// Longer than a peer waits for the other members' versions.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,9 +1,8 @@
 //! Builds the `shoald setup` command lines that an operator copies to a machine.
 
+use cli_client::endpoint::Endpoints;
+use cli_client::status::{self, Snapshot};
 use reqwest::Url;
-
-use crate::client::endpoint::Endpoints;
-use crate::client::status::{self, Snapshot};
 
 const DEFAULT_PORT: u16 = 4780;
 

@@ -1,5 +1,13 @@
 //! `shoal share`: creates, lists and revokes links, and dispatches shares with people.
 
+use cli_base::address::is_loopback;
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::{BucketPrefix, segment};
+use cli_client::discovery::{base_text, link_base};
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::{ApiRequest, millis};
 use protocol_api::{CreateShare, DropLimits, SHARED_FOLDER, ShareInfo, ShareList};
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, Url};
@@ -9,14 +17,6 @@ use serde_json::json;
 use super::secret::new_password;
 use super::share_people;
 use crate::args::share::{NewShare, ShareCommand};
-use crate::args::target::{BucketPrefix, segment};
-use crate::client::address::is_loopback;
-use crate::client::discovery::{base_text, link_base};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Page, Pages};
-use crate::client::request::{ApiRequest, millis};
-use crate::failure::Failure;
-use crate::output;
 
 /// A link in the output.
 #[derive(Debug, Serialize)]
@@ -31,16 +31,6 @@ impl Link {
     fn new(base: &Url, info: ShareInfo) -> Self {
         let url = info.path.as_ref().map(|path| format!("{}{path}", base_text(base)));
         Self { url, info }
-    }
-}
-
-impl Page for ShareList {
-    fn row_count(&self) -> usize {
-        self.shares.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
     }
 }
 

@@ -1,5 +1,12 @@
 //! The parts of `shoal share` that concern users and groups.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::BucketPrefix;
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::ApiRequest;
+use cli_client::shared::{is_folder, received};
 use protocol_api::{
     CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SharedItem,
     SharedList,
@@ -10,23 +17,6 @@ use serde_json::json;
 
 use super::grant::access_text;
 use crate::args::share::NewShare;
-use crate::args::target::BucketPrefix;
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Page, Pages};
-use crate::client::request::ApiRequest;
-use crate::client::shared::{is_folder, received};
-use crate::failure::Failure;
-use crate::output;
-
-impl Page for FileGrantList {
-    fn row_count(&self) -> usize {
-        self.grants.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
 
 pub(super) async fn create(
     endpoints: &Endpoints,

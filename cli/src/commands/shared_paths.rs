@@ -5,14 +5,14 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
+use cli_base::target::BucketPrefix;
+use cli_client::endpoint::Endpoints;
+use cli_client::home::check_spelling;
+use cli_client::shared::{SharedPath, is_folder, received};
 use protocol_api::SharedItem;
 use protocol_base::{Fault, Kind};
 
-use crate::args::target::BucketPrefix;
 use crate::args::{CarCommand, Command, Copy};
-use crate::client::endpoint::Endpoints;
-use crate::client::home::check_spelling;
-use crate::client::shared::{SharedPath, is_folder, received};
 
 /// An argument that may name a remote file or folder.
 trait PathArgument: Display {

@@ -5,21 +5,22 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::{Name, Target};
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::metadata::{cid_of, read_bucket};
+use cli_client::origin::Origin;
+use cli_client::request::ApiRequest;
+use cli_transfer::dag::{dag_fault, links_of};
 use protocol_api::{ContentInfo, Object, ObjectInfo, Versions};
 use protocol_base::dag::{Content, DagError, LeafStep, Leaves};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::Stat;
-use crate::args::target::{Name, Target};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::Pages;
-use crate::client::metadata::{cid_of, read_bucket};
-use crate::client::origin::Origin;
-use crate::client::request::ApiRequest;
 use crate::commands::{contents, object};
-use crate::failure::Failure;
-use crate::output::{self, ObjectRow};
-use crate::transfer::dag::{dag_fault, links_of};
+use crate::render::ObjectRow;
 
 /// The most blocks to count for one file: 1 TiB of fixed chunks, in about 60 MiB of memory. Larger
 /// files are shown without a count.

@@ -3,25 +3,25 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use cli_base::failure::Failure;
+use cli_client::endpoint::Endpoints;
+use cli_sync::mirror::{Mirror, Side};
+use cli_sync::route::Route;
+use cli_sync::two_way::TwoWay;
+use cli_sync::{SyncContext, SyncOptions, watch};
+use cli_transfer::filter::Filter;
+use cli_transfer::preserve;
+use cli_transfer::remote::Folder;
+use cli_transfer::report::Report;
+use cli_transfer::share_binding::{BindOptions, OnReplacement};
 use protocol_base::{Fault, Kind};
 
 use crate::args::Common;
 use crate::args::sync::SyncArgs;
-use crate::client::endpoint::Endpoints;
-use crate::client::sides::{Remote, Sides};
-use crate::failure::Failure;
-use crate::transfer::filter::Filter;
-use crate::transfer::preserve;
-use crate::transfer::remote::Folder;
-use crate::transfer::report::Report;
-use crate::transfer::share_binding::{BindOptions, OnReplacement};
-use crate::transfer::sync::mirror::{Mirror, Side};
-use crate::transfer::sync::route::Route;
-use crate::transfer::sync::two_way::TwoWay;
-use crate::transfer::sync::{SyncContext, SyncOptions, watch};
+use crate::commands::sync_sides::{Remote, Sides};
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
-    let sides = Sides::open(options, args)?;
+    let sides = Sides::open(&options.connection(), args)?;
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
     let filter = &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden };
     let remotes = match &sides {

@@ -1,26 +1,16 @@
 //! `shoal ls --deleted`, and the requests that other commands send to the trash.
 
+use cli_base::failure::Failure;
+use cli_base::output::{self, JsonRows};
+use cli_base::target::{BucketPrefix, segment};
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::{Page, Pages};
+use cli_client::request::ApiRequest;
 use protocol_api::{TrashEntry, TrashList, TrashRequest};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::List;
-use crate::args::target::{BucketPrefix, segment};
-use crate::client::endpoint::Endpoints;
-use crate::client::listing::{Page, Pages};
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output::{self, JsonRows};
-
-impl Page for TrashList {
-    fn row_count(&self) -> usize {
-        self.objects.len() + self.prefixes.len()
-    }
-
-    fn next(&self) -> Option<&String> {
-        self.next.as_ref()
-    }
-}
 
 fn listing(location: &BucketPrefix) -> ApiRequest {
     let path = format!("trash/{}", segment(&location.bucket));

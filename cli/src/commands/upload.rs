@@ -5,25 +5,28 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use cli_base::failure::{Failure, io_fault};
+use cli_base::output::{self, Progress};
+use cli_base::target::{BucketPrefix, Destination, Name};
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::{cid_of, read_for_update};
+use cli_client::request::Preconditions;
+use cli_transfer::filter::Filter;
+use cli_transfer::ordered::in_order;
+use cli_transfer::report::Report;
+use cli_transfer::scan::{Scan, VANISHED};
+use cli_transfer::upload::options::Labels;
+use cli_transfer::upload::source::Source;
+use cli_transfer::upload::store::{Uploader, with_live_file};
+use cli_transfer::upload::tree::{self, TreeObject};
+use cli_transfer::{JOBS_DEFAULT, preserve};
 use futures::stream::{self, StreamExt};
 use protocol_base::{Codec, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
-use crate::args::target::{BucketPrefix, Destination, Name};
-use crate::args::{JOBS_DEFAULT, Labels, Preconditions, Update, Upload};
-use crate::client::endpoint::Endpoints;
-use crate::client::metadata::{cid_of, read_for_update};
+use crate::args::{Update, Upload};
 use crate::commands::object::UPDATE_ATTEMPTS_MAX;
-use crate::failure::{Failure, io_fault};
-use crate::output::{self, ObjectRow, Progress};
-use crate::transfer::filter::Filter;
-use crate::transfer::ordered::in_order;
-use crate::transfer::preserve;
-use crate::transfer::report::Report;
-use crate::transfer::scan::{Scan, VANISHED};
-use crate::transfer::upload::source::Source;
-use crate::transfer::upload::store::{Uploader, with_live_file};
-use crate::transfer::upload::tree::{self, TreeObject};
+use crate::render::{self, ObjectRow};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
@@ -31,7 +34,10 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Res
         preserve::check_supported(endpoints).await?;
     }
     let report = &Report::new(args.keep_going);
-    let mut command = UploadCommand { endpoints, args, report, rows: json.then(Vec::new) };
+    let (labels, conditions) =
+        (&Labels::from(&args.labels), &Preconditions::from(&args.conditions));
+    let mut command =
+        UploadCommand { endpoints, args, labels, conditions, report, rows: json.then(Vec::new) };
     match &args.to {
         Some(to) if args.tree => command.tree(to).await.unwrap_or_else(|fault| report.fail(fault)),
         Some(to) => command.objects(to).await.unwrap_or_else(|fault| report.fail(fault)),
@@ -48,6 +54,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Res
 struct UploadCommand<'a> {
     endpoints: &'a Endpoints,
     args: &'a Upload,
+    labels: &'a Labels,
+    conditions: &'a Preconditions,
     report: &'a Report,
     /// The results, with `--json`.
     rows: Option<Vec<ObjectRow>>,
@@ -69,7 +77,7 @@ impl UploadCommand<'_> {
 
     /// Stores one path without a name.
     async fn content(&mut self, path: &Path) -> Result<(), Fault> {
-        let (endpoints, storage, report) = (self.endpoints, self.args.storage, self.report);
+        let (endpoints, storage, report) = (self.endpoints, self.args.storage.into(), self.report);
         let label = path.display().to_string();
         let (root, kind, size) = if path != Path::new("-") && path.is_dir() {
             let scan = self.scan(path).await?;
@@ -99,7 +107,7 @@ impl UploadCommand<'_> {
 
     /// Stores one directory as a single object.
     async fn tree(&mut self, to: &Destination) -> Result<(), Fault> {
-        let Self { endpoints, args, report, .. } = *self;
+        let Self { endpoints, args, labels, conditions, report, .. } = *self;
         let ([path], Destination::Name(name)) = (args.paths.as_slice(), to) else {
             let reason = "--tree needs one directory, and --to BUCKET/KEY without a trailing slash";
             return Err(invalid(&args.paths[0], reason));
@@ -107,12 +115,12 @@ impl UploadCommand<'_> {
         if !path.metadata().map_err(|error| io_fault("cannot read", path, &error))?.is_dir() {
             return Err(invalid(path, "--tree needs a directory"));
         }
-        args.labels.validate().map_err(|reason| invalid(path, &reason))?;
+        labels.validate().map_err(|reason| invalid(path, &reason))?;
         let (label, scan) = (path.display().to_string(), self.scan(path).await?);
         let bytes = scan.files().map(|(_, bytes)| bytes).sum();
         let progress = &report.start_progress(&label, Some(bytes));
-        let uploader = Uploader { endpoints, storage: args.storage, progress };
-        let target = TreeObject { name, labels: &args.labels, conditions: &args.conditions };
+        let uploader = Uploader { endpoints, storage: args.storage.into(), progress };
+        let target = TreeObject { name, labels, conditions };
         let stored = tree::upload(uploader, path, &scan, report, Some(target)).await?;
         let Some((root, Some(object))) = stored else { return Ok(()) };
         match &mut self.rows {
@@ -122,25 +130,24 @@ impl UploadCommand<'_> {
                 dag_bytes: Some(root.dag_bytes),
                 ..ObjectRow::of(object)
             }),
-            None => report.line(&output::object_line(&object)),
+            None => report.line(&render::object_line(&object)),
         }
         Ok(())
     }
 
     async fn objects(&mut self, to: &Destination) -> Result<(), Fault> {
-        let Self { endpoints, args, report, .. } = *self;
+        let Self { endpoints, args, labels, conditions, report, .. } = *self;
         let plan = self.plan(to).await?;
         let label = match plan.as_slice() {
             [only] => only.path.display().to_string(),
             files => format!("{} files", files.len()),
         };
         let progress = &report.start_progress(&label, plan.iter().map(|file| file.bytes).sum());
-        let uploader = Uploader { endpoints, storage: args.storage, progress };
+        let uploader = Uploader { endpoints, storage: args.storage.into(), progress };
         let is_stopped = Cell::new(report.is_stopped());
         let upload = async |file: &PlannedFile| {
-            let put = async |source: &Source| {
-                uploader.put(source, &file.name, &args.labels, &args.conditions).await
-            };
+            let put =
+                async |source: &Source| uploader.put(source, &file.name, labels, conditions).await;
             let outcome = if file.is_in_tree {
                 with_live_file(&file.path, put).await
             } else {
@@ -160,7 +167,7 @@ impl UploadCommand<'_> {
                     dag_bytes: Some(root.dag_bytes),
                     ..ObjectRow::of(object)
                 }),
-                (Ok(Some((_, object))), None) => report.line(&output::object_line(&object)),
+                (Ok(Some((_, object))), None) => report.line(&render::object_line(&object)),
                 (Ok(None), _) => report.skip(&file.path.display(), VANISHED),
                 (Err(fault), _) => report.fail(fault),
             }
@@ -170,7 +177,7 @@ impl UploadCommand<'_> {
 
     /// Gives every file its key before anything is sent.
     async fn plan(&self, to: &Destination) -> Result<Vec<PlannedFile>, Fault> {
-        self.args.labels.validate().map_err(|reason| invalid(&self.args.paths[0], &reason))?;
+        self.labels.validate().map_err(|reason| invalid(&self.args.paths[0], &reason))?;
         let mut plan = Vec::new();
         for path in self.args.paths.iter().take_while(|_| !self.report.is_stopped()) {
             let planned = self.plan_path(path, to, &mut plan).await;
@@ -181,8 +188,7 @@ impl UploadCommand<'_> {
             let reason = format!("another file gets the name {}; nothing was sent", file.name);
             return Err(invalid(&file.path, &reason));
         }
-        if plan.len() != 1 && self.args.conditions.names_one_version() && !self.report.is_stopped()
-        {
+        if plan.len() != 1 && self.conditions.names_one_version() && !self.report.is_stopped() {
             let detail = format!(
                 "a version or CID precondition is about one object, but {} would be written; nothing was sent",
                 plan.len()
@@ -260,11 +266,11 @@ pub(crate) async fn update(
         }
         let conditions = Preconditions { if_match: Some(version), if_none_match: None };
         let progress = &Progress::start(&source.name(), source.bytes());
-        let uploader = Uploader { endpoints, storage: *storage, progress };
+        let uploader = Uploader { endpoints, storage: (*storage).into(), progress };
         let stored = uploader.put(&source, name, &Labels::of(before), &conditions).await;
         progress.finish();
         match stored {
-            Ok((_, object)) => return output::object(object, json),
+            Ok((_, object)) => return render::object(object, json),
             Err(fault) if fault.kind != Kind::Precondition => return Err(fault.into()),
             Err(_) if !source.is_rereadable() => {
                 let detail = format!(

@@ -3,17 +3,17 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use cli_base::failure::{Failure, io_fault};
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
-use crate::args::target::segment;
 use crate::args::webhook::{WebhookChanges, WebhookCommand};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::{Failure, io_fault};
-use crate::output;
 
 /// More than a peer accepts, so that it reports the limit.
 const FILE_BYTES_MAX: u64 = 1 << 20;

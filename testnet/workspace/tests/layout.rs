@@ -13,6 +13,9 @@ const PROTOCOL_CRATES: [&str; 5] = [
     "protocol/api",
 ];
 
+const CLIENT_CRATES: [&str; 6] =
+    ["cli", "cli/base", "cli/client", "cli/plan", "cli/transfer", "cli/sync"];
+
 /// The crates below `node/api`, which group their files by subsystem.
 const PEER_CRATES: [&str; 5] =
     ["node/runtime", "node/drivers", "node/extract", "node/services", "node/peer"];
@@ -49,8 +52,9 @@ fn sources(package: &str) -> Vec<(String, String)> {
 }
 
 fn production_sources() -> impl Iterator<Item = (String, String)> {
-    ["cli", "node", "node/api"]
+    ["node", "node/api"]
         .into_iter()
+        .chain(CLIENT_CRATES)
         .chain(PEER_CRATES)
         .chain(PROTOCOL_CRATES)
         .flat_map(sources)
@@ -136,7 +140,7 @@ fn production_code_injects_no_bugs() {
 
 #[test]
 fn the_client_makes_system_specific_calls_only_in_its_platform_module() {
-    for (file, code) in sources("cli") {
+    for (file, code) in CLIENT_CRATES.into_iter().flat_map(sources) {
         if !file.starts_with("platform/") {
             for api in ["rustix", "os::unix", "os::fd", "signal::unix", "os::windows"] {
                 assert!(!code.contains(api), "{file} must use `platform` instead of `{api}`");

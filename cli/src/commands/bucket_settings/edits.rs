@@ -1,5 +1,6 @@
 //! Turns the short flags into changes of a document. A change keeps everything that it does not name.
 
+use cli_base::target::BucketPrefix;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::notification::WebhookName;
 use serde_json::{Value, json};
@@ -7,7 +8,6 @@ use serde_json::{Value, json};
 use crate::args::bucket_settings::{
     Allowance, NewCorsRule, NewLifecycleRule, NewLock, Pages, RetentionMode,
 };
-use crate::args::target::BucketPrefix;
 use crate::args::webhook::NewNotificationRule;
 
 /// The fields that hold a document's entries, and the name of each.

@@ -1,6 +1,11 @@
 //! `shoal key create --keep-history`: lets a user write to a bucket without being able to destroy
 //! what it held before. Every step can be repeated, and the user gains access only in the last.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{Account, BucketInfo, GrantAccess, NewUser, SetGrant};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -8,11 +13,6 @@ use serde_json::{Value, json};
 
 use super::edits::{Addition, LIFECYCLE_RULES, STATEMENTS};
 use super::setting::{LIFECYCLE, POLICY, Setting, VERSIONING};
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
 
 /// The actions that remove no version from a versioned bucket. The policy denies all others,
 /// including those of later releases.

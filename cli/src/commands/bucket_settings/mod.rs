@@ -8,6 +8,8 @@ mod history;
 mod setting;
 mod summary;
 
+use cli_base::failure::Failure;
+use cli_client::endpoint::Endpoints;
 use serde_json::{Value, json};
 
 use crate::args::bucket_settings::{
@@ -15,14 +17,11 @@ use crate::args::bucket_settings::{
     SettingCommand, VersioningCommand, WebsiteCommand,
 };
 use crate::args::webhook::NotificationCommand;
-use crate::client::endpoint::Endpoints;
-use crate::failure::Failure;
 use edits::{Addition, List};
+pub(super) use history::keep_history;
 use setting::{
     BLOCK, CORS, LIFECYCLE, NOTIFICATION, OBJECT_LOCK, POLICY, Setting, VERSIONING, WEBSITE,
 };
-
-pub(super) use history::keep_history;
 pub(super) use summary::summary;
 
 pub(super) async fn run(

@@ -3,18 +3,18 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use cli_base::failure::{Failure, io_fault};
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::documents::PolicySummary;
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
 use crate::commands::lock::exclusively;
 use crate::commands::settings::explain_missing_route;
-use crate::failure::{Failure, io_fault};
-use crate::output;
 
 /// The most that a peer accepts.
 const DOCUMENT_BYTES_MAX: u64 = 1 << 20;

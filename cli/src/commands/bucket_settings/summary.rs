@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use cli_client::endpoint::Endpoints;
 use protocol_base::{Fault, Kind};
 use serde_json::Value;
 
 use super::edits::{CORS_RULES, NOTIFICATION_RULES, STATEMENTS};
 use super::setting::{BLOCK, CORS, NOTIFICATION, POLICY, Setting, SettingName, WEBSITE};
-use crate::client::endpoint::Endpoints;
 
 type Describe = fn(&Value) -> String;
 

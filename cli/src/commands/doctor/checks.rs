@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cli_client::status::Snapshot;
 use protocol_api::{Health, HealthState, Peer, PeerStatus, Status, clock_error};
 use protocol_base::WallTime;
 use protocol_base::byte_count::format as bytes;
@@ -9,8 +10,7 @@ use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Check, Finding, capacity, classes, copies, disks, https, links, timeouts};
-use crate::client::status::Snapshot;
-use crate::output::status::name;
+use crate::render::status::name;
 
 /// Thresholds for a warning and for a failure.
 const SKEW_MS: [u64; 2] = [2_000, 60_000];

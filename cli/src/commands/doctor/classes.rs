@@ -1,9 +1,10 @@
 //! The `classes` check: whether the coded classes in use still fit, and conversions can proceed.
 
+use cli_client::status::Snapshot;
+
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
-use crate::client::status::Snapshot;
-use crate::output::status::conversion;
+use crate::render::status::conversion;
 
 pub(super) fn check(Snapshot { status, classes, .. }: &Snapshot) -> Vec<Finding> {
     let mut check = Check::new("classes");

@@ -1,11 +1,12 @@
 //! Reports files with a single copy, and advises clusters that have two storage peers.
 
+use cli_client::discovery;
+use cli_client::endpoint::Endpoints;
+use cli_client::status::Snapshot;
+
 use super::Severity::Warning;
 use super::checks::storage_peers;
 use super::{Check, Finding};
-use crate::client::discovery;
-use crate::client::endpoint::Endpoints;
-use crate::client::status::Snapshot;
 
 pub(super) fn single_copies(snapshot: &Snapshot) -> Vec<Finding> {
     let mut check = Check::new("single-copies");

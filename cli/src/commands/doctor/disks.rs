@@ -1,13 +1,13 @@
 //! Reports each disk of the peers that have several, or a faulty one.
 
+use cli_client::status::Snapshot;
 use protocol_api::{DiskState, Status};
 use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::https::reports;
 use super::{Check, Finding};
-use crate::client::status::Snapshot;
-use crate::output::status::{name, notable_disks};
+use crate::render::status::{name, notable_disks};
 
 pub(super) fn check(status: &Status) -> Vec<Finding> {
     let findings = notable_disks(status).flat_map(|(peer, stats, disk)| {

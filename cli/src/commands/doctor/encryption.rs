@@ -1,9 +1,10 @@
 //! The `encryption` check: whether a member stores readable copies of what others encrypt.
 
+use cli_client::endpoint::Endpoints;
+use cli_client::status;
+
 use super::Severity::{Unknown, Warning};
 use super::{Check, Finding};
-use crate::client::endpoint::Endpoints;
-use crate::client::status;
 
 /// Has no findings if no member encrypts.
 pub(super) async fn check(endpoints: &Endpoints) -> Vec<Finding> {

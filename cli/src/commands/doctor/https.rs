@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use cli_base::output::duration_text;
+use cli_client::status::Snapshot;
 use protocol_api::{CertificateStatus, PeerDetails};
 
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
-use crate::client::status::Snapshot;
-use crate::output::duration_text;
-use crate::output::status::name;
+use crate::render::status::name;
 
 pub(super) fn certificates(snapshot: &Snapshot) -> Vec<Finding> {
     let mut check = Check::new("certificates");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use protocol_api::{Link, Status};
 
 use super::{Check, Finding};
-use crate::output::status::name;
+use crate::render::status::name;
 
 /// The most links to list. The status API has the rest.
 const LISTED_MAX: usize = 15;

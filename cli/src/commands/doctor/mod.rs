@@ -13,17 +13,17 @@ mod tests;
 mod timeouts;
 mod webhooks;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::Endpoints;
+use cli_client::error::EndpointError;
+use cli_client::status::{self, Snapshot};
 use futures::future::join_all;
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::client::endpoint::Endpoints;
-use crate::client::error::EndpointError;
-use crate::client::status::{self, Snapshot};
-use crate::failure::Failure;
-use crate::output;
-use crate::output::layout::{prose_width, wrap};
+use crate::render::layout::{prose_width, wrap};
 
 /// Exit status when the checks ran and found a problem.
 const CHECK_FAILED: u8 = 8;

@@ -1,13 +1,13 @@
 //! The `webhooks` check: whether events are delivered, and whether any were dropped.
 
+use cli_base::output::duration_text;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use protocol_api::{WebhookInfo, WebhookList};
 use protocol_base::Kind;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::{Check, Finding};
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::output::duration_text;
 
 /// A backlog that is older than this is more than a burst of writes.
 const LAG_MS_MAX: u64 = 300_000;

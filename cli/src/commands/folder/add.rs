@@ -1,5 +1,10 @@
 //! `shoal folder add`: checks a new folder, registers it and installs the service.
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::SCHEME;
+use cli_client::profile::{self, Profiles};
+use cli_transfer::remote::Folder;
 use protocol_base::{Fault, Kind};
 
 use super::registry::{RegisteredFolder, Registry};
@@ -7,11 +12,6 @@ use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files, print_result, service};
 use crate::args::Common;
 use crate::args::folder::AddFolder;
-use crate::args::target::SCHEME;
-use crate::client::profile::{self, Profiles};
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::remote::Folder;
 
 pub(super) async fn run(options: &Common, args: &AddFolder) -> Result<(), Failure> {
     let folder = RegisteredFolder {

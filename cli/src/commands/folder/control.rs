@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_sync::two_way::status::{self, Decision, FolderStatus};
 use protocol_base::{Fault, Kind};
 
 use super::registry::Registry;
 use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files, print_result, service};
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::sync::two_way::status::{self, Decision, FolderStatus};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -4,11 +4,10 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use cli_base::failure::io_fault;
+use cli_base::platform;
 use etcetera::BaseStrategy;
 use protocol_base::{Fault, Kind};
-
-use crate::failure::io_fault;
-use crate::platform;
 
 pub(super) fn base_directories() -> Result<impl BaseStrategy, Fault> {
     etcetera::choose_base_strategy()

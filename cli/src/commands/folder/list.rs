@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_sync::two_way::status::{Activity, FolderStatus};
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
 use serde_json::json;
@@ -9,9 +12,6 @@ use serde_json::json;
 use super::registry::{RegisteredFolder, Registry};
 use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files};
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::sync::two_way::status::{Activity, FolderStatus};
 
 /// How many conflicts, errors and skipped paths the list of all folders shows for each folder.
 const OVERVIEW_ITEMS_MAX: usize = 5;

@@ -14,13 +14,13 @@ mod service;
 
 use std::path::Path;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_sync::two_way::status::Decision;
 use serde_json::json;
 
 use crate::args::Common;
 use crate::args::folder::FolderCommand;
-use crate::failure::Failure;
-use crate::output;
-use crate::transfer::sync::two_way::status::Decision;
 
 /// Advice for when no runner is active.
 const HOW_TO_RUN: &str = "to sync, start `shoal folder run` and leave it running";

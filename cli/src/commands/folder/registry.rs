@@ -3,17 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use cli_base::failure::io_fault;
+use cli_base::pattern::Pattern;
+use cli_client::endpoint::Endpoints;
+use cli_client::profile::{self, ConnectionOptions};
+use cli_sync::two_way::TwoWay;
+use cli_transfer::JOBS_DEFAULT;
+use cli_transfer::filter::Filter;
+use cli_transfer::remote::Folder;
 use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::files;
-use crate::args::{Common, JOBS_DEFAULT, Pattern};
-use crate::client::endpoint::Endpoints;
-use crate::client::profile;
-use crate::failure::io_fault;
-use crate::transfer::filter::Filter;
-use crate::transfer::remote::Folder;
-use crate::transfer::sync::two_way::TwoWay;
 
 const REGISTRY_FILE: &str = "folders.toml";
 /// The lock file that a process holds while it changes the registry or acts on its contents.
@@ -150,13 +151,7 @@ impl RegisteredFolder {
     }
 
     fn endpoints(&self) -> Result<Endpoints, Fault> {
-        let endpoints = profile::endpoints(&Common {
-            endpoints: Vec::new(),
-            token: None,
-            profile: Some(self.profile.clone()),
-            ca_cert: None,
-            json: false,
-        })?;
+        let endpoints = profile::endpoints(&ConnectionOptions::of_profile(&self.profile))?;
         endpoints.limit_bandwidth(self.limit_upload, self.limit_download);
         Ok(endpoints)
     }

@@ -9,6 +9,8 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use cli_base::{output, platform};
+use cli_client::learned;
 use futures::future::{LocalBoxFuture, join_all};
 use protocol_base::{Fault, Kind};
 use tokio::time::sleep;
@@ -16,8 +18,6 @@ use tokio::time::sleep;
 use super::files;
 use super::registry::{REGISTRY_LOCK, RegisteredFolder, Registry};
 use super::runner_status::{RUNNER_LOCK, RunnerStatus};
-use crate::client::learned;
-use crate::{output, platform};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 const RESTART_DELAY: Duration = Duration::from_secs(30);

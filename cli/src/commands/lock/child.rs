@@ -8,11 +8,10 @@ use std::ffi::OsString;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use cli_base::platform::{Process, Signal};
 use protocol_base::{Fault, Kind};
 use tokio::process::Command;
 use tokio::time::timeout;
-
-use crate::platform::{Process, Signal};
 
 /// The time between SIGTERM and SIGKILL.
 pub(super) const GRACE: Duration = Duration::from_secs(5);
@@ -38,15 +37,12 @@ impl ChildProcess {
         command.args(arguments).env(FENCE_VARIABLE, fence.to_string()).kill_on_drop(true);
         let program_name = program.to_string_lossy().into_owned();
         let child = Process::spawn(&mut command).map_err(|error| {
-            crate::failure::io_fault("cannot run", std::path::Path::new(program), &error)
+            cli_base::failure::io_fault("cannot run", std::path::Path::new(program), &error)
         })?;
         Ok(Self { child, program_name })
     }
 
     /// Waits for the process to exit. Cancel-safe.
-    ///
-    /// # Errors
-    /// [`Kind::Internal`] if the wait fails.
     pub(super) async fn wait(&mut self) -> Result<ExitStatus, Fault> {
         self.child.wait().await.map_err(|error| {
             Fault::new(Kind::Internal, format!("cannot wait for {}: {error}", self.program_name))
@@ -59,9 +55,6 @@ impl ChildProcess {
     }
 
     /// Sends SIGTERM, and SIGKILL once the process has exited or [`GRACE`] has passed.
-    ///
-    /// # Errors
-    /// As [`ChildProcess::wait`].
     pub(super) async fn terminate(&mut self) -> Result<(), Fault> {
         self.child.terminate();
         let result = timeout(GRACE, self.wait()).await;

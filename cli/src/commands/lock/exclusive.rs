@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use cli_client::endpoint::Endpoints;
 use protocol_base::{Fault, Kind};
 
 use super::lease::Lease;
-use crate::client::endpoint::Endpoints;
 
 /// Covers a read and a write that each wait for a leader election.
 const TTL: Duration = Duration::from_secs(30);

@@ -6,15 +6,14 @@
 
 use std::time::Duration;
 
+use cli_base::platform;
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::{ApiRequest, millis, random_hex};
 use protocol_api::{Lock as LockView, LockAnswer, LockOp, LockRequest, LockState};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use tokio::time::Instant;
-
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::{ApiRequest, millis, random_hex};
-use crate::platform;
 
 /// Bounds on the timeout for a renewal or release, which needs a durable Raft commit.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10);
@@ -54,9 +53,6 @@ impl<'a> Lease<'a> {
     }
 
     /// Acquires the lock or joins its queue, and waits up to `wait` for the grant.
-    ///
-    /// # Errors
-    /// The most specific error from the endpoints.
     pub(super) async fn acquire(&self, wait: Duration) -> Result<LockAnswer, Fault> {
         let body = LockRequest {
             ttl_ms: Some(millis(self.ttl)),

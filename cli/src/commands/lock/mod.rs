@@ -13,24 +13,23 @@ mod child;
 mod exclusive;
 mod lease;
 
-pub(super) use exclusive::exclusively;
-
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::platform::{self, Signals};
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol_api::{Lock as LockView, LockState};
 use protocol_base::{Fault, Kind};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::args::Lock;
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::failure::Failure;
-use crate::output;
-use crate::platform::{self, Signals};
 use child::ChildProcess;
+pub(super) use exclusive::exclusively;
 use lease::{Grant, Lease};
 
 /// The longest wait in one request. It is well below the time after which a peer counts as failed.

@@ -4,12 +4,12 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use cli_base::failure::io_fault;
+use cli_base::platform;
+use cli_client::profile;
 use protocol_base::{Fault, Kind};
 
 use super::step::Replacement;
-use crate::client::profile;
-use crate::failure::io_fault;
-use crate::platform;
 
 const FILE_NAME: &str = "replacements-v1.json";
 const ENTRIES_MAX: usize = 64;

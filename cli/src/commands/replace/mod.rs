@@ -14,6 +14,13 @@ mod step_test;
 
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_client::endpoint::{Endpoints, Routing};
+use cli_client::error::EndpointError;
+use cli_client::request::ApiRequest;
+use cli_client::status::{self, Snapshot};
+use cli_client::{discovery, profile};
 use protocol_api::{CreateInvite, Invited, Safety};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -24,13 +31,6 @@ use self::step::{Replacement, Selection, Step};
 use super::confirm::confirm;
 use super::setup_line::{self, quote};
 use crate::args::ReplaceArgs;
-use crate::client::endpoint::{Endpoints, Routing};
-use crate::client::error::EndpointError;
-use crate::client::request::ApiRequest;
-use crate::client::status::{self, Snapshot};
-use crate::client::{discovery, profile};
-use crate::failure::Failure;
-use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the cluster may be unreachable or without a quorum before the command gives up.

@@ -1,14 +1,14 @@
 //! The requests that take the old machine out of the cluster. Each can be repeated.
 
+use cli_base::target::segment;
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use cli_client::status::Snapshot;
 use protocol_api::{Capacity, FsckPage, FsckState};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use super::step::Replacement;
-use crate::args::target::segment;
-use crate::client::endpoint::Endpoints;
-use crate::client::request::ApiRequest;
-use crate::client::status::Snapshot;
 use crate::commands::fsck::PAGE_TIMEOUT;
 
 /// Refuses to take the old machine out if the others cannot hold the data.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cli_client::status::Snapshot;
 use protocol_api::{DiskState, DiskStatus, PeerStatus};
 use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
-use crate::client::status::Snapshot;
 use crate::commands::cluster::choose;
-use crate::output::status::name;
+use crate::render::status::name;
 
 /// What the status cannot tell a later run. It holds peer ids, because names can be reused.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

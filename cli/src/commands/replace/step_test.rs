@@ -1,10 +1,10 @@
 //! Tests the steps of a replacement, one by one and against a model with outages and reruns.
 
+use cli_client::status::Snapshot;
 use protocol_api::{DiskState, DiskStatus, Peer, PeerStats, PeerStatus, Safety};
 use protocol_base::{Kind, Prng};
 
 use super::step::{Replacement, Selection, Step, member};
-use crate::client::status::Snapshot;
 
 const ATTIC: Selection<'static> = Selection { peer: "attic", with: None, disk: None };
 

@@ -9,17 +9,16 @@ use std::io::{self, IsTerminal};
 use std::pin::pin;
 use std::time::Duration;
 
+use cli_base::failure::Failure;
+use cli_base::{output, platform};
+use cli_client::endpoint::Endpoints;
+use cli_client::status;
 use protocol_api::StatusReport;
 use protocol_base::{Fault, Kind};
 use ratatui::crossterm::event;
 use tokio::time::sleep;
 
 use crate::args::Top;
-use crate::client::endpoint::Endpoints;
-use crate::client::status;
-use crate::failure::Failure;
-use crate::output;
-use crate::platform;
 use view::View;
 
 /// How often to check for key presses and resizes.

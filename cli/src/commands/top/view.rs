@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
+use cli_base::output::{duration_text, plain};
+use cli_client::status::Snapshot;
 use protocol_api::{HealthState, PeerStats, PeerStatus, Status};
 use protocol_base::Fault;
 use protocol_base::byte_count::format as bytes;
@@ -15,11 +17,9 @@ use ratatui::text::{Line, Text};
 use ratatui::widgets::{Block, RenderDirection, Row, Sparkline, Table, TableState};
 use unicode_width::UnicodeWidthStr;
 
-use crate::client::status::Snapshot;
 use crate::commands::repair::scrub_state;
-use crate::output::layout::{elide, wrap};
-use crate::output::status::{name, role, state, zone};
-use crate::output::{duration_text, plain};
+use crate::render::layout::{elide, wrap};
+use crate::render::status::{name, role, state, zone};
 
 pub(super) const HEADINGS: [&str; 12] = [
     "NAME", "STATE", "ROLE", "ZONE", "USED", "CAPACITY", "REQ/S", "IN/S", "OUT/S", "QUEUE",
@@ -123,7 +123,7 @@ impl View {
                     .map_or(String::new(), |left| format!(", {} remaining", duration_text(left))),
             ),
         });
-        if let Some(conversion) = crate::output::status::conversion(classes) {
+        if let Some(conversion) = crate::render::status::conversion(classes) {
             text.extend(wrap(&conversion, width).into_iter().map(Line::from));
         }
         let scrub = &repair.scrub;

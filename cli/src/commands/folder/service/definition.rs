@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::platform::names::System;
+use cli_base::platform::names::System;
 
 const SYSTEMD_UNIT: &str = "shoal-folders.service";
 const LAUNCHD_LABEL: &str = "shoal.folders";

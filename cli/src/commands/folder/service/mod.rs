@@ -6,14 +6,14 @@ use std::ffi::OsStr;
 use std::process::Command;
 use std::{env, fs};
 
+use cli_base::failure::io_fault;
+use cli_base::platform::names::System;
 use etcetera::BaseStrategy;
 use protocol_base::{Fault, Kind};
 
 use self::definition::{Installation, ManagerCommand, ServiceDefinition};
 use super::files;
 use super::registry::{REGISTRY_LOCK, Registry};
-use crate::failure::io_fault;
-use crate::platform::names::System;
 
 /// The variables that locate the client's files. A service does not inherit the shell's.
 const FORWARDED_VARIABLES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_CACHE_HOME"];

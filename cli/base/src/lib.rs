@@ -1,0 +1,15 @@
+//! What every layer of the client shares: system calls, errors, terminal output, and the parsers of
+//! names and values. It makes no requests.
+#![expect(
+    clippy::missing_panics_doc,
+    reason = "each `expect` states an invariant that no caller can break"
+)]
+
+pub mod address;
+pub mod failure;
+pub mod moment;
+pub mod output;
+pub mod pattern;
+pub mod platform;
+pub mod target;
+pub mod value;

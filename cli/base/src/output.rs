@@ -1,0 +1,275 @@
+//! Prints lines, JSON, tables and progress bars.
+//!
+//! Results go to standard output, and progress and errors to standard error. Text from a peer is
+//! sanitised, so that it cannot control the terminal or disguise a name.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use protocol_base::Fault;
+use serde::Serialize;
+use unicode_width::UnicodeWidthStr;
+
+use crate::failure::{Failure, stdout_failure};
+
+/// Streams a JSON array, alone or inside an object, without holding its rows in memory.
+#[derive(Debug)]
+pub struct JsonRows {
+    /// The opening text. It waits for the first rows, so that a failed request prints nothing.
+    head: String,
+    has_rows: bool,
+}
+
+impl JsonRows {
+    /// Starts an object whose first field is the array `name`. Prints nothing yet.
+    pub fn open(name: &str) -> Self {
+        Self { head: format!("{{\"{name}\":["), has_rows: false }
+    }
+
+    /// Starts a top-level array. Prints nothing yet.
+    pub fn array() -> Self {
+        Self { head: "[".to_owned(), has_rows: false }
+    }
+
+    /// Ends a top-level array.
+    pub fn close_array(mut self) -> Result<(), Failure> {
+        line(&format!("{}]", std::mem::take(&mut self.head)))
+    }
+
+    /// Prints some rows.
+    pub fn rows<T: Serialize>(&mut self, rows: &[T]) -> Result<(), Failure> {
+        let mut out = std::mem::take(&mut self.head);
+        for row in rows {
+            out.push_str(if self.has_rows { ",\n" } else { "\n" });
+            out.push_str(&json_text(row));
+            self.has_rows = true;
+        }
+        text(&out)
+    }
+
+    /// Ends the array, adds the fields `rest`, and ends the object.
+    pub fn close(mut self, rest: &[(&str, serde_json::Value)]) -> Result<(), Failure> {
+        let rest = rest.iter().map(|(name, value)| format!(",\n\"{name}\":{}", json_text(value)));
+        let head = std::mem::take(&mut self.head);
+        line(&format!("{head}]{}}}", rest.collect::<String>()))
+    }
+}
+
+/// Prints one line to standard output.
+///
+/// # Errors
+/// [`Failure::OutputClosed`] if the pipe is closed.
+pub fn line(line: &str) -> Result<(), Failure> {
+    text(&format!("{line}\n"))
+}
+
+/// Prints `text` without adding a newline.
+pub fn text(text: &str) -> Result<(), Failure> {
+    let mut out = io::stdout().lock();
+    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    written.map_err(|error| stdout_failure(&error))
+}
+
+fn json_text<T: Serialize>(value: &T) -> String {
+    escaped(&serde_json::to_string(value).expect("keys are strings, numbers are finite"))
+}
+
+/// Replaces terminal control characters in JSON with `\u` escapes.
+fn escaped(json: &str) -> String {
+    // Except for the document's own newlines, these occur only inside strings.
+    let is_hidden = |c: char| c != '\n' && is_terminal_control(c);
+    if !json.contains(is_hidden) {
+        return json.to_owned();
+    }
+    let mut text = String::with_capacity(json.len() + 16);
+    for c in json.chars() {
+        if is_hidden(c) {
+            // All are in the Basic Multilingual Plane, so none needs a surrogate pair.
+            text.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            text.push(c);
+        }
+    }
+    text
+}
+
+/// Prints `value` as JSON on one line.
+pub fn json_line<T: Serialize>(value: &T) -> Result<(), Failure> {
+    line(&json_text(value))
+}
+
+/// Prints `value` as JSON over several lines.
+pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
+    let text = serde_json::to_string_pretty(value).expect("keys are strings, numbers are finite");
+    line(&escaped(&text))
+}
+
+/// Prints a table with aligned columns.
+pub fn table<const N: usize>(headings: [&str; N], rows: &[[String; N]]) -> Result<(), Failure> {
+    variable_table(&headings, rows)
+}
+
+/// Like [`table`], for columns that are chosen at run time. Each row has one cell per heading.
+pub fn variable_table(headings: &[&str], rows: &[impl AsRef<[String]>]) -> Result<(), Failure> {
+    let mut lines: Vec<Vec<String>> = vec![headings.iter().copied().map(str::to_owned).collect()];
+    for row in rows {
+        lines.push(row.as_ref().iter().map(|cell| plain(cell)).collect());
+    }
+    // Wide characters take two columns on a terminal.
+    let is_terminal = is_terminal();
+    let width_of = |cell: &str| if is_terminal { cell.width() } else { cell.chars().count() };
+    let widest = |column: usize| lines.iter().map(|row| width_of(&row[column])).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..headings.len()).map(widest).collect();
+    for row in &lines {
+        let cells = row.iter().zip(widths.iter().copied());
+        let cells = cells.map(|(cell, width)| cell.clone() + &" ".repeat(width - width_of(cell)));
+        line(cells.collect::<Vec<_>>().join("  ").trim_end())?;
+    }
+    Ok(())
+}
+
+/// Prints an error as one line on standard error.
+pub fn fault(fault: &Fault) {
+    // If standard error is closed, the exit status still reports the failure.
+    drop(writeln!(io::stderr().lock(), "shoal: {}", plain(&fault.detail)));
+}
+
+/// Prints a prompt on standard error, without a line break.
+pub fn prompt(text: &str) {
+    drop(write!(io::stderr().lock(), "{}", plain(text)));
+}
+
+/// Returns whether standard output is a terminal. Piped output has a stable format for scripts.
+pub fn is_terminal() -> bool {
+    io::stdout().is_terminal()
+}
+
+/// Prints one labelled value per line, with the values aligned.
+pub fn fields(fields: &[(&str, String)]) -> Result<(), Failure> {
+    let width = fields.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    fields.iter().try_for_each(|(label, value)| line(&plain(&format!("{label:width$}  {value}"))))
+}
+
+/// Formats a duration approximately: `3 minutes`.
+pub fn duration_text(millis: u64) -> String {
+    indicatif::HumanDuration(Duration::from_millis(millis)).to_string()
+}
+
+/// Prints a warning as one line on standard error.
+pub fn warning(text: &str) {
+    drop(writeln!(io::stderr().lock(), "shoal: {}", plain(text)));
+}
+
+/// Replaces with spaces the characters that could control a terminal or disguise a name.
+pub fn plain(text: &str) -> String {
+    text.chars().map(|c| if is_terminal_control(c) { ' ' } else { c }).collect()
+}
+
+/// Like [`plain`], but keeps lines and tabs, and turns a page break into a new line.
+pub fn plain_lines(text: &str) -> String {
+    let shown = |c: char| match c {
+        '\n' | '\t' => c,
+        '\x0c' => '\n',
+        _ if is_terminal_control(c) => ' ',
+        _ => c,
+    };
+    text.chars().map(shown).collect()
+}
+
+/// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional
+/// formatting character (Unicode Standard Annex 9, table 1).
+fn is_terminal_control(c: char) -> bool {
+    c.is_control()
+        || matches!(
+            c,
+            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        )
+}
+
+/// Formats a size in binary units: `1.5 GiB`.
+pub fn bytes_text(bytes: u64) -> String {
+    indicatif::BinaryBytes(bytes).to_string()
+}
+
+/// A progress bar, which is hidden unless standard error is a terminal.
+#[derive(Clone, Debug)]
+pub struct Progress(ProgressBar);
+
+impl Progress {
+    /// Starts a bar for `bytes_total` bytes, or a spinner if the total is unknown.
+    pub fn start(label: &str, bytes_total: Option<u64>) -> Self {
+        let bar = ProgressBar::with_draw_target(bytes_total, ProgressDrawTarget::stderr());
+        let template = if bytes_total.is_some() {
+            "{msg} [{bar:24}] {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {eta} left"
+        } else {
+            "{msg} {spinner} {binary_bytes} {binary_bytes_per_sec} {elapsed}"
+        };
+        if let Ok(style) = ProgressStyle::with_template(template) {
+            bar.set_style(style.progress_chars("=> "));
+        }
+        bar.set_message(plain(label));
+        if !bar.is_hidden() {
+            bar.enable_steady_tick(Duration::from_millis(200));
+        }
+        Self(bar)
+    }
+
+    /// Returns a bar that is never drawn.
+    pub fn hidden() -> Self {
+        Self(ProgressBar::hidden())
+    }
+
+    pub fn add(&self, bytes: u64) {
+        self.0.inc(bytes);
+    }
+
+    pub fn position(&self) -> u64 {
+        self.0.position()
+    }
+
+    /// Sets the position of a bar whose total can change.
+    pub fn set(&self, bytes: u64, bytes_total: u64) {
+        self.0.set_length(bytes_total);
+        self.0.set_position(bytes);
+    }
+
+    /// Subtracts bytes that must be transferred again.
+    pub fn subtract(&self, bytes: u64) {
+        self.0.dec(bytes);
+    }
+
+    /// Hides the bar while `print` runs.
+    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.0.suspend(print)
+    }
+
+    /// Removes the bar.
+    pub fn finish(&self) {
+        self.0.finish_and_clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{escaped, plain};
+
+    #[test]
+    fn control_characters_do_not_reach_the_terminal() {
+        assert_eq!(plain("a\x1b[2Jb\nc"), "a [2Jb c");
+        assert_eq!(plain("a\u{202e}gpj.exe\u{2028}\u{9b}31m"), "a gpj.exe  31m");
+        assert_eq!(plain("\u{5d0}\u{200d}\u{1f600}"), "\u{5d0}\u{200d}\u{1f600}");
+    }
+
+    #[test]
+    fn json_escapes_control_characters_losslessly() {
+        let name = "a\x1b[2J\u{7f}\u{9b}31m\u{202e}gpj.exe\u{2028}\"\\\u{1f600}";
+        for json in [serde_json::to_string(name), serde_json::to_string_pretty(&[name])] {
+            let json = json.unwrap();
+            let rendered = escaped(&json);
+            assert!(rendered.chars().all(|c| c == '\n' || plain(&c.to_string()) == c.to_string()));
+            let read: serde_json::Value = serde_json::from_str(&rendered).unwrap();
+            assert_eq!(read, serde_json::from_str::<serde_json::Value>(&json).unwrap());
+        }
+    }
+}

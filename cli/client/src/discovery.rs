@@ -1,0 +1,175 @@
+//! Learns the other peers' endpoints from one peer, and decides which may receive credentials.
+
+use std::net::IpAddr;
+
+use cli_base::address;
+use protocol_api::ClusterOptions;
+use protocol_base::{Fault, Kind};
+use reqwest::Url;
+
+use crate::endpoint::Endpoints;
+use crate::profile::Profile;
+use crate::request::ApiRequest;
+use crate::token::Token;
+use crate::trust::Trust;
+
+/// The most learned endpoints. Each costs a connection attempt when no peer is reachable.
+const LEARNED_MAX: usize = 16;
+
+/// What one peer reported about the cluster's endpoints.
+#[derive(Debug, Default)]
+pub struct Discovery {
+    /// The endpoints that may receive credentials, including the responding peer's own.
+    pub urls: Vec<String>,
+    /// The names of the peers that reported no endpoint.
+    pub missing: Vec<String>,
+    /// The client's roots, with the cluster's current one.
+    pub trust: Trust,
+}
+
+impl Discovery {
+    /// Updates the learned endpoints of a profile, and drops a given one whose peer has left.
+    pub fn refresh(&self, profile: &mut Profile) {
+        if profile.learned_endpoints.is_empty() || self.urls.is_empty() {
+            return;
+        }
+        profile.cluster_ca.clone_from(&self.trust.cluster_ca);
+        let mut unlisted = std::mem::replace(&mut profile.learned_endpoints, self.urls.clone());
+        unlisted.retain(|url| !self.urls.contains(url));
+        if self.missing.is_empty() {
+            profile.endpoints.retain(|url| !unlisted.contains(url));
+        } else {
+            // Any unlisted endpoint may belong to an offline peer.
+            profile.learned_endpoints.extend(unlisted);
+            profile.learned_endpoints.truncate(LEARNED_MAX);
+        }
+        if profile.endpoints.is_empty() {
+            profile.endpoints.extend(self.urls.first().cloned());
+        }
+    }
+}
+
+/// Asks the first peer that responds. An older peer reports no endpoints.
+pub async fn discover(endpoints: &Endpoints) -> Result<Discovery, Fault> {
+    let mut found = Discovery { trust: endpoints.trust().clone(), ..Discovery::default() };
+    let request = ApiRequest::get("endpoints", "list the peers' endpoints");
+    let listing: protocol_api::Endpoints = match request.send(endpoints).await {
+        Err(fault) if fault.kind == Kind::NotFound => return Ok(found),
+        listing => listing?,
+    };
+    let source = endpoints.last_used().url_of("");
+    if let Some(fingerprint) = listing.ca_fingerprint.filter(|_| source.scheme() == "https")
+        && found.trust.cluster_ca.as_ref().is_none_or(|root| root.fingerprint() != fingerprint)
+    {
+        let root = endpoints.root().await?;
+        if root.fingerprint() != fingerprint {
+            return Err(Fault::new(Kind::Conflict, "the cluster's CA has just changed; try again"));
+        }
+        found.trust.cluster_ca = Some(root);
+        // A cluster root limits the system's roots, on which this endpoint may depend.
+        Endpoints::open(&[source.to_string()], &[], &Token::None, &found.trust)?.root().await?;
+    }
+    let mut listed = Vec::new();
+    for peer in listing.peers {
+        match peer.url {
+            Some(url) => listed.extend(address::parse_all(&[url]).unwrap_or_default()),
+            None => found.missing.push(peer.name),
+        }
+    }
+    found.urls = eligible(&source, &listed);
+    Ok(found)
+}
+
+/// Returns the `listed` endpoints that are as trustworthy as `source`, which listed them.
+fn eligible(source: &Url, listed: &[Url]) -> Vec<String> {
+    // Plain HTTP authenticates no server. Behind a proxy or a port mapping, the peers' addresses
+    // could lead to unrelated machines.
+    if source.scheme() == "http" && !listed.contains(source) {
+        return Vec::new();
+    }
+    let is_in_reach = |url: &Url| match (address::is_loopback(source), source.scheme()) {
+        (false, _) => !may_be_local(url),
+        // A token that has stayed on this machine must not start to cross a network unencrypted.
+        (true, "http") => address::is_loopback(url),
+        (true, _) => true,
+    };
+    let usable = listed.iter().filter(|url| url.scheme() == source.scheme() && is_in_reach(url));
+    let mut usable: Vec<&Url> = usable.collect();
+    usable.sort_by_key(|url| *url != source);
+    usable.into_iter().take(LEARNED_MAX).map(base_text).collect()
+}
+
+/// Unlike [`address::is_loopback`], also covers hosts that only some systems route to themselves.
+fn may_be_local(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']', '.']);
+    match host.parse::<IpAddr>().map(|address| address.to_canonical()) {
+        Ok(address) => address.is_loopback() || address.is_unspecified(),
+        Err(_) => host.rsplit('.').next() == Some("localhost"),
+    }
+}
+
+/// Returns a base URL as profiles and links spell it, without the final slash.
+pub fn base_text(url: &Url) -> String {
+    url.as_str().trim_end_matches('/').to_owned()
+}
+
+/// Reads the cluster's options. Returns `None` if the peer predates them.
+pub async fn options(endpoints: &Endpoints) -> Result<Option<ClusterOptions>, Fault> {
+    let request = ApiRequest::get("cluster/options", "read the settings").no_unavailable_retries();
+    match request.send::<ClusterOptions>(endpoints).await {
+        Err(fault) if fault.kind == Kind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Returns the base of links for other people: the cluster's URL, or else the endpoint in use.
+pub async fn link_base(endpoints: &Endpoints) -> Url {
+    let configured = options(endpoints).await.ok().flatten().and_then(|options| options.url);
+    let parsed = configured.and_then(|url| address::parse_all(&[url]).ok()?.pop());
+    parsed.unwrap_or_else(|| endpoints.last_used().url_of(""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Discovery, Profile, address, eligible};
+
+    fn words(text: &str) -> Vec<String> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn learns_only_endpoints_that_are_as_trustworthy_as_the_source() {
+        for (source, listed, expected) in [
+            ("https://name", "https://a http://b", "https://a"),
+            ("https://a", "https://127.0.0.1 https://localhost https://x.localhost", ""),
+            ("https://a", "https://0.0.0.0 https://[::1] https://[::ffff:127.0.0.1]", ""),
+            ("https://localhost", "https://[::1]:2 https://b", "https://[::1]:2 https://b"),
+            ("http://b", "http://a http://b https://c http://127.0.0.1", "http://b http://a"),
+            ("http://[::1]", "http://[::1] http://b", "http://[::1]"),
+            ("http://proxy", "http://a http://b", ""),
+            ("http://127.0.0.1:9", "http://127.0.0.1:1", ""),
+        ] {
+            let listed = address::parse_all(&words(listed)).unwrap();
+            assert_eq!(eligible(&source.parse().unwrap(), &listed), words(expected), "{source}");
+        }
+    }
+
+    #[test]
+    fn a_refresh_forgets_an_endpoint_only_when_every_peer_has_reported() {
+        for (given, learned, missing, expected) in [
+            ("a", "a b", "", "b c"),
+            ("a", "a b", "attic", "a b c"),
+            ("name", "a b", "", "name b c"),
+            ("a", "", "", "a"),
+        ] {
+            let mut profile = Profile {
+                endpoints: words(given),
+                learned_endpoints: words(learned),
+                ..Profile::default()
+            };
+            Discovery { urls: words("b c"), missing: words(missing), ..Discovery::default() }
+                .refresh(&mut profile);
+            assert_eq!(profile.all_endpoints(), words(expected));
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! The HTTP client: requests, authentication, retries and failover between peers.
+#![expect(
+    clippy::missing_panics_doc,
+    reason = "each `expect` states an invariant that no caller can break"
+)]
+
+pub mod changes;
+pub mod discovery;
+pub mod endpoint;
+pub mod error;
+pub mod home;
+pub mod learned;
+pub mod listing;
+pub mod metadata;
+pub mod origin;
+pub mod profile;
+pub mod request;
+pub mod response;
+pub mod shared;
+pub mod status;
+mod tls;
+pub mod token;
+pub mod trust;

@@ -1,0 +1,111 @@
+//! What a two-way sync knows about a file: on each side, and when both sides last agreed.
+//!
+//! Times are Unix nanoseconds. They are compared only for equality, so no clock orders two changes.
+
+use protocol_base::Cid;
+use serde::{Deserialize, Serialize};
+
+/// The metadata of a local file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalFile {
+    pub size: u64,
+    pub modified: i64,
+    /// `None` if the file system has no executable bit.
+    pub executable: Option<bool>,
+    /// Identifies the file across renames, if the file system can.
+    pub id: Option<u64>,
+    /// A hash of the attributes that a write changes.
+    pub stamp: u64,
+    /// Whether every later write changes the stamp. A write in the same timestamp tick does not.
+    pub is_conclusive: bool,
+}
+
+/// The current version of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemoteObject {
+    pub cid: Cid,
+    pub size: u64,
+    pub version: u64,
+    /// The file's modification time, if the writer stored one.
+    pub modified: Option<i64>,
+    /// When the cluster stored this version.
+    pub written: i64,
+    pub mode: Option<u32>,
+    /// Whether the cluster cannot read the content.
+    pub is_lost: bool,
+    /// Why the object cannot become a file.
+    pub obstacle: Option<&'static str>,
+}
+
+/// A file when both sides last agreed. Each side is compared with its own values, because other
+/// clients chunk content differently and some file systems round times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Base {
+    pub local: LocalFile,
+    pub local_cid: Cid,
+    pub remote_cid: Cid,
+    pub remote_modified: Option<i64>,
+    pub executable: bool,
+    /// Whether the path has been ignored or skipped since. Its absence is then not a deletion.
+    pub was_ignored: bool,
+}
+
+/// The deletions that count towards a mass deletion.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletionCount {
+    /// Files deleted since the folder was last quiet.
+    pub recent: usize,
+    /// Deletions that the user has confirmed and that have not happened yet.
+    pub confirmed: usize,
+}
+
+impl LocalFile {
+    /// Whether a file that now has the metadata `now` must still have the same content.
+    pub const fn vouches_for(&self, now: &Self) -> bool {
+        self.is_conclusive && self.stamp == now.stamp
+    }
+}
+
+impl RemoteObject {
+    pub fn executable(&self) -> Option<bool> {
+        self.mode.map(|mode| mode & 0o100 != 0)
+    }
+}
+
+impl Base {
+    pub const fn new(
+        local: LocalFile,
+        local_cid: Cid,
+        remote: &RemoteObject,
+        executable: bool,
+    ) -> Self {
+        Self {
+            local,
+            local_cid,
+            remote_cid: remote.cid,
+            remote_modified: remote.modified,
+            executable,
+            was_ignored: false,
+        }
+    }
+
+    /// Makes the next round read the file again.
+    pub const fn unverified(mut self) -> Self {
+        self.local.is_conclusive = false;
+        self
+    }
+
+    /// Whether the object has this content and modification time.
+    pub fn describes(&self, remote: &RemoteObject) -> bool {
+        remote.cid == self.remote_cid && remote.modified == self.remote_modified
+    }
+}
+
+impl DeletionCount {
+    pub const fn after(self, deleted: usize) -> Self {
+        Self {
+            recent: self.recent.saturating_add(deleted.saturating_sub(self.confirmed)),
+            confirmed: self.confirmed.saturating_sub(deleted),
+        }
+    }
+}

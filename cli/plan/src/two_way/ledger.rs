@@ -1,0 +1,228 @@
+//! The state that a two-way sync keeps between runs, and its stored form.
+//!
+//! The state is a log of frames. A frame is a little-endian `u32` length, the first 8 bytes of the
+//! payload's SHA-256, and a payload of [`Record`]s in the encoding of `protocol_base::format`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
+
+use protocol_base::format::{decode, encode};
+use protocol_base::{Cid, Codec};
+use serde::{Deserialize, Serialize};
+
+use super::base::{Base, DeletionCount};
+
+/// The most records in a frame. Each has at most two paths.
+pub const FRAME_RECORDS_MAX: usize = 1024;
+const FRAME_BYTES_MAX: usize = 16 << 20;
+const CHECKSUM_BYTES: usize = 8;
+/// The most requests of unknown outcome to remember for one path.
+const REQUESTS_MAX: usize = 8;
+
+/// A change to the bucket, recorded before it is requested. If the process dies and the bucket shows
+/// the change, the next run knows that it is not another computer's edit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteIntent {
+    /// The base after the change, or `None` for a deletion.
+    pub base: Option<Base>,
+    pub moved_from: Option<String>,
+    /// The executable bit that the object gets, if the change sets one.
+    pub executable: Option<bool>,
+}
+
+/// A change that may create or remove a folder on one side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FolderIntent {
+    pub is_local: bool,
+    pub creates: bool,
+}
+
+/// A change to the directory, recorded before it begins, so that the next run can complete it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LocalIntent {
+    /// Creates, replaces or deletes a file.
+    Replace {
+        old: Option<Displaced>,
+        new: Option<Staged>,
+    },
+    Move {
+        from: String,
+        base: Base,
+    },
+    Relabel {
+        base: Base,
+    },
+}
+
+/// Where a file waits to be compared before it goes to the trash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Displaced {
+    pub path: String,
+    pub expected: Cid,
+}
+
+/// A complete and durable download. It has been installed once `path` is gone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staged {
+    pub path: String,
+    pub base: Base,
+}
+
+/// Identifies one state of one copy of a folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revision {
+    /// Random, and chosen when the state is created.
+    pub id: String,
+    /// The creation time of the lock file, which a copy of the folder does not share.
+    pub birth: Option<i64>,
+    /// The number of commits.
+    pub sequence: u64,
+}
+
+/// One change to the [`Ledger`]. Variants are stored by position, so new ones go last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Record {
+    Revision(Revision),
+    /// Names the remote folder, and forgets the base and the cursor.
+    Restart {
+        location: String,
+    },
+    Cursor(String),
+    /// Sets a file's base, which ends the intents for its path.
+    File(String, Option<Base>),
+    Folder(String, bool),
+    RemoteIntent(String, RemoteIntent),
+    LocalIntent(String, Option<LocalIntent>),
+    Deletions(DeletionCount),
+    FolderIntent(String, FolderIntent),
+    /// Sets the identity of a synced folder's directory.
+    FolderId(String, u64),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ledger {
+    pub revision: Revision,
+    /// `BUCKET/PREFIX` or `Shared/#ID/PREFIX`, or empty before the first sync.
+    pub location: String,
+    /// A change feed cursor. It binds the base to the cluster, the bucket and their history.
+    pub cursor: String,
+    pub files: BTreeMap<String, Box<Base>>,
+    pub folders: BTreeSet<String>,
+    pub folder_ids: BTreeMap<String, u64>,
+    pub remote_intents: BTreeMap<String, Vec<RemoteIntent>>,
+    pub local_intents: BTreeMap<String, LocalIntent>,
+    pub folder_intents: BTreeMap<String, FolderIntent>,
+    pub deletions: DeletionCount,
+}
+
+/// The valid frames at the start of a log.
+#[derive(Debug, Default)]
+pub struct Replay {
+    pub ledger: Ledger,
+    pub bytes: u64,
+    pub records: usize,
+}
+
+impl Ledger {
+    pub fn base(&self, path: &str) -> Option<Base> {
+        self.files.get(path).map(|base| **base)
+    }
+
+    pub fn apply(&mut self, record: Record) {
+        match record {
+            Record::Revision(revision) => self.revision = revision,
+            Record::Restart { location } => {
+                *self = Self { revision: self.revision.clone(), location, ..Self::default() };
+            }
+            Record::Cursor(cursor) => self.cursor = cursor,
+            Record::File(path, base) => {
+                self.remote_intents.remove(&path);
+                self.local_intents.remove(&path);
+                match base {
+                    Some(base) => self.files.insert(path, Box::new(base)),
+                    None => self.files.remove(&path),
+                };
+            }
+            Record::Folder(path, exists) => {
+                self.folder_intents.remove(&path);
+                if exists {
+                    self.folders.insert(path);
+                } else {
+                    self.folders.remove(&path);
+                    self.folder_ids.remove(&path);
+                }
+            }
+            Record::FolderId(path, id) => drop(self.folder_ids.insert(path, id)),
+            Record::FolderIntent(path, intent) => drop(self.folder_intents.insert(path, intent)),
+            Record::RemoteIntent(path, intent) => {
+                let intents = self.remote_intents.entry(path).or_default();
+                intents.retain(|other| *other != intent);
+                if intents.len() == REQUESTS_MAX {
+                    intents.remove(0);
+                }
+                intents.push(intent);
+            }
+            Record::LocalIntent(path, Some(intent)) => {
+                drop(self.local_intents.insert(path, intent))
+            }
+            Record::LocalIntent(path, None) => drop(self.local_intents.remove(&path)),
+            Record::Deletions(count) => self.deletions = count,
+        }
+    }
+
+    /// Yields records that rebuild this state. The revision is last, so a part of them has none.
+    pub fn snapshot(&self) -> impl Iterator<Item = Record> {
+        let header = [
+            Record::Restart { location: self.location.clone() },
+            Record::Cursor(self.cursor.clone()),
+            Record::Deletions(self.deletions),
+        ];
+        let files = self.files.iter().map(|(path, base)| Record::File(path.clone(), Some(**base)));
+        let folders = self.folders.iter().map(|path| Record::Folder(path.clone(), true));
+        let ids = self.folder_ids.iter().map(|(path, id)| Record::FolderId(path.clone(), *id));
+        let remote = self.remote_intents.iter().flat_map(|(path, intents)| {
+            intents.iter().map(|intent| Record::RemoteIntent(path.clone(), intent.clone()))
+        });
+        let local = self
+            .local_intents
+            .iter()
+            .map(|(path, it)| Record::LocalIntent(path.clone(), Some(it.clone())));
+        let of_folders =
+            self.folder_intents.iter().map(|(path, it)| Record::FolderIntent(path.clone(), *it));
+        let intents = remote.chain(local).chain(of_folders);
+        let revision = [Record::Revision(self.revision.clone())];
+        header.into_iter().chain(files).chain(folders).chain(ids).chain(intents).chain(revision)
+    }
+}
+
+pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
+    let payload = encode("sync state", &records, FRAME_BYTES_MAX).map_err(io::Error::other)?;
+    let length = u32::try_from(payload.len()).map_err(io::Error::other)?.to_le_bytes();
+    Ok([&length, &Cid::of(Codec::Raw, &payload).digest()[..CHECKSUM_BYTES], &payload].concat())
+}
+
+/// Reads frames up to the end, or up to one that is torn or corrupt. Fails on an intact frame that it
+/// cannot decode, which a later version must have written.
+pub fn replay(mut log: impl Read) -> io::Result<Replay> {
+    let mut replay = Replay::default();
+    let mut read = |count: usize| {
+        let mut bytes = Vec::new();
+        log.by_ref().take(count as u64).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    loop {
+        let header = read(size_of::<u32>() + CHECKSUM_BYTES)?;
+        let Some((length, checksum)) = header.split_first_chunk() else { return Ok(replay) };
+        let length = u32::from_le_bytes(*length) as usize;
+        let payload = read(length.min(FRAME_BYTES_MAX))?;
+        if payload.len() != length
+            || Cid::of(Codec::Raw, &payload).digest()[..CHECKSUM_BYTES] != *checksum
+        {
+            return Ok(replay);
+        }
+        let records: Vec<Record> = decode("sync state", &payload, FRAME_BYTES_MAX)
+            .map_err(|error| io::Error::other(format!("{error}; upgrade shoal")))?;
+        replay.bytes += (header.len() + length) as u64;
+        replay.records += records.len();
+        records.into_iter().for_each(|record| replay.ledger.apply(record));
+    }
+}

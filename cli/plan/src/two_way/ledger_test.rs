@@ -1,0 +1,95 @@
+//! Tests that the stored state keeps its format, and that damage only ever removes whole commits.
+
+use protocol_base::{Cid, Codec};
+
+use super::base::{Base, DeletionCount, LocalFile};
+use super::ledger::{
+    Displaced, FolderIntent, LocalIntent, Record, RemoteIntent, Revision, Staged, frame, replay,
+};
+
+fn records() -> Vec<Record> {
+    let cid = Cid::of(Codec::Raw, b"a");
+    let local = LocalFile {
+        size: 1,
+        modified: -2,
+        executable: Some(true),
+        id: Some(3),
+        stamp: 4,
+        is_conclusive: true,
+    };
+    let base = Base {
+        local,
+        local_cid: cid,
+        remote_cid: cid,
+        remote_modified: Some(5),
+        executable: true,
+        was_ignored: false,
+    };
+    let old = Some(Displaced { path: "old".into(), expected: cid });
+    let new = Some(Staged { path: "new".into(), base });
+    vec![
+        Record::Restart { location: "bucket/".into() },
+        Record::Cursor("cursor".into()),
+        Record::Deletions(DeletionCount { recent: 6, confirmed: 7 }),
+        Record::File("a/b".into(), Some(base)),
+        Record::Folder("a".into(), true),
+        Record::RemoteIntent(
+            "a/b".into(),
+            RemoteIntent { base: Some(base), moved_from: Some("c".into()), executable: Some(true) },
+        ),
+        Record::LocalIntent("d".into(), Some(LocalIntent::Replace { old, new })),
+        Record::LocalIntent("e".into(), Some(LocalIntent::Move { from: "f".into(), base })),
+        Record::LocalIntent("g".into(), Some(LocalIntent::Relabel { base })),
+        Record::FolderIntent("a".into(), FolderIntent { is_local: true, creates: false }),
+        Record::Revision(Revision { id: "id".into(), birth: Some(8), sequence: 9 }),
+    ]
+}
+
+#[test]
+fn the_format_is_stable_and_a_snapshot_has_every_record() {
+    let bytes = frame(&records()).unwrap();
+    assert_eq!(replay(&bytes[..]).unwrap().ledger.snapshot().collect::<Vec<_>>(), records());
+    assert_eq!(
+        Cid::of(Codec::Raw, &bytes).to_string(),
+        "bafkreietck4ghwnqor63c2ssyzhhadsb75fihgv6rdekfgudytkcxxxvtu"
+    );
+}
+
+#[test]
+fn a_torn_or_corrupt_commit_is_dropped_whole() {
+    let first = frame(&records()[..2]).unwrap();
+    let log = [first.clone(), frame(&records()[2..]).unwrap()].concat();
+    for at in first.len()..log.len() {
+        let mut flipped = log.clone();
+        flipped[at] ^= 0x80;
+        for damaged in [&flipped[..], &log[..at], &[&first[..], &vec![0; at]].concat()] {
+            let read = replay(damaged).unwrap();
+            assert_eq!((read.records, read.bytes), (2, first.len() as u64), "{at}");
+        }
+    }
+}
+
+#[test]
+fn a_folder_keeps_its_identity_until_its_base_is_removed() {
+    let id = Record::FolderId("a".into(), 1);
+    let bytes = frame(&[Record::Folder("a".into(), true), id.clone()]).unwrap();
+    assert!(bytes.ends_with(&[9, 1, b'a', 1]), "{bytes:?}");
+    let mut ledger = replay(&bytes[..]).unwrap().ledger;
+    assert!(ledger.snapshot().any(|record| record == id));
+    ledger.apply(Record::Folder("a".into(), false));
+    assert!(ledger.folder_ids.is_empty());
+}
+
+/// A sync discards the base of a copied folder, so only this test shows that the base is readable.
+#[test]
+fn the_state_that_version_0_4_wrote_replays_whole() {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/tests/fixtures");
+    let state = std::fs::read(format!("{fixtures}/format-4-client/folder/.shoal/state")).unwrap();
+    let replayed = replay(state.as_slice()).unwrap();
+    assert_eq!(replayed.bytes, state.len() as u64);
+    let ledger = replayed.ledger;
+    assert_eq!(ledger.location, "home-admin/folder/");
+    assert_eq!(Vec::from_iter(ledger.files.keys()), ["letters/visit.txt", "list.txt"]);
+    assert_eq!(ledger.files["list.txt"].remote_cid, Cid::of(Codec::Raw, b"bread\n"));
+    assert_eq!(ledger.folders.len(), 2);
+}

@@ -1,0 +1,105 @@
+//! Chooses the cluster and the credentials for each side of a sync.
+//!
+//! A side that names a profile uses nothing else, so a token in the environment never reaches it.
+
+use std::path::Path;
+
+use cli_base::address;
+use cli_base::target::BucketPrefix;
+use cli_client::endpoint::Endpoints;
+use cli_client::profile::{self, ConnectionOptions, Profiles};
+use protocol_base::{Fault, Kind};
+
+use crate::args::sync::{Location, SyncArgs};
+
+/// A remote side of a sync.
+#[derive(Debug)]
+pub(crate) struct Remote {
+    pub(crate) endpoints: Endpoints,
+    pub(crate) location: BucketPrefix,
+}
+
+/// The source and destination of a sync.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process has only one")]
+pub(crate) enum Sides<'a> {
+    Push { directory: &'a Path, to: Remote },
+    Pull { from: Remote, directory: &'a Path },
+    Mirror { from: Remote, to: Remote },
+}
+
+impl<'a> Sides<'a> {
+    /// Creates the clients without connecting.
+    pub(crate) fn open(options: &ConnectionOptions, args: &'a SyncArgs) -> Result<Self, Fault> {
+        let (from, to) = (args.from_profile.as_deref(), args.to_profile.as_deref());
+        for (location, profile, flag) in
+            [(&args.source, from, "--from-profile"), (&args.destination, to, "--to-profile")]
+        {
+            if let (Location::Local(path), Some(_)) = (location, profile) {
+                let path = path.display();
+                return Err(invalid(&format!(
+                    "{flag} needs a shoal://BUCKET/PREFIX, but {path} is a local path"
+                )));
+            }
+        }
+        if args.has_profile_for_each_remote() && *options != ConnectionOptions::default() {
+            return Err(invalid(
+                "each remote side has a profile, so --endpoint, --token, --profile and --ca-cert apply to nothing; remove them",
+            ));
+        }
+        let remote = |location: &BucketPrefix, profile: Option<&str>| {
+            let endpoints = match profile {
+                Some(name) => profile::endpoints(&ConnectionOptions::of_profile(name))?,
+                None => profile::endpoints(options)?,
+            };
+            Ok::<_, Fault>(Remote { endpoints, location: location.clone() })
+        };
+        match (&args.source, &args.destination) {
+            (Location::Local(_), Location::Local(_)) => {
+                Err(invalid("both sides are local; write the remote one as shoal://BUCKET/PREFIX"))
+            }
+            (Location::Local(directory), Location::Remote(location)) => {
+                Ok(Self::Push { directory, to: remote(location, to)? })
+            }
+            (Location::Remote(location), Location::Local(directory)) => {
+                Ok(Self::Pull { from: remote(location, from)?, directory })
+            }
+            (Location::Remote(source), Location::Remote(destination)) => {
+                match (from, to) {
+                    (Some(name), None) => check_other_side(options, name, "--to-profile")?,
+                    (None, Some(name)) => check_other_side(options, name, "--from-profile")?,
+                    (Some(_), Some(_)) | (None, None) => {}
+                }
+                Ok(Self::Mirror { from: remote(source, from)?, to: remote(destination, to)? })
+            }
+        }
+    }
+}
+
+/// Refuses global options that could send a secret of the profile `name`'s cluster to the side that
+/// has no profile. A token without an endpoint may belong to either cluster, and an endpoint without
+/// a token may get the local daemon's admin token.
+fn check_other_side(options: &ConnectionOptions, name: &str, flag: &str) -> Result<(), Fault> {
+    let reason = match (&options.token, options.endpoints.is_empty()) {
+        (None, true) => return Ok(()),
+        (None, false) => "--endpoint or SHOAL_ENDPOINT is set without a token".to_owned(),
+        (Some(_), true) => "--token or SHOAL_TOKEN is set without an endpoint".to_owned(),
+        (Some(token), false) => {
+            let profiles = Profiles::load()?;
+            let profile = profiles.require(name)?;
+            let saved = address::parse_all(&profile.all_endpoints())?;
+            let given = address::parse_all(&options.endpoints)?;
+            if token.trim() != profile.token.trim() || given.iter().all(|url| saved.contains(url)) {
+                return Ok(());
+            }
+            format!("the token belongs to profile {name:?}, but the endpoint does not")
+        }
+    };
+    Err(invalid(&format!(
+        "{reason}, so a token could reach the wrong cluster; add {flag}, or give the other side's endpoint and token together"
+    )))
+}
+
+fn invalid(reason: &str) -> Fault {
+    Fault::new(Kind::Invalid, format!("cannot sync: {reason}"))
+}

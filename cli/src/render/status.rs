@@ -1,0 +1,140 @@
+//! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
+
+use std::collections::BTreeMap;
+
+use cli_base::failure::Failure;
+use cli_base::output;
+use protocol_api::{
+    ClassStatus, DiskStatus, Peer, PeerDetails, PeerStats, PeerStatus, Safety, Status,
+};
+use protocol_base::byte_count;
+
+use super::layout::{elide, prose_width, wrap};
+
+/// Prints the safety and health sentences and tables of peers and disks, within 100 columns.
+pub(crate) fn print(
+    status: &Status,
+    classes: &ClassStatus,
+    details: &BTreeMap<String, PeerDetails>,
+    safety: Option<&Safety>,
+) -> Result<(), Failure> {
+    let mut cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
+    if status.feature_level > 0 {
+        cluster += &format!(", feature level {}", status.feature_level);
+    }
+    if status.gc_paused {
+        cluster += ". Garbage collection is paused; resume it with `shoal gc --resume`.";
+    }
+    // The health summary already reports a lack of space.
+    let space = status.capacity.as_ref().map(|capacity| &capacity.summary);
+    let space = space.filter(|space| !status.health.summary.contains(*space));
+    let sizes = block_sizes(status).map(|sizes| {
+        let [logical, stored] = sizes.map(byte_count::format);
+        format!("Blocks on the reachable peers: {logical} logical, {stored} stored.")
+    });
+    let conversion = conversion(classes);
+    let paragraphs = [
+        safety.map(|safety| &safety.summary),
+        Some(&status.health.summary),
+        space,
+        sizes.as_ref(),
+        conversion.as_ref(),
+        Some(&cluster),
+    ];
+    for paragraph in paragraphs.into_iter().flatten() {
+        output::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
+    }
+    let rows = status.peers.iter().map(|member| {
+        let peer = &member.peer;
+        let is_witness = details.get(&peer.peer_id).is_some_and(|it| it.witness);
+        [
+            elide(name(peer), 18),
+            // A prefix, so that commands accept it as PEER.
+            peer.peer_id.chars().take(14).collect(),
+            state(member).to_owned(),
+            role(status, peer).to_owned(),
+            elide(zone(peer), 10),
+            elide(version(member), 7),
+            byte_count::format(peer.used),
+            if is_witness { "witness".to_owned() } else { byte_count::format(peer.capacity) },
+        ]
+    });
+    output::table(
+        ["NAME", "ID", "STATE", "ROLE", "ZONE", "VERSION", "USED", "CAPACITY"],
+        &rows.collect::<Vec<_>>(),
+    )?;
+    let disks = notable_disks(status).map(|(peer, _, disk)| {
+        [
+            elide(name(peer), 18),
+            elide(&disk.path, 44),
+            disk.state.name().to_owned(),
+            byte_count::format(disk.used_bytes),
+            disk.free_bytes.map_or_else(|| "-".to_owned(), byte_count::format),
+        ]
+    });
+    let disks: Vec<_> = disks.collect();
+    if disks.is_empty() {
+        return Ok(());
+    }
+    output::line("")?;
+    output::table(["PEER", "DISK", "STATE", "USED", "FREE"], &disks)
+}
+
+/// Returns the logical and the stored size of all blocks, if any peer compresses or has compressed.
+pub(crate) fn block_sizes(status: &Status) -> Option<[u64; 2]> {
+    let stats = || status.peers.iter().filter_map(|member| member.stats.as_ref());
+    let logical: u64 = stats().filter_map(|stats| stats.logical_bytes).sum();
+    let stored: u64 = stats().filter_map(|stats| stats.stored_bytes).sum();
+    (stored < logical || stats().any(|stats| stats.compresses)).then_some([logical, stored])
+}
+
+/// Lists the disks of the peers that have several, or a faulty one.
+pub(crate) fn notable_disks(
+    status: &Status,
+) -> impl Iterator<Item = (&Peer, &PeerStats, &DiskStatus)> {
+    let peers =
+        status.peers.iter().filter_map(|member| Some((&member.peer, member.stats.as_ref()?)));
+    let is_faulty = |disk: &DiskStatus| disk.error.is_some();
+    let peers =
+        peers.filter(move |(_, stats)| stats.disks.len() > 1 || stats.disks.iter().any(is_faulty));
+    peers.flat_map(|(peer, stats)| stats.disks.iter().map(move |disk| (peer, stats, disk)))
+}
+
+/// Describes the conversions of all buckets, if any versions are pending.
+pub(crate) fn conversion(classes: &ClassStatus) -> Option<String> {
+    let (versions, size) = (classes.pending_versions, byte_count::format(classes.pending_bytes));
+    let plural = if versions == 1 { "" } else { "s" };
+    let waiting = classes.waiting_for.as_ref().map(|reason| format!(", waiting for {reason}"));
+    let waiting = waiting.unwrap_or_default();
+    (versions > 0)
+        .then(|| format!("Conversion: {versions} version{plural} ({size}) left{waiting}."))
+}
+
+pub(crate) fn name(peer: &Peer) -> &str {
+    if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
+}
+
+fn version(member: &PeerStatus) -> &str {
+    match &member.stats {
+        Some(stats) => &stats.version,
+        // Only 0.1.0 responds without statistics.
+        None if member.rtt_ms.is_some() => "0.1.0",
+        None => "-",
+    }
+}
+
+pub(crate) fn zone(peer: &Peer) -> &str {
+    if peer.zone.is_empty() { "-" } else { &peer.zone }
+}
+
+pub(crate) fn state(member: &PeerStatus) -> &str {
+    match member.peer.state.as_str() {
+        "alive" if !member.reachable => "suspect",
+        "draining" if member.peer.drained => "drained",
+        state => state,
+    }
+}
+
+pub(crate) fn role<'a>(status: &Status, peer: &'a Peer) -> &'a str {
+    if status.leader.as_ref() == Some(&peer.peer_id) { "leader" } else { &peer.raft }
+}

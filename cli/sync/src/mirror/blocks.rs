@@ -1,0 +1,99 @@
+//! Copies the blocks of a DAG that the destination lacks. The DAG keeps its shape, and so its CID.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use cli_client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use cli_client::request::ApiRequest;
+use cli_transfer::upload::lease::Lease;
+use cli_transfer::upload::store::Uploader;
+use cli_transfer::walk::{Dag, Link, Walk};
+use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol_api::{BlockLookup, HeldBlocks};
+use protocol_base::dag::Block;
+use protocol_base::{Cid, Codec, Fault, Kind};
+use reqwest::Method;
+use tokio::sync::Semaphore;
+
+/// Copies blocks into one upload.
+#[derive(Debug)]
+pub(super) struct BlockCopy<'a> {
+    pub(super) source: Dag<'a>,
+    pub(super) uploader: Uploader<'a>,
+    pub(super) lease: &'a Lease,
+    /// Bounds the blocks in memory across all objects.
+    pub(super) slots: &'a Semaphore,
+    /// The bytes that were added to the progress bar.
+    pub(super) counted: &'a Cell<u64>,
+    pub(super) operation: &'a str,
+}
+
+/// The result of a [`BlockCopy`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CopiedBlocks {
+    /// An estimate of the blocks in the DAG.
+    pub(super) count: u64,
+    /// Whether any block may have been left out because the destination had it.
+    pub(super) has_skipped: bool,
+}
+
+impl BlockCopy<'_> {
+    /// Copies the DAG, except the subtrees whose roots are `known`. With `looks_up`, it also leaves
+    /// out the blocks that the destination reports.
+    pub(super) async fn run(
+        &self,
+        known: BTreeSet<Cid>,
+        looks_up: bool,
+    ) -> Result<CopiedBlocks, Fault> {
+        let mut has_skipped = !known.is_empty();
+        let mut walk = Walk::new(self.source.root, known)?;
+        while let Some(batch) = walk.next_batch() {
+            let cids: Vec<Cid> = batch.iter().map(|link| link.cid).collect();
+            let held = match looks_up {
+                true => held(self.uploader.endpoints, &cids).await?,
+                false => BTreeSet::new(),
+            };
+            has_skipped |= !held.is_empty();
+            let copies = stream::iter(batch).map(|link| {
+                let is_held = held.contains(&link.cid);
+                self.copy(link, is_held)
+            });
+            let children: Vec<Link> =
+                copies.buffer_unordered(BLOCK_REQUESTS_MAX).try_concat().await?;
+            walk.add(children)?;
+        }
+        Ok(CopiedBlocks { count: walk.seen.len() as u64, has_skipped })
+    }
+
+    /// Copies one block and returns its links. A held node is still read, because its children may be
+    /// missing.
+    async fn copy(&self, link: Link, is_held: bool) -> Result<Vec<Link>, Fault> {
+        let is_leaf = link.cid.codec() == Codec::Raw;
+        if is_held && is_leaf {
+            return Ok(Vec::new());
+        }
+        let _slot = self.slots.acquire().await.expect("the semaphore is never closed");
+        let block = Block { cid: link.cid, bytes: self.source.read(&link).await? };
+        if !is_held {
+            Box::pin(self.lease.put(self.uploader, &block, self.operation)).await?;
+        }
+        if is_leaf {
+            let bytes = block.bytes.len() as u64;
+            self.counted.update(|counted| counted + bytes);
+            self.uploader.progress.add(bytes);
+        }
+        link.children(&block.bytes)
+    }
+}
+
+/// Returns those of up to `HAS_CIDS_MAX` blocks that the user need not send.
+pub(super) async fn held(endpoints: &Endpoints, cids: &[Cid]) -> Result<BTreeSet<Cid>, Fault> {
+    let lookup = BlockLookup { cids: cids.iter().map(Cid::to_string).collect() };
+    let request = ApiRequest::write(Method::POST, "block-lookup", "look up blocks").json(&lookup);
+    match request.send::<HeldBlocks>(endpoints).await {
+        Ok(found) => Ok(found.held.iter().filter_map(|cid| cid.parse().ok()).collect()),
+        // Older peers have no such route.
+        Err(fault) if fault.kind == Kind::NotFound => Ok(BTreeSet::new()),
+        Err(fault) => Err(fault),
+    }
+}

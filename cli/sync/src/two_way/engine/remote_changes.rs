@@ -1,0 +1,111 @@
+//! Uploads, moves, relabels and deletes objects.
+
+use std::collections::BTreeSet;
+
+use cli_base::target::parents;
+use cli_plan::two_way::base::Base;
+use cli_plan::two_way::ledger::{FolderIntent, Record, RemoteIntent};
+use cli_plan::two_way::{FileAction, FileTask};
+use cli_transfer::is_transient;
+use protocol_base::Fault;
+
+use super::Engine;
+use crate::two_way::sides::{LocalSide, RemoteSide, Upload, changed, is_race};
+
+impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
+    pub(super) async fn change_objects(&self, batch: &[FileTask]) -> Result<(), Fault> {
+        let paths = batch.iter().map(|task| task.path.clone()).collect();
+        let intents =
+            batch.iter().map(|task| Record::RemoteIntent(task.path.clone(), intent(task)));
+        let vacated = batch.iter().filter_map(|task| {
+            if let FileAction::Move { from, .. } = &task.action {
+                return Some(from.as_str());
+            }
+            task.state.local.is_none().then_some(task.path.as_str())
+        });
+        self.flush_and_commit(paths, intents.chain(emptying(vacated)).collect()).await?;
+        let done = self
+            .for_each(batch, |task| &task.path, async |task| self.change_object(task).await)
+            .await?;
+        let deleted = done.iter().filter(|(_, result)| result.base.is_none()).count();
+        let mut records = Vec::from_iter(self.count_deletions(deleted));
+        for (task, result) in done {
+            records.extend(result.moved_from.map(|from| Record::File(from, None)));
+            records.push(Record::File(task.path.clone(), result.base));
+            self.agenda.borrow_mut().succeed(task);
+        }
+        self.commit(records)
+    }
+
+    async fn change_object(&self, task: &FileTask) -> Result<RemoteIntent, Fault> {
+        let FileTask { path, state, .. } = task;
+        self.check_unchanged(task)?;
+        let mut result = intent(task);
+        if let Some(from) = &result.moved_from {
+            if self.local.has_file(from)? {
+                return Err(changed(from));
+            }
+            self.remote.rename(from, path).await.map_err(|fault| self.refuse_move(path, fault))?;
+        } else if let (FileAction::Relabel(_), Some(object), Some(modified)) =
+            (&task.action, state.remote, result.base.and_then(|it| it.remote_modified))
+        {
+            self.remote.relabel(path, &object, modified, state.executable()).await?;
+        } else if let Some(base) = &mut result.base {
+            let similar =
+                task.similar.as_deref().and_then(|it| Some((it, **self.remote.listing().get(it)?)));
+            let basis = similar.or(state.remote.map(|object| (path.as_str(), object)));
+            let upload = Upload {
+                path,
+                local: base.local,
+                executable: state.executable(),
+                replaces: state.remote,
+                basis: basis.filter(|(_, object)| !object.is_lost && object.obstacle.is_none()),
+            };
+            base.local_cid = self.remote.upload(upload).await?;
+            base.remote_cid = base.local_cid;
+        } else if let Some(object) = state.remote {
+            self.remote.delete(path, object.version).await?;
+        }
+        Ok(result)
+    }
+
+    /// Makes the next round copy a file that cannot be moved, as under an object lock.
+    pub(super) fn refuse_move(&self, path: &str, fault: Fault) -> Fault {
+        if is_race(&fault) || is_transient(&fault) {
+            return fault;
+        }
+        self.agenda.borrow_mut().refused_moves.insert(path.to_owned());
+        changed(path)
+    }
+}
+
+/// Returns the intents for the remote folders that may vanish with these keys.
+pub(super) fn emptying<'a>(keys: impl Iterator<Item = &'a str>) -> impl Iterator<Item = Record> {
+    let folders: BTreeSet<&str> = keys.flat_map(parents).collect();
+    folders.into_iter().map(|path| {
+        Record::FolderIntent(path.to_owned(), FolderIntent { is_local: false, creates: false })
+    })
+}
+
+fn intent(task: &FileTask) -> RemoteIntent {
+    if let FileAction::Move { from, base, .. } = &task.action {
+        return RemoteIntent {
+            base: Some(**base),
+            moved_from: Some(from.clone()),
+            executable: None,
+        };
+    }
+    let relabelled = task.state.remote.filter(|_| matches!(task.action, FileAction::Relabel(_)));
+    let kept_time =
+        relabelled.and_then(|it| it.modified).filter(|_| task.state.time_to_push().is_none());
+    let base = task.state.local.zip(task.state.local_cid).map(|(local, cid)| Base {
+        local,
+        local_cid: cid,
+        remote_cid: relabelled.map_or(cid, |object| object.cid),
+        remote_modified: kept_time.or(Some(local.modified)),
+        // If the object gets another bit, the next round brings that to the file.
+        executable: local.executable.unwrap_or(task.state.executable()),
+        was_ignored: false,
+    });
+    RemoteIntent { base, moved_from: None, executable: Some(task.state.executable()) }
+}

@@ -1,0 +1,273 @@
+//! Keeps a listing of the remote folder current, by following the change feed.
+
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cli_base::output;
+use cli_base::target::{Name, segment};
+use cli_client::changes::{Feed, FeedEvent};
+use cli_client::metadata::{cid_of, read_bucket};
+use cli_client::request::{ApiRequest, millis};
+use cli_plan::one_way::Uncopyable;
+use cli_plan::two_way::base::RemoteObject;
+use cli_transfer::filter::Filter;
+use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
+use protocol_api::{BucketRequest, FileAttributes, ObjectChange, ObjectInfo};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
+use reqwest::Method;
+
+use super::scan::to_nanos;
+use super::sides::{Continuity, Refreshed, RemoteListing};
+use crate::execute::describe;
+use crate::mirror::Side;
+use crate::unreadable;
+
+/// How long a bucket that the sync creates keeps deleted files.
+const TRASH_PERIOD: Duration = Duration::from_hours(30 * 24);
+/// How often one refresh lists the folder again, if the feed cannot keep up.
+const LISTINGS_MAX: usize = 3;
+
+#[derive(Debug)]
+pub(super) struct LiveListing<'a> {
+    side: Side<'a>,
+    is_dry_run: bool,
+    objects: RefCell<RemoteListing>,
+    /// The feed position of `objects`, or `None` if the folder must be listed.
+    cursor: RefCell<Option<String>>,
+    changed: RefCell<Option<BTreeSet<String>>>,
+    /// A cursor of the ledger that the bucket's history does not include.
+    rolled_back: RefCell<Option<String>>,
+    /// Whether the next refresh asks which objects the cluster has lost.
+    pub(super) checks_losses: Cell<bool>,
+}
+
+impl<'a> LiveListing<'a> {
+    pub(super) fn new(side: Side<'a>, is_dry_run: bool) -> Self {
+        Self {
+            side,
+            is_dry_run,
+            objects: RefCell::default(),
+            cursor: RefCell::default(),
+            changed: RefCell::default(),
+            rolled_back: RefCell::default(),
+            checks_losses: Cell::new(true),
+        }
+    }
+
+    pub(super) fn objects(&self) -> Ref<'_, RemoteListing> {
+        self.objects.borrow()
+    }
+
+    pub(super) async fn refresh(&self, saved: &str) -> Result<Refreshed, Fault> {
+        let Side { endpoints, folder } = self.side;
+        let unavailable =
+            |reason| Fault::new(Kind::Unavailable, format!("cannot sync {folder}: {reason}"));
+        for _ in 0..=LISTINGS_MAX {
+            let stale_reads = endpoints.stale_reads();
+            let listed = self.cursor.borrow().is_some() || Box::pin(self.list(saved)).await?;
+            let caught_up = if listed { Box::pin(self.catch_up()).await } else { Ok(None) };
+            if endpoints.stale_reads() != stale_reads {
+                self.cursor.take();
+                return Err(unavailable("its cluster has no quorum"));
+            }
+            if !listed {
+                let continuity =
+                    if saved.is_empty() { Continuity::Intact } else { Continuity::Replaced };
+                return Ok(Refreshed { continuity, cursor: String::new(), changed: None });
+            }
+            if let Some(cursor) = caught_up? {
+                let is_rolled_back = self.rolled_back.borrow().as_deref() == Some(saved);
+                let continuity =
+                    if is_rolled_back { Continuity::RolledBack } else { Continuity::Intact };
+                return Ok(Refreshed {
+                    continuity,
+                    cursor,
+                    changed: self.changed.replace(Some(BTreeSet::new())),
+                });
+            }
+            self.cursor.take();
+        }
+        Err(unavailable("the cluster changes faster than it can be listed"))
+    }
+
+    /// Returns when a refresh has something to find, or the feed fails. Cancel-safe.
+    pub(super) async fn wait(&self) -> Result<(), Fault> {
+        let Some(cursor) = self.cursor.borrow().clone() else {
+            return std::future::pending().await;
+        };
+        let mut feed = self.feed(cursor).first_change_only();
+        while matches!(feed.next().await?, FeedEvent::Changes(changes) if changes.is_empty()) {
+            // An old cursor would expire because of other folders' changes.
+            self.cursor.replace(Some(feed.cursor().to_owned()));
+        }
+        Ok(())
+    }
+
+    fn feed(&self, cursor: String) -> Feed<'a> {
+        Feed::resume(self.side.endpoints, self.side.folder.location(), cursor)
+    }
+
+    /// Lists the folder. Returns false if the bucket is missing or is not that of the `saved` cursor.
+    async fn list(&self, saved: &str) -> Result<bool, Fault> {
+        let Side { endpoints, folder } = self.side;
+        if saved.is_empty() && folder.share().is_none() && !self.prepare_bucket().await? {
+            return Ok(false);
+        }
+        let feed = match Feed::start(endpoints, folder.location()).await {
+            Err(fault) if fault.kind == Kind::NotFound && saved.is_empty() => {
+                let detail = format!(
+                    "cannot sync {folder} both ways: the peers have no change feed; upgrade them"
+                );
+                return Err(Fault::new(Kind::Invalid, detail));
+            }
+            Err(fault) if fault.kind == Kind::NotFound => return Ok(false),
+            feed => feed?,
+        };
+        if !saved.is_empty()
+            && let FeedEvent::ListAgain(reset) =
+                self.feed(saved.to_owned()).first_change_only().next_within(Duration::ZERO).await?
+        {
+            match reset.reason.as_str() {
+                "other_cluster" | "bucket_replaced" => return Ok(false),
+                reason if reason == "rights_changed" || reset.is_peer_specific() => {}
+                _ => drop(self.rolled_back.replace(Some(saved.to_owned()))),
+            }
+        }
+        let listed = folder
+            .list_as(endpoints, &Filter::default(), true, |name, info| object_of(&name, &info))
+            .await?;
+        let mut objects = listed.unwrap_or_default();
+        // The folder's own marker stands for the directory.
+        objects.remove("");
+        self.objects.replace(objects);
+        self.changed.take();
+        self.checks_losses.set(true);
+        self.cursor.replace(Some(feed.cursor().to_owned()));
+        Ok(true)
+    }
+
+    /// Creates the bucket of a first sync. Returns false if a dry run finds none.
+    async fn prepare_bucket(&self) -> Result<bool, Fault> {
+        let endpoints = self.side.endpoints;
+        let name = &self.side.folder.location().bucket;
+        match read_bucket(endpoints, name).await {
+            Err(fault) if fault.kind == Kind::NotFound => {}
+            info => {
+                let info = info?;
+                if matches!(info.versioning.as_str(), "unversioned" | "suspended") {
+                    output::warning(&format!(
+                        "bucket {name} keeps no earlier versions, so only the trash of another computer can undo a change"
+                    ));
+                }
+                return Ok(true);
+            }
+        }
+        if self.is_dry_run {
+            return Ok(false);
+        }
+        let settings = BucketRequest {
+            keep_deleted_ms: Some(millis(TRASH_PERIOD)),
+            ..BucketRequest::default()
+        };
+        let request = ApiRequest::write(
+            Method::PUT,
+            format!("buckets/{}", segment(name)),
+            format!("create bucket {name}"),
+        );
+        match request.json(&settings).execute(endpoints).await {
+            Ok(()) => output::warning(&format!(
+                "created bucket {name}, which keeps deleted files for 30 days"
+            )),
+            // Another computer may have created it at the same moment.
+            Err(_) if read_bucket(endpoints, name).await.is_ok() => {}
+            Err(fault) if matches!(fault.kind, Kind::Conflict | Kind::Denied) => {
+                let detail =
+                    format!("{fault}; if it is someone else's bucket, ask them for access");
+                return Err(Fault { detail, ..fault });
+            }
+            Err(fault) => return Err(fault),
+        }
+        Ok(true)
+    }
+
+    /// Applies the feed up to the present and returns its cursor, or `None` if it has a gap.
+    async fn catch_up(&self) -> Result<Option<String>, Fault> {
+        if self.checks_losses.get() {
+            let lost = unreadable::list(self.side).await?.unwrap_or_default();
+            for (key, object) in self.objects.borrow_mut().iter_mut() {
+                if object.is_lost != lost.contains_key(&object.cid) {
+                    object.is_lost = !object.is_lost;
+                    self.note_change(key);
+                }
+            }
+            self.checks_losses.set(false);
+        }
+        let mut feed = self.feed(self.cursor.borrow().clone().unwrap_or_default());
+        loop {
+            match feed.next_within(Duration::ZERO).await {
+                Ok(FeedEvent::Changes(changes)) => {
+                    changes.iter().try_for_each(|it| self.apply(it))?
+                }
+                Err(fault) if fault.kind != Kind::NotFound => return Err(fault),
+                Ok(FeedEvent::ListAgain(_)) | Err(_) => return Ok(None),
+            }
+            self.cursor.replace(Some(feed.cursor().to_owned()));
+            if !feed.has_more() {
+                return Ok(Some(feed.cursor().to_owned()));
+            }
+        }
+    }
+
+    fn apply(&self, change: &ObjectChange) -> Result<(), Fault> {
+        let folder = self.side.folder;
+        let key = change.key.strip_prefix(&folder.location().prefix);
+        let Some(key) = key.filter(|key| !key.is_empty()) else { return Ok(()) };
+        let mut objects = self.objects.borrow_mut();
+        match &change.object {
+            Some(_) if objects.len() > LISTING_ENTRIES_MAX => return Err(too_large(folder)),
+            Some(info) => {
+                objects.insert(key.to_owned(), object_of(&folder.listed_name(key), info)?)
+            }
+            None => objects.remove(key),
+        };
+        self.note_change(key);
+        Ok(())
+    }
+
+    fn note_change(&self, key: &str) {
+        if let Some(changed) = &mut *self.changed.borrow_mut() {
+            changed.insert(key.to_owned());
+        }
+    }
+}
+
+fn object_of(name: &Name, info: &ObjectInfo) -> Result<Box<RemoteObject>, Fault> {
+    let object = &info.details.object;
+    // Other programs give these names other formats, which is no reason to leave out the file.
+    let attribute = |entry: &str| {
+        let value = info.details.metadata.get(entry)?;
+        FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
+    };
+    let written = chrono::DateTime::parse_from_rfc3339(&object.modified).ok();
+    let version = object.version.as_deref().and_then(|text| text.parse().ok());
+    let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
+    let obstacle = info
+        .status
+        .customer_key
+        .then_some(Uncopyable::CustomerKey)
+        .or(is_tree.then_some(Uncopyable::Tree));
+    Ok(Box::new(RemoteObject {
+        cid: cid_of(name, object)?,
+        size: object.size,
+        version: version.ok_or_else(|| {
+            Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"))
+        })?,
+        modified: attribute("mtime").and_then(FileAttributes::mtime).map(to_nanos),
+        written: written.and_then(|time| time.timestamp_nanos_opt()).unwrap_or_default(),
+        mode: attribute("mode").and_then(FileAttributes::mode),
+        is_lost: false,
+        obstacle: obstacle.map(describe),
+    }))
+}

@@ -1,0 +1,191 @@
+//! Tells the user what a two-way sync does, on the terminal and in the status file.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the client is not simulated: it waits in real time"
+)]
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use chrono::{SecondsFormat, Utc};
+use cli_plan::two_way::ignore::IGNORE_FILE;
+use cli_plan::two_way::{FileAction, Target};
+use cli_transfer::is_transient;
+use cli_transfer::report::Report;
+use protocol_base::{Fault, Kind};
+
+use super::engine::{Agenda, Event, Omission, Round};
+use super::session::Session;
+use super::status::{Activity, FolderStatus, LISTED_MAX};
+use super::{TwoWay, conflict};
+
+const STATUS_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(super) struct Monitor {
+    status: RefCell<FolderStatus>,
+    written: RefCell<FolderStatus>,
+    /// The commit for which the conflict copies were last listed.
+    listed_sequence: Cell<Option<u64>>,
+}
+
+impl Monitor {
+    pub(super) fn new(sync: TwoWay<'_>) -> Self {
+        let last_synced = FolderStatus::read(sync.directory).last_synced;
+        let status =
+            FolderStatus { remote: sync.location(), last_synced, ..FolderStatus::default() };
+        Self {
+            status: RefCell::new(status),
+            written: RefCell::default(),
+            listed_sequence: Cell::new(None),
+        }
+    }
+
+    pub(super) fn end_round(&self, session: &Session<'_>, result: &Result<Round, Fault>) {
+        let agenda = session.engine.agenda.borrow();
+        let mut status = self.status.borrow_mut();
+        let (skipped, errors): (Vec<_>, Vec<_>) =
+            agenda.omissions.iter().partition(|(_, why)| matches!(why, Omission::Skipped(_)));
+        status.error_count = (errors.len() + agenda.failures.len()) as u64;
+        let failures = agenda.failures.values().map(|fault| fault.detail.clone());
+        status.errors = failures
+            .chain(errors.iter().map(|(path, why)| describe(path, why)))
+            .take(LISTED_MAX)
+            .collect();
+        status.skipped =
+            skipped.iter().map(|(path, why)| describe(path, why)).take(LISTED_MAX).collect();
+        status.hold = if let Ok(Round::Held(hold)) = result { Some(*hold) } else { None };
+        status.problem = status
+            .hold
+            .map(|hold| session.sync.held(hold))
+            .or(result.clone().err())
+            .map(|it| it.detail);
+        status.activity = match result {
+            Err(fault) if is_transient(fault) => Activity::Offline,
+            Err(_) | Ok(Round::Held(_)) => Activity::Stopped,
+            Ok(round) if *round == Round::Acted || agenda.has_backlog() || agenda.unsettled > 0 => {
+                Activity::Syncing
+            }
+            Ok(_) if status.error_count > 0 => Activity::Incomplete,
+            Ok(_) => Activity::UpToDate,
+        };
+        if matches!(status.activity, Activity::UpToDate | Activity::Incomplete) {
+            status.last_synced = Some(Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true));
+        }
+        if !agenda.has_backlog() {
+            session.engine.remote.progress.set(0, 0);
+        }
+        // The user may answer as soon as the problem is printed.
+        if status.problem.is_some() {
+            drop(status);
+            self.publish(session);
+        }
+    }
+
+    pub(super) async fn keep_publishing(&self, session: &Session<'_>) -> Infallible {
+        loop {
+            self.publish(session);
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    /// Writes the status file if anything in it has changed.
+    pub(super) fn publish(&self, session: &Session<'_>) {
+        let agenda = session.engine.agenda.borrow();
+        let ledger = session.engine.ledger.borrow();
+        let progress = &session.engine.remote.progress;
+        let mut status = self.status.borrow_mut();
+        let sequence = Some(ledger.revision.sequence);
+        if self.listed_sequence.replace(sequence) != sequence {
+            let synced =
+                ledger.files.iter().filter(|(_, base)| !base.was_ignored).map(|(path, _)| path);
+            // A user who may only read cannot upload a conflict copy.
+            let known = synced.clone().chain(ledger.remote_intents.keys());
+            let copies: BTreeSet<&String> = known.filter(|path| conflict::is_copy(path)).collect();
+            status.files = synced.count() as u64;
+            status.conflict_count = copies.len() as u64;
+            status.conflicts = copies.into_iter().take(LISTED_MAX).cloned().collect();
+        }
+        status.pending_files = agenda.pending_files + agenda.unsettled as u64;
+        status.total_bytes = agenda.planned_bytes;
+        status.done_bytes = progress.position().min(agenda.planned_bytes);
+        progress.set(status.done_bytes, status.total_bytes);
+        if agenda.pending_files > 0 && status.problem.is_none() {
+            status.activity = Activity::Syncing;
+        }
+        // After a failure the next call tries again. The round reports a disk that takes no writes.
+        if *self.written.borrow() != *status && status.write(session.sync.directory).is_ok() {
+            self.written.replace(status.clone());
+        }
+    }
+}
+
+fn describe(path: &str, why: &Omission) -> String {
+    match why {
+        Omission::Skipped(reason) => format!("{path}: {reason}"),
+        Omission::Unwritable(reason) => format!("{path}: {reason}"),
+        Omission::Unreadable(fault) => fault.detail.clone(),
+        Omission::ReadOnly => {
+            format!("{path}: the share is read-only, so this change stays on this computer")
+        }
+    }
+}
+
+pub(super) fn report_action(report: &Report, path: &str, action: &FileAction, bytes: u64) {
+    match action {
+        FileAction::Record => {}
+        FileAction::Copy(Target::Local) => report.transferred("download", path, bytes),
+        FileAction::Copy(Target::Remote) => report.transferred("upload", path, bytes),
+        FileAction::Relabel(_) => report.transferred("update", path, 0),
+        FileAction::Delete(Target::Local) => report.deleted_as("delete locally", path),
+        FileAction::Delete(Target::Remote) => report.deleted_as("delete remotely", path),
+        FileAction::Move { target: Target::Local, from, .. } => {
+            report.moved("move locally", from, path)
+        }
+        FileAction::Move { target: Target::Remote, from, .. } => {
+            report.moved("move remotely", from, path)
+        }
+        FileAction::SetAside(_) => report.conflict(path),
+    }
+}
+
+/// Moves the engine's events to the report.
+pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
+    for event in std::mem::take(&mut agenda.events) {
+        match event {
+            Event::Done { path, action, bytes } => report_action(report, &path, &action, bytes),
+            Event::Conflict { path, copy, side } => {
+                let whose = if side == Target::Local { "this computer's" } else { "the remote" };
+                report.warn(&format!("conflict: {path} was changed on both sides; both are kept, {whose} file as {copy}"));
+                if path == IGNORE_FILE {
+                    report.warn("both ignore files apply; combine their rules before you delete the copy");
+                }
+                report.conflict(&copy);
+            }
+            Event::RolledBack => report.warn("the cluster was recovered from a disaster or a backup, so both sides are merged and nothing is deleted"),
+        }
+    }
+}
+
+/// Reports the failed and omitted paths that are not `known`, and returns all of them.
+pub(super) fn report_problems(
+    agenda: &Agenda,
+    known: &BTreeSet<String>,
+    report: &Report,
+) -> BTreeSet<String> {
+    for (_, fault) in agenda.failures.iter().filter(|(path, _)| !known.contains(*path)) {
+        report.fail(fault.clone());
+    }
+    for (path, why) in agenda.omissions.iter().filter(|(path, _)| !known.contains(*path)) {
+        match why {
+            Omission::Skipped(reason) => report.skip(path, reason),
+            Omission::Unwritable(reason) => report
+                .omit(path.clone(), &format!("{reason}; rename it with `shoal mv`, or ignore it")),
+            Omission::Unreadable(fault) => report.fail(fault.clone()),
+            Omission::ReadOnly => report.fail(Fault::new(Kind::Denied, describe(path, why))),
+        }
+    }
+    agenda.failures.keys().chain(agenda.omissions.keys()).cloned().collect()
+}

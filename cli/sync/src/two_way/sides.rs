@@ -1,0 +1,184 @@
+//! The operations that the engine needs from each side. The model test implements them in memory.
+//!
+//! Paths are relative to the synced folder. [`Kind::Precondition`] and [`Kind::NotFound`] mean that
+//! something has changed since the round looked.
+
+use std::cell::Ref;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cli_base::platform::names::Folding;
+use cli_plan::two_way::base::{LocalFile, RemoteObject};
+use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::ledger::{Ledger, Record};
+use cli_transfer::scope::Scope;
+use protocol_base::{Cid, Fault, Kind};
+
+/// The directory of staged downloads and displaced files.
+pub(super) const STAGING: &str = ".shoal/tmp";
+pub(super) const DISPLACED_SUFFIX: &str = ".old";
+
+#[derive(Clone, Debug)]
+pub(super) enum LocalEntry {
+    File(LocalFile),
+    Folder { is_empty: bool },
+    Ignored,
+    Skipped(&'static str),
+    Unreadable(Box<Fault>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LocalListing {
+    /// The entries in the scope and above it.
+    pub(super) entries: BTreeMap<String, LocalEntry>,
+    /// What identifies each listed directory across renames, if the file system can.
+    pub(super) folder_ids: BTreeMap<String, u64>,
+    pub(super) folding: Folding,
+    /// Every path in the listed directories, if the file system folds names.
+    pub(super) spellings: Vec<String>,
+}
+
+/// The local directory. A change is durable only after [`Self::flush`].
+pub(super) trait LocalSide {
+    /// Returns the same allocation for as long as the rules are unchanged.
+    fn ignore_rules(&self) -> Result<Arc<IgnoreRules>, Fault>;
+
+    async fn scan(
+        &self,
+        scope: Option<&Scope>,
+        rules: &Arc<IgnoreRules>,
+    ) -> Result<LocalListing, Fault>;
+
+    /// Returns each file's CID, and its metadata while it had that content.
+    async fn hash(&self, paths: &[String]) -> Result<Vec<Result<(LocalFile, Cid), Fault>>, Fault>;
+
+    /// Returns `None` unless the path is a regular file.
+    fn stat(&self, path: &str) -> Result<Option<LocalFile>, Fault>;
+
+    fn exists(&self, path: &str) -> Result<bool, Fault>;
+
+    /// Returns whether a regular file has exactly this path. On a file system that folds names,
+    /// [`Self::stat`] also finds a file whose name has changed only in case.
+    fn has_file(&self, path: &str) -> Result<bool, Fault> {
+        Ok(self.stat(path)?.is_some())
+    }
+
+    /// Makes these files, or their absence, durable.
+    async fn flush(&self, paths: Vec<String>) -> Result<(), Fault>;
+
+    /// Creates the parents of `to`, and never replaces anything.
+    fn rename(&self, from: &str, to: &str) -> Result<(), Fault>;
+
+    fn respell(&self, from: &str, to: &str) -> Result<(), Fault>;
+
+    fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault>;
+
+    /// Moves a displaced file to the trash under its former name, and returns its path there.
+    fn discard(&self, displaced: &str, name: &str) -> Result<String, Fault>;
+
+    fn create_folder(&self, path: &str) -> Result<(), Fault>;
+
+    /// Returns false if the directory is not empty.
+    fn remove_folder(&self, path: &str) -> Result<bool, Fault>;
+
+    /// Stores the records durably. `ledger` is the state before them.
+    fn append(&self, ledger: &Ledger, records: &[Record]) -> Result<(), Fault>;
+
+    /// Returns this computer's name and today's date, for the name of a conflict copy.
+    fn conflict_label(&self) -> String;
+}
+
+/// Whether the bucket continues the history that a cursor belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Continuity {
+    Intact,
+    /// The cluster was recovered or restored, so it may have lost changes.
+    RolledBack,
+    /// The bucket is gone, or is another one of the same name.
+    Replaced,
+}
+
+#[derive(Debug)]
+pub(super) struct Refreshed {
+    pub(super) continuity: Continuity,
+    pub(super) cursor: String,
+    /// The keys that changed since the last refresh, or `None` if any may have.
+    pub(super) changed: Option<BTreeSet<String>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Upload<'a> {
+    pub(super) path: &'a str,
+    /// The upload fails if the file no longer has this stamp.
+    pub(super) local: LocalFile,
+    pub(super) executable: bool,
+    /// The upload fails unless this is the current version.
+    pub(super) replaces: Option<RemoteObject>,
+    /// An object whose blocks need not be sent.
+    pub(super) basis: Option<(&'a str, RemoteObject)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Download<'a> {
+    pub(super) path: &'a str,
+    pub(super) object: RemoteObject,
+    /// The file to write. It may hold the start of the content.
+    pub(super) staged: &'a str,
+    /// A local file whose blocks need not be fetched.
+    pub(super) seed: Option<&'a str>,
+}
+
+pub(super) type RemoteListing = BTreeMap<String, Box<RemoteObject>>;
+
+/// The remote folder, and the transfers between it and the directory.
+pub(super) trait RemoteSide {
+    /// Returns `BUCKET/PREFIX`, or for a share a name that does not change when it moves.
+    fn location(&self) -> String;
+
+    /// Returns whether the folder is in a share that allows no changes.
+    fn is_read_only(&self) -> bool;
+
+    /// Fails if the folder is in a share that was revoked or has begun to move.
+    async fn check_share(&self) -> Result<(), Fault>;
+
+    /// Updates the listing to include every acknowledged write. `cursor` is empty at the first sync.
+    async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault>;
+
+    fn listing(&self) -> Ref<'_, RemoteListing>;
+
+    async fn is_available(&self) -> bool;
+
+    async fn has_same_bytes(&self, path: &str, object: &RemoteObject) -> Result<bool, Fault>;
+
+    /// Returns the CID of what was stored.
+    async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault>;
+
+    async fn download(&self, download: Download<'_>) -> Result<(), Fault>;
+
+    async fn relabel(
+        &self,
+        path: &str,
+        object: &RemoteObject,
+        modified: i64,
+        executable: bool,
+    ) -> Result<(), Fault>;
+
+    /// Moves the current version of `from` with its history, unless `to` exists.
+    async fn rename(&self, from: &str, to: &str) -> Result<(), Fault>;
+
+    /// Announces that the files of a folder will be moved, so that its shares follow them.
+    async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault>;
+
+    async fn delete(&self, key: &str, version: u64) -> Result<(), Fault>;
+
+    async fn create_marker(&self, key: &str) -> Result<(), Fault>;
+}
+
+/// Returns the error for a path that is no longer what the round saw.
+pub(super) fn changed(path: &str) -> Fault {
+    Fault::new(Kind::Precondition, format!("cannot sync {path} while it keeps changing"))
+}
+
+pub(super) fn is_race(fault: &Fault) -> bool {
+    matches!(fault.kind, Kind::Precondition | Kind::NotFound)
+}

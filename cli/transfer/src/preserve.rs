@@ -1,0 +1,101 @@
+//! `--preserve`: keeps the modes and modification times of files in user metadata.
+
+use std::fs::{File, Metadata};
+use std::io;
+
+use cli_base::platform::{self, FileFacts};
+use cli_base::target::Name;
+use cli_base::value::Match;
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::cid_of;
+use cli_client::request::ApiRequest;
+use protocol_api::{
+    ClusterSettings, FileAttributes, InvalidAttribute, ObjectDetails, ObjectOp, ObjectRequest,
+};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::FeatureLevel;
+use reqwest::Method;
+
+/// Fails unless the cluster can store user metadata.
+pub async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
+    let request = ApiRequest::get("cluster/settings", "read the feature level");
+    let level = match request.send::<ClusterSettings>(endpoints).await {
+        Ok(settings) => FeatureLevel(settings.feature_level),
+        // Version 0.1.0 has no such route.
+        Err(fault) if fault.kind == Kind::NotFound => FeatureLevel::RELEASED,
+        Err(fault) => return Err(fault),
+    };
+    let explain =
+        |fault: Fault| Fault::new(fault.kind, format!("cannot use --preserve: {}", fault.detail));
+    level.require(FeatureLevel::ACCESS_CONTROL).map_err(explain)
+}
+
+pub fn of_file(metadata: &Metadata) -> FileAttributes {
+    let FileFacts { mode, modified: (seconds, nanos), .. } = FileFacts::of(metadata);
+    let attributes = FileAttributes::of_stat(mode.unwrap_or(0), seconds, nanos);
+    if mode.is_some() {
+        return attributes;
+    }
+    // Windows has no modes, and an invented one would replace the mode that another system stored.
+    let mut entries = attributes.to_metadata();
+    entries.remove("mode");
+    FileAttributes::parse(&entries).unwrap_or_default()
+}
+
+/// Returns the mode and modification time stored in the user metadata of an object version.
+pub async fn of_object(
+    endpoints: &Endpoints,
+    name: &Name,
+    version: Option<&str>,
+) -> Result<FileAttributes, Fault> {
+    let found = ApiRequest::object_metadata(name, version).send::<ObjectDetails>(endpoints).await;
+    let details = match found {
+        // A read-only share gives the current version, but none by its number.
+        Err(fault) if fault.kind == Kind::Denied => {
+            let current: ObjectDetails =
+                ApiRequest::object_metadata(name, None).send(endpoints).await?;
+            if current.object.version.as_deref() != version {
+                return Err(fault);
+            }
+            current
+        }
+        found => found?,
+    };
+    FileAttributes::parse(&details.metadata).map_err(|error| invalid(name, &error))
+}
+
+pub fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
+    Fault::new(Kind::Invalid, format!("cannot download {name} with --preserve: {error}"))
+}
+
+/// Sets the file's modification time and mode from `attributes`. An attribute that is absent from
+/// `attributes` is left unchanged.
+pub fn apply(attributes: FileAttributes, file: &File) -> io::Result<()> {
+    if let Some(time) = attributes.mtime() {
+        platform::set_modified(file, time)?;
+    }
+    attributes.mode().map_or(Ok(()), |mode| platform::set_mode(file, mode))
+}
+
+/// Stores `attributes` in an object's user metadata and keeps its other metadata. Fails if the
+/// object's CID is no longer `cid`.
+pub async fn update_object(
+    endpoints: &Endpoints,
+    name: &Name,
+    cid: Cid,
+    attributes: FileAttributes,
+) -> Result<(), Fault> {
+    let ObjectDetails { object, mut metadata } =
+        ApiRequest::object_metadata(name, None).send(endpoints).await?;
+    if cid_of(name, &object)? != cid {
+        let detail =
+            format!("cannot update {name}: it was modified during the sync; run the command again");
+        return Err(Fault::new(Kind::Precondition, detail));
+    }
+    metadata.extend(attributes.to_metadata());
+    let op = ObjectOp::Set { tags: None, content_type: None, public: None };
+    let request = ApiRequest::write(Method::POST, name.path("objects"), format!("update {name}"))
+        .json(&ObjectRequest { op, metadata: Some(metadata) })
+        .if_match(Some(&Match::version(&object.version.unwrap_or_default())));
+    request.execute(endpoints).await
+}

@@ -1,0 +1,237 @@
+//! Lists a remote folder: the objects whose keys start with a prefix and a slash.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound;
+
+use cli_base::target::{BucketPrefix, Name};
+use cli_client::endpoint::Endpoints;
+use cli_client::home::check_spelling;
+use cli_client::listing::{Pages, list_request};
+use cli_client::metadata::{cid_of, read_bucket};
+use cli_client::origin::Origin;
+use cli_client::shared::SharedPath;
+use protocol_api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
+use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
+
+use super::filter::Filter;
+use super::report::Report;
+use super::scan::{LISTING_ENTRIES_MAX, too_large};
+use super::share_binding::{BindOptions, ShareBinding};
+use super::{FILE_ATTEMPTS_MAX, is_transient};
+
+/// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
+#[derive(Clone, Debug)]
+pub struct Folder {
+    location: BucketPrefix,
+    /// The share through which a sync reaches the folder, if the user named it as `Shared/NAME`.
+    share: Option<Box<ShareBinding>>,
+}
+
+/// The part of an object's metadata that a sync holds in memory.
+#[derive(Clone, Debug)]
+pub struct RemoteFile {
+    pub cid: Cid,
+    pub size: u64,
+    pub version: String,
+    /// Whether its blocks hold ciphertext (SSE-C). Only a listing sets it.
+    pub customer_key: bool,
+    /// Whether it is a directory tree instead of a byte stream.
+    pub is_tree: bool,
+    /// Empty unless the listing included user metadata.
+    pub attributes: Result<FileAttributes, Box<InvalidAttribute>>,
+}
+
+/// The objects of a folder, indexed by their keys relative to that folder.
+pub type RemoteFiles = BTreeMap<String, RemoteFile>;
+
+impl RemoteFile {
+    pub fn of(name: &Name, object: &Object) -> Result<Self, Fault> {
+        let version = object.version.clone().unwrap_or_default();
+        Ok(Self {
+            cid: cid_of(name, object)?,
+            size: object.size,
+            version,
+            customer_key: false,
+            is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
+            attributes: Ok(FileAttributes::default()),
+        })
+    }
+
+    pub fn origin<'a>(&'a self, name: &'a Name) -> Origin<'a> {
+        Origin::Object(name, Some(&self.version))
+    }
+}
+
+impl Folder {
+    pub fn new(mut location: BucketPrefix) -> Self {
+        if !location.prefix.is_empty() && !location.prefix.ends_with('/') {
+            location.prefix.push('/');
+        }
+        Self { location, share: None }
+    }
+
+    /// Returns the real folder behind one in `Shared`, and any other folder as it is.
+    pub async fn bind(
+        &self,
+        endpoints: &Endpoints,
+        options: BindOptions<'_>,
+    ) -> Result<Self, Fault> {
+        Box::pin(check_spelling(endpoints, &self.location.bucket)).await?;
+        let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
+        let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
+        Ok(Self { location: share.location(), share: Some(Box::new(share)) })
+    }
+
+    pub fn share(&self) -> Option<&ShareBinding> {
+        self.share.as_deref()
+    }
+
+    /// Fails if the folder is in a share that was revoked or moved.
+    pub async fn check_share(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+        match &self.share {
+            Some(share) => share.check(endpoints).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns when a watch must call [`Self::bind`] again, which only a share can require.
+    pub async fn outdated(&self, endpoints: &Endpoints) {
+        match &self.share {
+            Some(share) => Box::pin(share.outdated(endpoints)).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Returns the bucket and the prefix, which is empty or ends in a slash.
+    pub const fn location(&self) -> &BucketPrefix {
+        &self.location
+    }
+
+    pub fn is_bucket(&self) -> bool {
+        self.location.prefix.is_empty()
+    }
+
+    /// Whether `other` is this folder or lies inside it.
+    pub fn contains(&self, other: &Self) -> bool {
+        self.location.bucket == other.location.bucket
+            && other.location.prefix.starts_with(&self.location.prefix)
+    }
+
+    /// Returns the full name of the object with this relative key.
+    pub fn name(&self, relative: &str) -> Result<Name, Fault> {
+        self.location.join(relative).map_err(|reason| Fault::new(Kind::Invalid, reason))
+    }
+
+    /// Returns the full name of a listed object. Unlike [`Self::name`], this accepts a key that
+    /// cannot be represented in a URL.
+    pub fn listed_name(&self, relative: &str) -> Name {
+        Name {
+            bucket: self.location.bucket.clone(),
+            key: format!("{}{relative}", self.location.prefix),
+        }
+    }
+
+    /// Lists every object that `filter` does not exclude. Returns `None` if the folder is empty.
+    pub async fn list(
+        &self,
+        endpoints: &Endpoints,
+        filter: &Filter,
+        with_attributes: bool,
+    ) -> Result<Option<RemoteFiles>, Fault> {
+        let file = |name: Name, ObjectInfo { details, status }: ObjectInfo| {
+            let attributes = FileAttributes::parse(&details.metadata).map_err(Box::new);
+            let file = RemoteFile::of(&name, &details.object)?;
+            Ok(RemoteFile { attributes, customer_key: status.customer_key, ..file })
+        };
+        self.list_as(endpoints, filter, with_attributes, file).await
+    }
+
+    /// Like [`Self::list`], and keeps what `convert` returns for each object.
+    pub async fn list_as<T>(
+        &self,
+        endpoints: &Endpoints,
+        filter: &Filter,
+        with_metadata: bool,
+        convert: impl Fn(Name, ObjectInfo) -> Result<T, Fault>,
+    ) -> Result<Option<BTreeMap<String, T>>, Fault> {
+        let mut files: Option<BTreeMap<String, T>> = None;
+        let request = list_request(&self.location, false)
+            .parameter_if("metadata", with_metadata.then_some(true));
+        let mut pages = Pages::new(endpoints, request, None, None);
+        while let Some(page) = pages.next::<ObjectInfoList>().await? {
+            for mut info in page.objects {
+                let key = info.details.object.key.take().unwrap_or_default();
+                let name = Name { bucket: self.location.bucket.clone(), key };
+                let Some(relative) =
+                    name.key.strip_prefix(&self.location.prefix).map(str::to_owned)
+                else {
+                    let detail = format!("cannot list {self}: the response includes {name}");
+                    return Err(Fault::new(Kind::Internal, detail));
+                };
+                let files = files.get_or_insert_default();
+                if !filter.excludes_key(&relative) {
+                    files.insert(relative, convert(name, info)?);
+                }
+                if files.len() > LISTING_ENTRIES_MAX {
+                    return Err(too_large(self));
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns when the bucket was created, if that can be read.
+    pub async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
+        read_bucket(endpoints, &self.location.bucket)
+            .await
+            .ok()
+            .map(|info| info.details.bucket.created)
+    }
+
+    /// Fails unless the bucket can be listed.
+    pub async fn probe(&self, endpoints: &Endpoints) -> Result<(), Fault> {
+        list_request(&self.location, false).parameter("limit", 1).execute(endpoints).await
+    }
+
+    /// Runs `work` and retries it after a transient failure. The argument of `work` is true on a
+    /// retry. If the whole cluster is unavailable, stops the command, because every other file
+    /// would time out too.
+    pub async fn retrying<T>(
+        &self,
+        endpoints: &Endpoints,
+        report: &Report,
+        work: impl AsyncFn(bool) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut attempt = 1;
+        loop {
+            let outcome = Box::pin(work(attempt > 1)).await;
+            if !outcome.as_ref().is_err_and(is_transient) || attempt == FILE_ATTEMPTS_MAX {
+                return outcome;
+            }
+            if self.probe(endpoints).await.is_err_and(|fault| is_transient(&fault)) {
+                report.stop("stopping: the cluster is unavailable; run the same command to resume");
+                return outcome;
+            }
+            attempt += 1;
+        }
+    }
+}
+
+/// Shows the name that the user gave, so that the records of a sync outlast the move of a share.
+impl fmt::Display for Folder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.share {
+            Some(share) => write!(f, "{share}"),
+            None => self.location.fmt(f),
+        }
+    }
+}
+
+/// Whether any key lies below the folder `path`.
+pub fn has_children(files: &RemoteFiles, path: &str) -> bool {
+    let prefix = format!("{path}/");
+    let mut following = files.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+    following.next().is_some_and(|(key, _)| key.starts_with(&prefix))
+}

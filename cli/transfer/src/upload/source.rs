@@ -1,0 +1,336 @@
+//! Reads the input of an upload on a blocking thread, as a stream of hashed chunks.
+//!
+//! The last chunk is released only after the input is known to be complete and unchanged. A peer
+//! therefore never receives a complete request body from a failed read.
+#![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use cli_base::failure::io_fault;
+use cli_base::platform::{self, FileFacts, open_regular};
+use protocol_api::FileAttributes;
+use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
+use protocol_base::{Cid, Codec, Fault, Kind};
+use sha2::{Digest, Sha256};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::{blocking, preserve};
+
+/// Bytes per read. This equals the fixed chunk size, so the fixed chunker does not have to copy.
+const PIECE_BYTES: usize = 1 << 20;
+/// Blocks read ahead of the network.
+const BLOCKS_AHEAD: usize = 2;
+
+/// An open input.
+#[derive(Clone, Debug)]
+pub struct Source {
+    path: PathBuf,
+    /// The state of a regular file when it was opened.
+    opened: Option<Arc<Metadata>>,
+    /// Replaces the mode and time in `opened`.
+    attributes: Option<FileAttributes>,
+    input: Input,
+}
+
+#[derive(Clone, Debug)]
+enum Input {
+    /// A regular file, which can be read repeatedly.
+    File { file: Arc<File>, bytes: u64 },
+    /// A pipe or standard input. `head` is the first piece, which has already been read. `rest` is
+    /// `None` if the input ended within that piece.
+    Stream { head: Bytes, rest: Option<Arc<File>> },
+}
+
+/// A read in progress.
+#[derive(Debug)]
+pub struct SourceReader {
+    /// The leaves in file order, with the DAG's nodes between them. An error is the last item.
+    pub blocks: mpsc::Receiver<Result<Block, Fault>>,
+    /// The read error, if any. The reader thread sets it before sending the error to `blocks`.
+    pub failed: Arc<OnceLock<Fault>>,
+    /// Resolves to the root of the DAG, or to `None` if the read failed or `blocks` was dropped.
+    pub root: JoinHandle<Option<Root>>,
+}
+
+impl Source {
+    /// Opens a regular file, a pipe, or `-` for standard input.
+    pub async fn open(path: &Path) -> Result<Self, Fault> {
+        let path = path.to_owned();
+        blocking(move || {
+            let failed = |error| io_fault("cannot read", &path, &error);
+            let file = if path == Path::new("-") {
+                platform::stdin_file().map_err(failed)?
+            } else {
+                let metadata = std::fs::metadata(&path).map_err(failed)?;
+                if metadata.is_file() {
+                    return Self::file(&path);
+                }
+                if !platform::is_pipe(&metadata) {
+                    let detail = format!("cannot read {}: not a file or pipe", path.display());
+                    return Err(Fault::new(Kind::Invalid, detail));
+                }
+                File::open(&path).map_err(failed)?
+            };
+            let metadata = file.metadata().map_err(failed)?;
+            let opened = metadata.is_file().then(|| Arc::new(metadata));
+            let head = read_piece(&mut &file, PIECE_BYTES).map_err(failed)?;
+            let file = Arc::new(file);
+            let rest = (head.len() == PIECE_BYTES).then(|| Arc::clone(&file));
+            let source =
+                Self { path, opened, attributes: None, input: Input::Stream { head, rest } };
+            source.check_unchanged(&file)?;
+            Ok(source)
+        })
+        .await
+    }
+
+    /// Opens a regular file.
+    pub fn file(path: &Path) -> Result<Self, Fault> {
+        let (file, metadata) =
+            open_regular(path).map_err(|error| io_fault("cannot read", path, &error))?;
+        Ok(Self::of_open_file(path, file, metadata))
+    }
+
+    /// Wraps a regular file. `path` only names it.
+    pub fn of_open_file(path: &Path, file: File, metadata: Metadata) -> Self {
+        let input = Input::File { file: Arc::new(file), bytes: metadata.len() };
+        Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), attributes: None, input }
+    }
+
+    /// Uploads the file with this mode and time instead of its own.
+    pub fn with_attributes(self, attributes: FileAttributes) -> Self {
+        Self { attributes: Some(attributes), ..self }
+    }
+
+    /// Returns the state of a regular file when it was opened.
+    pub fn metadata(&self) -> Option<&Metadata> {
+        self.opened.as_deref()
+    }
+
+    /// Hashes the input with the fixed chunker, on the calling thread.
+    pub fn root(&self) -> Result<Root, Fault> {
+        Ok(self.build(Chunker::Fixed, |_| true)?.expect("every block was accepted"))
+    }
+
+    /// Returns the size of a regular file.
+    pub fn bytes(&self) -> Option<u64> {
+        match self.input {
+            Input::File { bytes, .. } => Some(bytes),
+            Input::Stream { .. } => None,
+        }
+    }
+
+    /// Returns the mode and modification time of a regular file.
+    pub fn attributes(&self) -> Result<FileAttributes, Fault> {
+        self.attributes.or_else(|| self.metadata().map(preserve::of_file)).ok_or_else(|| {
+            let detail =
+                format!("cannot upload {} with --preserve: it is not a regular file", self.name());
+            Fault::new(Kind::Invalid, detail)
+        })
+    }
+
+    pub fn is_rereadable(&self) -> bool {
+        self.bytes().is_some()
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the name to use in messages.
+    pub fn name(&self) -> String {
+        self.path.display().to_string()
+    }
+
+    /// Returns the SHA-256 of the input, or `None` for a stream that is too long to buffer.
+    pub(crate) async fn sha256(&self) -> Result<Option<[u8; 32]>, Fault> {
+        if matches!(self.input, Input::Stream { rest: Some(_), .. }) {
+            return Ok(None);
+        }
+        let source = self.clone();
+        blocking(move || {
+            let mut hasher = Sha256::new();
+            source.for_each_piece(|piece| {
+                hasher.update(&piece);
+                true
+            })?;
+            Ok(Some(hasher.finalize().into()))
+        })
+        .await
+    }
+
+    /// Starts reading from the first byte.
+    pub fn read(&self, chunker: Chunker) -> SourceReader {
+        let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
+        let failed = Arc::new(OnceLock::new());
+        let (source, failure) = (self.clone(), Arc::clone(&failed));
+        let root = tokio::task::spawn_blocking(move || {
+            let built = source.build(chunker, |block| sender.blocking_send(Ok(block)).is_ok());
+            built.unwrap_or_else(|fault| {
+                drop(sender.blocking_send(Err(failure.get_or_init(|| fault).clone())));
+                None
+            })
+        });
+        SourceReader { blocks, failed, root }
+    }
+
+    /// Passes every block of the input to `emit`. Returns `None` if `emit` returns false.
+    fn build(
+        &self,
+        chunker: Chunker,
+        mut emit: impl FnMut(Block) -> bool,
+    ) -> Result<Option<Root>, Fault> {
+        let (mut splitter, mut builder) = (Splitter::new(chunker), FileBuilder::new());
+        let (mut chunks, mut nodes) = (Vec::new(), Vec::new());
+        let mut emit_chunks = |chunks: &mut Vec<Bytes>| {
+            chunks.drain(..).all(|bytes| {
+                let cid = Cid::of(Codec::Raw, &bytes);
+                let length = u32::try_from(bytes.len()).expect("a chunk is at most 1 MiB");
+                builder.leaf(cid, length, &mut nodes);
+                emit(Block { cid, bytes }) && nodes.drain(..).all(&mut emit)
+            })
+        };
+        let is_complete = self.for_each_piece(|piece| {
+            splitter.push(piece, &mut chunks);
+            emit_chunks(&mut chunks)
+        })?;
+        splitter.finish(&mut chunks);
+        if !is_complete || !emit_chunks(&mut chunks) {
+            return Ok(None);
+        }
+        let root = builder.finish(&mut nodes);
+        // Ignore the result: a receiver that uploads only the leaves may already have closed.
+        nodes.into_iter().all(emit);
+        Ok(Some(root))
+    }
+
+    /// Passes the input to `take` piece by piece, and stops if `take` returns false. Returns
+    /// whether `take` accepted the whole input.
+    fn for_each_piece(&self, mut take: impl FnMut(Bytes) -> bool) -> Result<bool, Fault> {
+        let failed = |error| io_fault("cannot read", &self.path, &error);
+        match &self.input {
+            Input::Stream { head, rest } => {
+                let mut piece = head.clone();
+                loop {
+                    let is_last = piece.len() < PIECE_BYTES;
+                    if !take(piece) {
+                        return Ok(false);
+                    }
+                    let Some(file) = rest.as_deref().filter(|_| !is_last) else { return Ok(true) };
+                    piece = read_piece(&mut &*file, PIECE_BYTES).map_err(failed)?;
+                    self.check_unchanged(file)?;
+                }
+            }
+            Input::File { file, bytes } => {
+                let mut reader = ReadAt { file, offset: 0 };
+                loop {
+                    let left = usize::try_from(bytes - reader.offset).unwrap_or(usize::MAX);
+                    let expected = left.min(PIECE_BYTES);
+                    let piece = read_piece(&mut reader, expected).map_err(failed)?;
+                    if piece.len() != expected {
+                        return Err(self.changed());
+                    }
+                    self.check_unchanged(file)?;
+                    let is_taken = take(piece);
+                    if !is_taken || left == expected {
+                        return Ok(is_taken);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether the file was modified since it was opened.
+    pub fn has_changed(&self) -> bool {
+        matches!(&self.input, Input::File { file, .. } if self.check_unchanged(file).is_err())
+    }
+
+    fn check_unchanged(&self, file: &File) -> Result<(), Fault> {
+        let Some(before) = &self.opened else { return Ok(()) };
+        let now = file.metadata().map_err(|error| io_fault("cannot read", &self.path, &error))?;
+        let old = FileFacts::of(before);
+        let new = FileFacts::of(&now);
+        // A changed ctime reveals a writer that restored the mtime. Unlinking the file also changes
+        // ctime but is harmless, so ignore ctime if the link count changed.
+        let is_touched = old.changed != new.changed && old.links == new.links;
+        if before.len() != now.len() || old.modified != new.modified || is_touched {
+            return Err(self.changed());
+        }
+        Ok(())
+    }
+
+    fn changed(&self) -> Fault {
+        let detail = format!("{} changed while it was read; upload it again", self.name());
+        Fault::new(Kind::Conflict, detail)
+    }
+}
+
+/// A reader that tracks its own offset instead of using the shared file position, because a retry
+/// can run while an abandoned read is still in progress.
+struct ReadAt<'a> {
+    file: &'a File,
+    offset: u64,
+}
+
+impl Read for ReadAt<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let count = platform::read_at(self.file, out, self.offset)?;
+        self.offset += count as u64;
+        Ok(count)
+    }
+}
+
+fn read_piece(input: &mut impl Read, expected: usize) -> io::Result<Bytes> {
+    let mut piece = Vec::with_capacity(expected);
+    input.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
+    Ok(piece.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::time::SystemTime;
+
+    use protocol_base::Kind;
+    use protocol_base::dag::Chunker;
+
+    use super::{PIECE_BYTES, Source};
+
+    #[test]
+    fn a_file_that_changes_never_yields_its_last_byte() {
+        let changes: [fn(&File); 3] = [
+            |file| file.set_len(5).unwrap(),
+            |file| file.set_len(9 << 20).unwrap(),
+            |file| file.set_modified(SystemTime::UNIX_EPOCH).unwrap(),
+        ];
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("file");
+        for size in [PIECE_BYTES + 1, 2 * PIECE_BYTES] {
+            for change in changes {
+                fs::write(&path, vec![1; size]).unwrap();
+                let mut released = 0;
+                let built = Source::file(&path).unwrap().build(Chunker::Fixed, |block| {
+                    released += block.bytes.len();
+                    change(&File::options().write(true).open(&path).unwrap());
+                    true
+                });
+                assert_eq!(built.unwrap_err().kind, Kind::Conflict);
+                assert!(released < size);
+            }
+        }
+    }
+
+    #[test]
+    fn an_empty_file_that_grows_yields_nothing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let source = Source::file(file.path()).unwrap();
+        fs::write(file.path(), "grown").unwrap();
+        let built = source.build(Chunker::Fixed, |_| panic!("a block was released"));
+        assert_eq!(built.unwrap_err().kind, Kind::Conflict);
+    }
+}
