@@ -16,8 +16,9 @@ const LOOPBACK_FLAGS = [
 
 /** Acts as the administrator, through the cluster's first peer. */
 class Cluster {
-  constructor({ nodes, admin_token }, testnet, startDaemon) {
+  constructor({ nodes, admin_token, ...state }, testnet, startDaemon) {
     this.nodes = nodes;
+    this.state = state;
     this.url = nodes[0].http;
     this.token = admin_token;
     this.startDaemon = startDaemon;

@@ -47,3 +47,16 @@ testWithOwnCluster(1, ["--s3=off"])("the key dialog says that S3 is off", async 
     /endpoint = https:..s3.example.net\n/,
   );
 });
+
+test("testnet.json has the keys of the administrator and a restricted user", async ({
+  cluster,
+}) => {
+  const { nodes, state } = cluster;
+  await cluster.put("admin-only", "note", "text");
+  expect(await listBuckets(nodes[0].s3, state.access_key, state.secret_key)).toContain(
+    "admin-only",
+  );
+  const restricted = await listBuckets(nodes[0].s3, state.alt_access_key, state.alt_secret_key);
+  expect(restricted).toContain("ListAllMyBucketsResult");
+  expect(restricted).not.toContain("admin-only");
+});

@@ -1,4 +1,4 @@
-//! WebDAV on real daemons. `testnet/webdav-clients.py` covers conformance and real clients.
+//! WebDAV on real daemons. `testnet/e2e/clients/webdav.py` covers conformance and real clients.
 
 mod access;
 mod clients;
