@@ -6,6 +6,7 @@ pub(crate) mod bucket_settings;
 mod car;
 pub(crate) mod changes;
 pub(crate) mod folder;
+mod help;
 mod object;
 pub(crate) mod oidc;
 pub(crate) mod parse;

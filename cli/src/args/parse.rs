@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 
-use super::{Action, Cli, Command, LocalCommand};
+use super::{Action, Cli, Command, LocalCommand, help};
 
 /// Commands, each with the names that other tools use for it.
 const SYNONYMS: [(&str, &[&str]); 13] = [
@@ -27,9 +27,9 @@ const SYNONYMS: [(&str, &[&str]); 13] = [
 
 /// Parses `argv`, the program name first.
 pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = match Cli::command().try_get_matches_from(argv) {
+    let matches = match help::command().try_get_matches_from(argv) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => {
-            Cli::command().try_get_matches_from(join_negative_values(argv))
+            help::command().try_get_matches_from(join_negative_values(argv))
         }
         parsed => parsed,
     }?;

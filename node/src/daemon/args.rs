@@ -28,6 +28,8 @@ To install a peer as a service with HTTPS, run `sudo shoald setup`.
 To add a peer, run `shoal cluster invite` to get a ticket, then on the new machine:
   shoald --join TICKET --zone rack2 --capacity 500GB";
 
+const OTHER_SETTINGS_HELP: &str = "This command also accepts every setting in `shoald --help`.";
+
 const RECOVER_HELP: &str =
     "Without --yes, this describes what would be lost and changes nothing. Recover only one peer. \
 The other survivors then start with --rejoin TICKET and keep their blocks.
@@ -126,6 +128,48 @@ fn command() -> Command {
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
         .subcommands([export_command(), rotate_key_command(), extract_text])
         .subcommands(documentation_commands())
+}
+
+/// Returns the global options that the help of a subcommand shows.
+fn related_options(subcommand: &str) -> &'static [&'static str] {
+    match subcommand {
+        "setup" => &[
+            "config",
+            "cluster",
+            "join",
+            "name",
+            "zone",
+            "data-dir",
+            "blocks-dir",
+            "capacity",
+            "witness",
+            "encryption-key-file",
+            "acme-domain",
+        ],
+        "recover" => &["config", "data-dir", "blocks-dir", "encryption-key-file", "name", "zone"],
+        "move-blocks" | "remove-disk" | "rotate-key" => {
+            &["config", "data-dir", "blocks-dir", "encryption-key-file"]
+        }
+        "export" => &["config", "encryption-key-file"],
+        "extract-text" => &["config", "ocr", "extract-timeout"],
+        "config" => &["config"],
+        _ => &[],
+    }
+}
+
+/// Gives each subcommand a hidden copy of the other global options, which clap then does not replace.
+fn hide_unrelated_options(root: Command) -> Command {
+    let global: Vec<Arg> =
+        root.get_arguments().filter(|arg| arg.is_global_set()).cloned().collect();
+    root.mut_subcommands(|mut subcommand| {
+        let related = related_options(subcommand.get_name());
+        if !related.is_empty() {
+            let notes = subcommand.get_after_help().map(|notes| format!("{notes}\n\n"));
+            subcommand = subcommand.after_help(notes.unwrap_or_default() + OTHER_SETTINGS_HELP);
+        }
+        let unrelated = global.iter().filter(|arg| !related.contains(&arg.get_id().as_str()));
+        subcommand.args(unrelated.map(|arg| arg.clone().hide(true)))
+    })
 }
 
 fn export_command() -> Command {
@@ -237,8 +281,8 @@ fn attach_negative_values(arguments: impl Iterator<Item = OsString>) -> Vec<OsSt
 impl Args {
     /// Parses the arguments of this process.
     pub(crate) fn parse() -> Result<Self, clap::Error> {
-        let matches =
-            command().try_get_matches_from(attach_negative_values(std::env::args_os()))?;
+        let matches = hide_unrelated_options(command())
+            .try_get_matches_from(attach_negative_values(std::env::args_os()))?;
         let has_start_flag = matches.get_flag("moved")
             || matches.get_flag("reset-admin-token")
             || matches.contains_id("rejoin");
@@ -372,4 +416,42 @@ impl Args {
 /// Invalid UTF-8 becomes U+FFFD, which every setting refuses by name.
 fn lossy(text: &OsString) -> String {
     text.to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Args, SETTINGS, command, hide_unrelated_options, related_options};
+
+    /// Returns the options that have an entry in the help that `line` prints.
+    fn options_in_help(line: &str) -> Vec<String> {
+        let root = hide_unrelated_options(command()).term_width(0);
+        let help = root.try_get_matches_from(line.split(' ')).unwrap_err().to_string();
+        let entries = help.lines().filter_map(|line| line.strip_prefix("      --"));
+        entries.map(|entry| entry.split(' ').next().unwrap().to_owned()).collect()
+    }
+
+    #[test]
+    fn a_subcommand_shows_only_its_own_options() {
+        for subcommand in command().get_subcommands() {
+            let mut expected = related_options(subcommand.get_name()).to_vec();
+            expected.extend(subcommand.get_arguments().filter_map(clap::Arg::get_long));
+            expected.sort_unstable();
+            let mut shown = options_in_help(&format!("shoald {subcommand} --help"));
+            shown.sort_unstable();
+            assert_eq!(shown, expected, "{subcommand}");
+        }
+        let shown = options_in_help("shoald --help");
+        assert!(SETTINGS.iter().all(|setting| shown.iter().any(|name| name == setting.name)));
+    }
+
+    #[test]
+    fn every_setting_is_accepted_before_and_after_a_subcommand() {
+        for name in SETTINGS.iter().map(|setting| setting.name) {
+            let flag = &format!("--{name}=x");
+            for line in [["shoald", flag, "recover"], ["shoald", "recover", flag]] {
+                let matches = hide_unrelated_options(command()).try_get_matches_from(line);
+                assert!(Args(matches.unwrap()).flags().contains_key(name), "{line:?}");
+            }
+        }
+    }
 }
