@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use node_api::config::Config;
 use node_drivers::net::identity::SecretKey;
+use node_parsers::disk_list::{self, ID_DIGITS, Record};
 use node_peer::cluster::request_peer_key;
 use protocol_base::invite::Ticket;
 use protocol_base::sealing::{Cipher, DataKey};
@@ -17,7 +18,6 @@ use tracing::info;
 
 use super::blocks_dir::{self, MARKER};
 use super::data_dir::{DataDir, write_atomically};
-use super::disk_list::{self, ID_DIGITS, Record};
 use super::encryption::{self, Encryption};
 use super::file_system::may_exist;
 use super::rescue::RESCUE;

@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use node_api::config::Config;
 use node_drivers::disk::{DiskOptions, VolumeOptions};
+use node_parsers::disk_list::{self, ID_DIGITS, Record};
 use protocol_base::sealing::Cipher;
 use rustix::fs::Access;
 
 use super::data_dir::{DataDir, lock_with_retries, sync_parents, write_atomically};
-use super::disk_list::{self, ID_DIGITS, Record};
 use super::disks::{self, Found};
 use super::file_system::{is_missing, may_exist};
 use super::leftovers::{self, ADDING};

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use node_api::config::Config;
 use node_drivers::disk::VolumeOptions;
+use node_parsers::disk_list::Record;
 use tracing::{error, info, warn};
 
 use super::blocks_dir::{self, MARKER, SEGMENTS};
-use super::disk_list::Record;
 
 /// What a configured directory turned out to be.
 #[derive(Clone, Debug)]

@@ -9,11 +9,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use node_parsers::disk_list::{self, Record};
 use tracing::warn;
 
 use super::blocks_dir::{self, MARKER, SEGMENTS};
 use super::data_dir::write_atomically;
-use super::disk_list::{self, Record};
 use super::file_system::{is_missing, may_exist};
 use super::rescue::RESCUE;
 

@@ -7,7 +7,6 @@ pub(crate) mod args;
 mod backup_file;
 pub(crate) mod blocks_dir;
 pub(crate) mod data_dir;
-mod disk_list;
 mod disk_locks;
 mod disks;
 mod encryption;

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use node_api::config::Config;
 use node_drivers::disk::index_marked_corrupt;
+use node_parsers::disk_list::Record;
 
 use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
-use super::disk_list::Record;
 use super::leftovers::{self, ADDING, REMOVING};
 use super::rescue::RESCUE;
 use super::{adoption, file_system, format, print_line};

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use node_api::config::Config;
+use node_parsers::disk_list::Record;
 
 use super::blocks_dir::{self, SEGMENTS};
 use super::data_dir::DataDir;
-use super::disk_list::Record;
 use super::leftovers::{self, REMOVING};
 use super::{format, move_blocks, print_line};
 

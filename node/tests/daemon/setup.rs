@@ -1,14 +1,11 @@
 //! `shoald setup --user`: creating and joining a cluster, repeated and interrupted runs, and bad input.
 
-#[path = "../../src/daemon/setup/disk_answer.rs"]
-mod disk_answer;
 mod home;
 mod replace_disk;
 
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 
 use protocol_api::certificate_fingerprint;
 use protocol_base::WallTime;
@@ -171,19 +168,6 @@ fn an_invalid_answer_repeats_the_question() {
     assert_eq!(output.matches("Name of a new cluster").count(), 3, "{output}");
     assert!(output.contains("not a valid cluster name"), "{output}");
     assert!(output.contains(r#"cluster = "house""#), "{output}");
-}
-
-#[test]
-fn an_invalid_choice_of_disks_is_explained() {
-    let disks = ["/mnt/a", "/mnt/b"].map(PathBuf::from);
-    assert_eq!(disk_answer::parse("1, 2", &disks).unwrap(), disks);
-    assert!(disk_answer::parse("0", &disks).unwrap().is_empty());
-    for (answer, reason) in
-        [("3", "0 to 2"), ("a", "0 to 2"), ("0 1", "combined"), ("1 1", "twice")]
-    {
-        let error = disk_answer::parse(answer, &disks).unwrap_err().to_string();
-        assert!(error.contains(reason), "{answer}: {error}");
-    }
 }
 
 #[test]

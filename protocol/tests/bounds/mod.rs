@@ -1,11 +1,11 @@
 //! Tests that every Raft command has a worst case, and that its work stays within fixed counts.
 
-mod cases;
 mod steps;
 
 use std::collections::BTreeSet;
 
-use cases::world::{Work, World};
+use protocol_checks::worst_cases::GROUPS;
+use protocol_checks::worst_cases::world::{Work, World};
 use protocol_metadata::metadata::accounts::oidc::OidcOp;
 use protocol_metadata::metadata::https::HttpsOp;
 use protocol_metadata::metadata::path_grant::PathGrantOp;
@@ -53,7 +53,7 @@ fn is_bounded(work: &Work) -> bool {
 #[test]
 fn every_command_has_a_worst_case_within_the_bounds() {
     let mut measured = Vec::new();
-    for group in cases::GROUPS {
+    for group in GROUPS {
         let mut world = World::new(FeatureLevel::LATEST);
         group(&mut world);
 
@@ -61,7 +61,7 @@ fn every_command_has_a_worst_case_within_the_bounds() {
     }
     let covered: BTreeSet<String> = measured.iter().map(|work| work.command.clone()).collect();
     let missing = &all_commands() ^ &covered;
-    assert!(missing.is_empty(), "add a worst case to tests/bounds/cases for {missing:?}");
+    assert!(missing.is_empty(), "add a worst case to protocol/checks for {missing:?}");
     measured.retain(|work| !is_bounded(work));
     assert!(measured.is_empty(), "these commands do too much work: {measured:#?}");
 }

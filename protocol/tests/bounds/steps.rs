@@ -1,13 +1,12 @@
 //! Tests that bounded commands and pages still complete, and that level 3 keeps its results.
 
 use protocol_base::limits::{KEEP_VERSIONS_MAX, LIST_ROWS_MAX};
+use protocol_checks::worst_cases::inputs::*;
+use protocol_checks::worst_cases::world::World;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
     FeatureLevel, ObjectName, Op, Outcome, Principal, meter, query, s3, share,
 };
-
-use super::cases::inputs::*;
-use super::cases::world::World;
 
 const LEVELS: [FeatureLevel; 2] = [FeatureLevel::DATA_SAFETY, FeatureLevel::FILES];
 

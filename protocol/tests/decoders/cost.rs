@@ -3,10 +3,9 @@
 
 use protocol_api::dav::{IfHeader, PropertyQuery};
 use protocol_api::s3::{Policy, Signature};
+use protocol_checks::s3_request::{CHUNKED_PUT, NOW, form_with_policy, parse};
 use protocol_metadata::metadata::BucketName;
 use protocol_metadata::metadata::s3::{CorsRule, check_schema};
-
-use super::s3_request::{CHUNKED_PUT, NOW, form_with_policy, parse};
 
 /// Repeats `pattern`, with each `#` replaced by the number of the repetition.
 fn numbered(pattern: &str, count: usize) -> String {

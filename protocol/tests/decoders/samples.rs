@@ -457,7 +457,7 @@ fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
 
 pub(super) fn s3_heads() -> Vec<Vec<u8>> {
     texts(&[
-        super::s3_request::CHUNKED_PUT,
+        protocol_checks::s3_request::CHUNKED_PUT,
         "GET /a%20b?acl&Expires=2000000000&AWSAccessKeyId=K&Signature=c2ln\nhost: box.localhost",
         "POST /box\ncontent-type: multipart/form-data; boundary=b\nx-amz-meta-a: 1",
     ])

@@ -2,11 +2,10 @@
 
 use protocol_api::s3::{BodyDecoder, Head, Policy, Rejection, Signature, parse_date};
 use protocol_base::WallTime;
-use protocol_metadata::metadata::BucketName;
-
-use crate::decoders::s3_request::{
+use protocol_checks::s3_request::{
     CHUNKED_PUT, NOW, decode, decode_form, form_with_policy, parse, verify,
 };
+use protocol_metadata::metadata::BucketName;
 
 const GET: &str = "GET /test.txt
 host: examplebucket.s3.amazonaws.com

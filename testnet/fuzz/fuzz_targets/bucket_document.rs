@@ -1,7 +1,10 @@
 //! The JSON documents of bucket settings: what is accepted and shown again means the same.
 #![no_main]
 
-use protocol_api::documents::{CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, WebsiteDocument, parse};
+use protocol_api::documents::{
+    CorsDocument, LifecycleDocument, NotificationDocument, ObjectLockDocument, WebsiteDocument,
+    parse,
+};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Ok(rules) = parse(text).and_then(CorsDocument::into_rules) {

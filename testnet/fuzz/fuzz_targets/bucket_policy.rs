@@ -1,9 +1,7 @@
 //! Bucket policies. The input also serves as an edit of each valid policy.
 #![no_main]
 
-#[allow(dead_code, reason = "other targets use the rest")]
-#[path = "../../../protocol/tests/decoders/policy.rs"]
-mod policy;
+use protocol_checks::policy;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     policy::check_policy(input);

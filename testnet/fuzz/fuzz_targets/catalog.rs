@@ -3,19 +3,14 @@
 
 use bytes::Bytes;
 use protocol_base::ClusterId;
-use protocol_federation::catalog::{Head, OverlayRequest, OverlayResponse};
+use protocol_checks::formats;
+use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use protocol_federation::search::{ContentRequest, ContentResponse, ContentTerms, Query};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    let _is_signed = Head::checked(input).is_ok();
-    if let Ok(request) = OverlayRequest::decode(input) {
-        let bytes = request.encode().expect("it was within the bound");
-        assert_eq!(OverlayRequest::decode(&bytes).as_ref(), Ok(&request));
-    }
-    if let Ok(answer) = OverlayResponse::decode(input) {
-        let bytes = answer.encode().expect("it was within the bound");
-        assert_eq!(OverlayResponse::decode(&bytes).as_ref(), Ok(&answer));
-    }
+    formats::check_catalog_head(input);
+    formats::check_catalog_request(input);
+    formats::check_catalog_answer(input);
     check_content_request(Bytes::copy_from_slice(input));
     check_content_response(Bytes::copy_from_slice(input));
 });

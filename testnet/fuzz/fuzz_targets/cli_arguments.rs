@@ -1,13 +1,7 @@
 //! Arguments of `shoal`: an accepted name round-trips, and its URL path cannot leave its route.
 #![no_main]
-#![allow(dead_code, reason = "only the parsers of the included modules are used")]
 
-#[path = "../../../cli/src/args/moment.rs"]
-mod moment;
-#[path = "../../../cli/src/args/target.rs"]
-mod target;
-#[path = "../../../cli/src/args/value.rs"]
-mod value;
+use cli_base::{moment, target, value};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Ok(name) = text.parse::<target::Name>() {

@@ -1,11 +1,7 @@
 //! Endpoints of `shoal`: an accepted one is an HTTP base URL without credentials or a query.
 #![no_main]
-#![allow(dead_code, reason = "only the parser of the included module is used")]
 
-use url::Url;
-
-#[path = "../../../cli/src/client/address.rs"]
-mod address;
+use cli_base::address;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     for url in address::parse_all(&[text.to_owned()]).unwrap_or_default() {

@@ -1,7 +1,7 @@
 //! `metadata::StampedCommand::decode`: accepted input survives a round trip.
 #![no_main]
 
-use protocol_metadata::metadata::{StampedCommand};
+use protocol_metadata::metadata::StampedCommand;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(command) = StampedCommand::decode(input) {

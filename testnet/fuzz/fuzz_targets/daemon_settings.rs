@@ -1,9 +1,7 @@
 //! Values of `shoald`'s settings: an accepted duration can be printed and read again.
 #![no_main]
-#![allow(dead_code, reason = "only the parsers of the included module are used")]
 
-#[path = "../../../node/api/src/config/value.rs"]
-mod value;
+use node_parsers::value;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let input = toml::Value::String(text.to_owned());

@@ -2,7 +2,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol_base::dag::{directory};
+use protocol_base::dag::directory;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(node) = directory::parse_node(&Bytes::copy_from_slice(input)) {

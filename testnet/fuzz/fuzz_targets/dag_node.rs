@@ -2,8 +2,8 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol_base::dag::pb::{Node};
-use protocol_base::dag::{symlink};
+use protocol_base::dag::pb::Node;
+use protocol_base::dag::symlink;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let cid = protocol_base::Cid::of(protocol_base::Codec::DagPb, input);

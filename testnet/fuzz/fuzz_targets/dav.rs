@@ -1,8 +1,7 @@
 //! The XML bodies, URLs and headers of WebDAV requests, and stored properties and lock holders.
 #![no_main]
 
-#[path = "../../../protocol/tests/decoders/dav.rs"]
-mod dav;
+use protocol_checks::dav;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     dav::check_body(input);

@@ -1,8 +1,7 @@
 //! The file `blocks-dir`: an accepted list survives being written and read again.
 #![no_main]
 
-#[path = "../../../node/src/daemon/disk_list.rs"]
-mod disk_list;
+use node_parsers::disk_list;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Some(records) = disk_list::parse(text) {

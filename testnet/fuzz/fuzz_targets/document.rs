@@ -2,13 +2,10 @@
 //! characters, or a reason to skip it.
 #![no_main]
 
-#[path = "../../../node/extract/src/formats/formats_tests/zip.rs"]
-mod zip;
-
+use node_extract::formats::test_zip::{relationships, zip};
 use node_extract::formats::{Format, clean_pages, parse, sniff};
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{PAGE_BREAK, SkipReason, Text};
-use zip::{relationships, zip};
 
 fn check(result: Result<Text, SkipReason>, has_pages: bool) {
     let Ok(Text { body, .. }) = result else { return };

@@ -1,7 +1,7 @@
 //! Modes and times from user metadata: accepted values round-trip and have no set-ID bits.
 #![no_main]
 
-use protocol_api::{FileAttributes};
+use protocol_api::FileAttributes;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Ok(text) = core::str::from_utf8(input) else { return };

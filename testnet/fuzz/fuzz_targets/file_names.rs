@@ -1,13 +1,9 @@
 //! Keys as local paths: an accepted key stays below its folder, and folding keeps its components.
 #![no_main]
-#![allow(dead_code, reason = "the target checks every system, not only the current one")]
 
 use std::path::{Component, Path};
 
-#[path = "../../../cli/src/platform/names.rs"]
-mod names;
-
-use names::{Folding, System, check_path};
+use cli_base::platform::names::{Folding, System, check_path};
 
 libfuzzer_sys::fuzz_target!(|key: &str| {
     for system in [System::Linux, System::MacOs, System::Windows] {

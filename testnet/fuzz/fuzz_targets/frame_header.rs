@@ -1,10 +1,8 @@
 //! `FrameHeader::decode`: an accepted header re-encodes to the same bytes.
 #![no_main]
 
-use protocol_base::wire::{FrameHeader};
+use protocol_checks::formats;
 
-libfuzzer_sys::fuzz_target!(|bytes: [u8; 8]| {
-    if let Ok(header) = FrameHeader::decode(bytes) {
-        assert_eq!(header.encode(), bytes);
-    }
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    formats::check_header(input);
 });

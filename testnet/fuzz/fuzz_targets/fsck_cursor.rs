@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol_metadata::metadata::{BucketName};
+use protocol_metadata::metadata::BucketName;
 use protocol_metadata::metadata::query::{ContentCursor, ContentPage, contents};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

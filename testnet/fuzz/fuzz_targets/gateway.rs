@@ -1,7 +1,7 @@
 //! `api::gateway`: any query and `Accept` header give a format or an error.
 #![no_main]
 
-use protocol_api::gateway::{Format};
+use protocol_api::gateway::Format;
 use protocol_base::dag::{Content, Selection};
 
 libfuzzer_sys::fuzz_target!(|input: (&str, &str, u64)| {

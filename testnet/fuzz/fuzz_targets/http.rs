@@ -3,7 +3,7 @@
 #![no_main]
 
 use protocol_api::{RangeHeader, parse_digests};
-use protocol_metadata::metadata::{Tag};
+use protocol_metadata::metadata::Tag;
 
 libfuzzer_sys::fuzz_target!(|input: (u64, &str)| {
     let (size, text) = input;

@@ -1,10 +1,7 @@
 //! EXIF data, WebP chunks and HEIF boxes: any input gives a valid orientation, and sizes within their fields.
 #![no_main]
 
-#[path = "../../../node/extract/src/images/boxes.rs"]
-mod boxes;
-#[path = "../../../node/extract/src/images/headers.rs"]
-mod headers;
+use node_extract::images::{boxes, headers};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     assert!((1..=8).contains(&headers::orientation(input)));

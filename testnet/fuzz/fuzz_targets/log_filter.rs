@@ -1,11 +1,7 @@
 //! `shoald`'s `log` setting: an accepted filter is unchanged by parsing it again.
 #![no_main]
-#![allow(dead_code, reason = "only the parser of the included modules is used")]
 
-#[path = "../../../node/api/src/config/log_filter.rs"]
-mod log_filter;
-#[path = "../../../node/api/src/config/value.rs"]
-mod value;
+use node_parsers::{log_filter, value};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Ok(filter) = log_filter::parse(&toml::Value::String(text.to_owned())) {

@@ -1,9 +1,7 @@
 //! The IPFS gateway's detection of media types: the result is always a valid header value.
 #![no_main]
-#![allow(dead_code, reason = "only the parsers of the included module are used")]
 
-#[path = "../../../node/api/src/gateway/media_type.rs"]
-mod media_type;
+use node_parsers::media_type;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let by_name = media_type::of_name(&String::from_utf8_lossy(input));

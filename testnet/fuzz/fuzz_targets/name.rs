@@ -1,8 +1,10 @@
 //! User-chosen names in URLs and settings: an accepted name is unchanged and contains no NUL.
 #![no_main]
 
-use protocol_metadata::metadata::{BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName};
-use protocol_base::topology::{Zone};
+use protocol_base::topology::Zone;
+use protocol_metadata::metadata::{
+    BucketName, DisplayName, Label, LockName, ObjectKey, S3AccessKey, UserName,
+};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Ok(text) = core::str::from_utf8(input) else { return };

@@ -4,8 +4,7 @@
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
-#[path = "../../../node/src/daemon/rescue/records.rs"]
-mod records;
+use node_parsers::records;
 
 struct MemoryFile<'a>(&'a [u8]);
 

@@ -1,8 +1,8 @@
 //! Parsers of S3 requests and part lists: none panics, and accepted values survive a round trip.
 #![no_main]
 
+use protocol_api::s3::Form;
 use protocol_metadata::metadata::s3::{EtagMatch, Manifest, VersionId, check_schema, check_xml};
-use protocol_api::s3::{Form};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if check_xml(input).is_ok() {

@@ -1,9 +1,7 @@
 //! The policy of a browser upload: the input is tried as a policy, and as its conditions.
 #![no_main]
 
-#[allow(dead_code, reason = "other targets use the rest")]
-#[path = "../../../protocol/tests/decoders/s3_request.rs"]
-mod s3_request;
+use protocol_checks::s3_request;
 
 const START: &[u8] = br#"{"expiration":"2030-01-01T00:00:00Z","conditions":[{"bucket":"box"},"#;
 

@@ -1,10 +1,8 @@
 //! Key files, encrypted values and encrypted backups: nothing but the valid bytes decrypts.
 #![no_main]
 
-#[path = "../../../protocol/tests/decoders/sealing.rs"]
-mod sealing;
-
-use protocol_base::record::{checksum};
+use protocol_base::record::checksum;
+use protocol_checks::sealing;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     sealing::check_secret(input);

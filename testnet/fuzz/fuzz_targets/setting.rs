@@ -1,9 +1,7 @@
 //! Sizes, presets, addresses and CIDs in flags and URLs.
 #![no_main]
 
-#[allow(dead_code, reason = "other targets use the rest")]
-#[path = "../../../protocol/tests/decoders/values.rs"]
-mod values;
+use protocol_checks::values;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     values::check_setting(input);

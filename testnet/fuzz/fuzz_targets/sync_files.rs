@@ -1,16 +1,7 @@
 //! The ignore file and the stored state of a two-way sync.
 #![no_main]
-#![allow(dead_code, reason = "only the parsers of the included files are used")]
 
-#[path = "../../../cli/src/args/pattern.rs"]
-mod args;
-#[path = "../../../cli/src/transfer/sync/plan/two_way/base.rs"]
-mod base;
-#[path = "../../../cli/src/transfer/sync/two_way/ignore.rs"]
-mod ignore;
-#[path = "../../../cli/src/transfer/sync/two_way/ledger.rs"]
-mod ledger;
-
+use cli_plan::two_way::{ignore, ledger};
 use protocol_base::{Cid, Codec};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -2,14 +2,12 @@
 //!
 //! The state is in memory, so the time excludes RocksDB. The counts show what it would have to do.
 
-#[path = "../../../protocol/tests/bounds/cases/mod.rs"]
-mod cases;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context;
-use cases::world::{Work, World};
+use protocol_checks::worst_cases::GROUPS;
+use protocol_checks::worst_cases::world::{Work, World};
 use protocol_metadata::metadata::FeatureLevel;
 use serde::Serialize;
 
@@ -29,8 +27,8 @@ pub(super) struct RaftCommands {
 pub(super) fn run() -> anyhow::Result<RaftCommands> {
     cpu_time().with_context(|| format!("cannot read the CPU time from {SCHEDULER_STATISTICS}"))?;
     let mut worst = Vec::new();
-    for (group, number) in cases::GROUPS.iter().zip(1..) {
-        progress(&format!("commands: state {number} of {}", cases::GROUPS.len()));
+    for (group, number) in GROUPS.iter().zip(1..) {
+        progress(&format!("commands: state {number} of {}", GROUPS.len()));
         let mut world = World::new(FeatureLevel::LATEST);
         world.clock = Some(|| cpu_time().expect("the CPU time was readable before"));
         group(&mut world);

@@ -52,7 +52,7 @@ fn sources(package: &str) -> Vec<(String, String)> {
 }
 
 fn production_sources() -> impl Iterator<Item = (String, String)> {
-    ["node", "node/api"]
+    ["node", "node/api", "node/parsers"]
         .into_iter()
         .chain(CLIENT_CRATES)
         .chain(PEER_CRATES)

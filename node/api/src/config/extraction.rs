@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use node_parsers::value;
 use toml::Value;
-
-use super::value;
 
 /// Parses `ocr` into the form that tesseract takes, such as `eng+deu`.
 pub(super) fn languages(value: &Value) -> Result<Option<String>, String> {

@@ -4,13 +4,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_parsers::value;
 use protocol_base::duration;
 use protocol_metadata::metadata::address::{is_domain, parse_base_url};
 use toml::Value;
 
 use super::reader::Reader;
 use super::settings::Settings;
-use super::value;
 
 const LIFETIME: Duration = Duration::from_hours(90 * 24);
 const LIFETIME_MIN: Duration = Duration::from_secs(10);

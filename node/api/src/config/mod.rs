@@ -6,12 +6,10 @@ mod describe;
 mod extraction;
 mod https;
 mod layers;
-mod log_filter;
 mod reader;
 mod s3;
 mod settings;
 mod table;
-mod value;
 mod website;
 
 pub use describe::{describe, reference};

@@ -1,10 +1,10 @@
 //! Merges the configuration layers and collects errors and warnings, each naming its setting.
 
+use node_parsers::value;
 use toml::Value;
 
 use super::layers::{Layer, Source};
 use super::table::{SETTINGS, SettingInfo};
-use super::value;
 
 /// A byte count below this, written without a unit, has probably lost its unit.
 const PLAUSIBLE_BYTES_MIN: u64 = 16 << 10;

@@ -2,11 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use node_parsers::value;
 use toml::Value;
 
 use super::reader::Reader;
 use super::settings::socket_address;
-use super::value;
 
 /// Where the S3 API listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use node_parsers::{log_filter, value};
 use node_runtime::env::MemoryBudget;
 use protocol_base::ClusterId;
 use protocol_base::id::IdError;
@@ -24,7 +25,7 @@ use super::layers::{Layer, Source};
 use super::reader::Reader;
 use super::s3::S3Settings;
 use super::table::SETTINGS;
-use super::{extraction, log_filter, value, website};
+use super::{extraction, website};
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]

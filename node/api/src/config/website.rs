@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
+use node_parsers::value;
 use toml::Value;
 
 use super::reader::Reader;
+use super::s3;
 use super::settings::socket_address;
-use super::{s3, value};
 
 /// Returns `website` and `website-domain`.
 pub(super) fn parse(reader: &mut Reader) -> (Option<SocketAddr>, Vec<String>) {

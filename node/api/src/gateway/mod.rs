@@ -4,7 +4,6 @@
 
 mod access;
 mod listing;
-mod media_type;
 mod plain;
 mod public_index;
 mod request;

@@ -2,12 +2,13 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use node_parsers::media_type;
 use protocol_base::dag::{ByteRange, Content, symlink};
 use protocol_base::{Cid, Fault};
 
 use super::access::BlockReader;
+use super::listing;
 use super::request::{GatewayRequest, PathTarget, dag_fault, set_header};
-use super::{listing, media_type};
 use crate::common::Api;
 use crate::common::entity::{Entity, Payload, attachment};
 use crate::common::problem::Failure;

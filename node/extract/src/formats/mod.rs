@@ -11,6 +11,8 @@ mod mail;
 mod office;
 mod output;
 mod pdf;
+#[cfg(any(test, feature = "test-zip"))]
+pub mod test_zip;
 
 use std::cell::Cell;
 

@@ -4,19 +4,19 @@
 use std::ops::Range;
 
 /// The length of a header that has a 64-bit size.
-pub(crate) const HEADER_BYTES_MAX: u64 = 16;
+pub const HEADER_BYTES_MAX: u64 = 16;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BoxHeader {
-    pub(crate) kind: [u8; 4],
+pub struct BoxHeader {
+    pub kind: [u8; 4],
     /// The length of the box, including its header.
-    pub(crate) size: u64,
+    pub size: u64,
     header_bytes: usize,
 }
 
 impl BoxHeader {
     /// Parses the header at the start of `bytes`. A box that exceeds `remaining` bytes is cut short.
-    pub(crate) fn parse(bytes: &[u8], remaining: u64) -> Option<Self> {
+    pub fn parse(bytes: &[u8], remaining: u64) -> Option<Self> {
         let (size, rest) = bytes.split_first_chunk::<4>()?;
         let (kind, rest) = rest.split_first_chunk::<4>()?;
         let (size, header_bytes) = match u32::from_be_bytes(*size) {
@@ -56,14 +56,14 @@ fn find(file: &[u8], path: &[[u8; 4]]) -> Option<Range<usize>> {
 }
 
 /// Returns the content of the first `colr` box of a HEIF file. Encoders put the main image's first.
-pub(crate) fn heif_colour(head: &[u8]) -> Option<&[u8]> {
+pub fn heif_colour(head: &[u8]) -> Option<&[u8]> {
     head.get(find(head, &[*b"meta", *b"iprp", *b"ipco", *b"colr"])?)
 }
 
 /// Renames the references by which several images of a HEIF file share metadata or an auxiliary image.
 ///
 /// The HDR photos of iOS 18 have such references, and libheif before 1.18 refuses them.
-pub(crate) fn hide_shared_references(head: &mut [u8]) {
+pub fn hide_shared_references(head: &mut [u8]) {
     let Some(mut rest) = find(head, &[*b"meta", *b"iref"]) else { return };
     let id_bytes = if head.get(rest.start) == Some(&0) { 2 } else { 4 };
     rest.start += 4;

@@ -14,13 +14,13 @@ const INTEROPERABILITY_INDEX_TAG: u16 = 0x0001;
 const UNCALIBRATED: u16 = 0xffff;
 
 /// Returns the orientation, from 1 to 8, in EXIF data. Invalid data counts as upright.
-pub(super) fn orientation(exif: &[u8]) -> u16 {
+pub fn orientation(exif: &[u8]) -> u16 {
     let stored = Exif::new(exif).and_then(|exif| exif.short(exif.value(&[ORIENTATION_TAG])?));
     stored.filter(|value| (1..=8).contains(value)).unwrap_or(UPRIGHT)
 }
 
 /// Returns whether EXIF data declares Adobe RGB. Cameras do this instead of embedding a profile.
-pub(super) fn is_adobe_rgb(exif: &[u8]) -> bool {
+pub fn is_adobe_rgb(exif: &[u8]) -> bool {
     let Some(exif) = Exif::new(exif) else { return false };
     let space = exif.value(&[EXIF_DIRECTORY_TAG, COLOUR_SPACE_TAG]);
     let index = [EXIF_DIRECTORY_TAG, INTEROPERABILITY_DIRECTORY_TAG, INTEROPERABILITY_INDEX_TAG];
@@ -66,15 +66,15 @@ impl<'a> Exif<'a> {
 
 /// The top-level chunks of a WebP file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct WebpChunks {
-    pub(super) is_animated: bool,
+pub struct WebpChunks {
+    pub is_animated: bool,
     /// The greatest width and height of a lossy frame, which may exceed those of the canvas.
-    pub(super) lossy_size: (usize, usize),
+    pub lossy_size: (usize, usize),
     /// The bytes of lossless image data and of transparency.
-    pub(super) lossless_bytes: usize,
+    pub lossless_bytes: usize,
 }
 
-pub(super) fn webp_chunks(file: &[u8]) -> WebpChunks {
+pub fn webp_chunks(file: &[u8]) -> WebpChunks {
     let mut found = WebpChunks::default();
     let mut rest = file.get(12..).unwrap_or_default();
     while let Some((&[a, b, c, d, size @ ..], after)) = rest.split_first_chunk::<8>() {

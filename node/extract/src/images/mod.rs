@@ -3,13 +3,13 @@
 //! The daemon runs them itself only if [`working_bytes`] can bound their memory. Other files belong
 //! in the sandbox.
 
-pub(crate) mod boxes;
+pub mod boxes;
 mod colour;
 mod decode;
 #[cfg(test)]
 mod decode_test;
 mod detect;
-mod headers;
+pub mod headers;
 mod picture;
 mod tiff_file;
 

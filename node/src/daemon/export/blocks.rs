@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use node_drivers::disk::OfflineDatabase;
+use node_parsers::records::{FoundRecord, RecordScan};
 use node_runtime::env::{Database, Map, MapReader};
 use protocol_base::erasure::{Coding, Fragment, decodings};
 use protocol_base::record::StoredHeader;
@@ -18,7 +19,6 @@ use super::in_parallel;
 use super::sources::SourceDir;
 use crate::daemon::blocks_dir::SEGMENTS;
 use crate::daemon::file_system::may_exist;
-use crate::daemon::rescue::records::{FoundRecord, RecordScan};
 use crate::daemon::rescue::{BLOCKS_EXTENSION, RESCUE, files_in};
 
 /// Records that are tried for one block.

@@ -9,13 +9,13 @@ use std::path::Path;
 use anyhow::Context;
 use bytes::Bytes;
 use node_drivers::disk::RealDisk;
+use node_parsers::records::RecordScan;
 use node_runtime::env::{Batch, Disk, Durability, Map};
 use protocol_base::OwnerId;
 use protocol_base::index::{self, BlockLocation, COMPLETE_KEY, TOTALS_KEY, Totals};
 use protocol_base::record::StoredHeader;
 use tracing::{error, info};
 
-use super::records::RecordScan;
 use super::{BLOCKS_EXTENSION, RESCUE, files_in};
 use crate::daemon::{blocks_dir, now, timestamp};
 

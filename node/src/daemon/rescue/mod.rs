@@ -7,7 +7,6 @@
 pub(super) mod import;
 pub(super) mod manifest;
 pub(super) mod names;
-pub(super) mod records;
 mod small_blocks;
 pub(super) mod task;
 

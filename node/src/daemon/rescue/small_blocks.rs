@@ -15,6 +15,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use futures::executor::block_on;
 use node_drivers::disk::RealDisk;
+use node_parsers::records::RecordScan;
 use node_runtime::env::{Disk, Map};
 use node_services::store::StoreSettings;
 use protocol_base::index::{self, BlockLocation};
@@ -24,7 +25,6 @@ use protocol_base::record::StoredHeader;
 use protocol_base::{Cid, OwnerId};
 use serde::{Deserialize, Serialize};
 
-use super::records::RecordScan;
 use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, StagedFile};
 use crate::daemon::file_system::{self, is_missing};
 use crate::daemon::leftovers::remove_if_present;

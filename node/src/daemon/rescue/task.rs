@@ -14,6 +14,7 @@ use futures::future::join_all;
 use node_api::config::Config;
 use node_drivers::env::real::RealEnv;
 use node_drivers::net::identity::{SecretKey, peer_id_of};
+use node_parsers::disk_list::{self, Record};
 use node_peer::Node;
 use node_peer::cluster::seal_peer_key;
 use node_runtime::env::Env;
@@ -32,7 +33,6 @@ use super::manifest::Manifest;
 use super::names::StagedNames;
 use super::{BLOCKS_EXTENSION, RESCUE, files_in, small_blocks};
 use crate::daemon::blocks_dir::{self, MARKER};
-use crate::daemon::disk_list::{self, Record};
 use crate::daemon::{encryption, now, snapshots};
 
 /// The pause between passes, unless `snapshot-interval` is shorter.

@@ -20,3 +20,21 @@ pub(super) fn parse(answer: &str, disks: &[PathBuf]) -> anyhow::Result<Vec<PathB
     }
     Ok(chosen)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{PathBuf, parse};
+
+    #[test]
+    fn an_invalid_choice_of_disks_is_explained() {
+        let disks = ["/mnt/a", "/mnt/b"].map(PathBuf::from);
+        assert_eq!(parse("1, 2", &disks).unwrap(), disks);
+        assert!(parse("0", &disks).unwrap().is_empty());
+        for (answer, reason) in
+            [("3", "0 to 2"), ("a", "0 to 2"), ("0 1", "combined"), ("1 1", "twice")]
+        {
+            let error = parse(answer, &disks).unwrap_err().to_string();
+            assert!(error.contains(reason), "{answer}: {error}");
+        }
+    }
+}

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use node_api::config::Config;
+use node_parsers::disk_list::Record;
 use protocol_base::byte_count;
 use toml::Table;
 
@@ -20,7 +21,6 @@ use super::questions::Confirmation;
 use super::request::{DiskReplacement, SetupRequest};
 use super::{checks, directories, mounts, service, units};
 use crate::daemon::blocks_dir::{self, SEGMENTS};
-use crate::daemon::disk_list::Record;
 use crate::daemon::leftovers;
 
 /// What remains to be done about the old directory.

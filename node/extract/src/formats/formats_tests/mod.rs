@@ -3,7 +3,6 @@
 mod office;
 mod pdf;
 mod text;
-mod zip;
 
 use protocol_federation::text::{SkipReason, Text};
 

@@ -2,8 +2,8 @@
 
 use protocol_federation::text::SkipReason;
 
-use super::zip::{relationships, zip};
 use super::{body, extract};
+use crate::formats::test_zip::{relationships, zip};
 
 fn paragraph(text: &str) -> String {
     format!("<w:p><w:r><w:t>{text}</w:t></w:r></w:p>")

@@ -1,4 +1,5 @@
 //! Builds ZIP packages for the tests and the fuzz target.
+#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a panic fails the test")]
 
 use std::io::Write as _;
 
@@ -6,7 +7,7 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use rawzip::{CompressionMethod, ZipArchiveWriter};
 
-pub(super) fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
+pub fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
     let mut file = Vec::new();
     let mut archive = ZipArchiveWriter::new(&mut file);
     for &(path, content) in parts {
@@ -23,7 +24,7 @@ pub(super) fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
 }
 
 /// Returns a part that relates to each kind and target. The ids are `r0`, `r1` and so on.
-pub(super) fn relationships(targets: &[(&str, &str)]) -> String {
+pub fn relationships(targets: &[(&str, &str)]) -> String {
     let entries = targets.iter().enumerate().map(|(index, (kind, target))| {
         format!("<Relationship Id='r{index}' Type='types/{kind}' Target='{target}'/>")
     });

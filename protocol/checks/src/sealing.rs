@@ -1,5 +1,4 @@
-//! Checks of the encrypted formats, shared with the fuzz target. Each returns whether its input was
-//! accepted, which only the one valid input may be.
+//! Checks of the encrypted formats. Each may accept only its one valid input.
 
 use bytes::Bytes;
 use protocol_base::sealing::{
@@ -12,15 +11,15 @@ fn secret() -> Secret {
     Secret::parse(&[2; 32]).expect("it has 32 bytes")
 }
 
-pub(crate) fn wrapped_keys() -> Vec<Vec<u8>> {
+pub fn wrapped_keys() -> Vec<Vec<u8>> {
     vec![DATA_KEY.wrap(&secret(), [3; 32])]
 }
 
-pub(crate) fn values() -> Vec<Vec<u8>> {
+pub fn values() -> Vec<Vec<u8>> {
     vec![Cipher::new(DATA_KEY, [4; 16]).seal_value("table", b"key", b"value").into()]
 }
 
-pub(crate) fn backups() -> Vec<Vec<u8>> {
+pub fn backups() -> Vec<Vec<u8>> {
     let encryptors = [
         BackupEncryptor::with_secret(&secret(), [5; 32]),
         BackupEncryptor::with_data_key(&DATA_KEY, [5; 32]),
@@ -29,20 +28,20 @@ pub(crate) fn backups() -> Vec<Vec<u8>> {
 }
 
 /// A final line break does not change a secret.
-pub(crate) fn check_secret(input: &[u8]) -> bool {
+pub fn check_secret(input: &[u8]) -> bool {
     let Ok(secret) = Secret::parse(input) else { return false };
     let extended = Secret::parse(&[input, b"\n"].concat());
     assert!(extended == Ok(secret) || input.len() as u64 == Secret::FILE_BYTES_MAX);
     true
 }
 
-pub(crate) fn check_wrapped_key(input: &[u8]) -> bool {
+pub fn check_wrapped_key(input: &[u8]) -> bool {
     let Ok(key) = DataKey::from_wrapped(input, &secret()) else { return false };
     assert!(key == DATA_KEY && wrapped_keys() == [input]);
     true
 }
 
-pub(crate) fn check_value(input: &[u8]) -> bool {
+pub fn check_value(input: &[u8]) -> bool {
     let opened =
         Cipher::new(DATA_KEY, [0; 16]).open_value("table", b"key", Bytes::copy_from_slice(input));
     let Some(value) = opened else { return false };
@@ -51,7 +50,7 @@ pub(crate) fn check_value(input: &[u8]) -> bool {
 }
 
 /// The result does not depend on how the input is split.
-pub(crate) fn check_backup(input: &[u8]) -> bool {
+pub fn check_backup(input: &[u8]) -> bool {
     let decrypt = |step: usize| -> Result<Vec<u8>, DecryptError> {
         let (mut decryptor, mut plain) =
             (BackupDecryptor::new(Some(secret()), Some(DATA_KEY)), Vec::new());

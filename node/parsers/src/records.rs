@@ -14,19 +14,15 @@ const SEARCH_BYTES: usize = 4 << 10;
 
 /// A record whose header is valid. Its payload has not been read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FoundRecord {
-    pub(crate) offset: u64,
-    pub(crate) header: StoredHeader,
+pub struct FoundRecord {
+    pub offset: u64,
+    pub header: StoredHeader,
 }
 
 impl FoundRecord {
     /// Returns the block or fragment, or `None` unless it matches its CID. An encrypted record is
     /// tried with each of `ciphers`.
-    pub(crate) fn read(
-        &self,
-        file: &impl FileExt,
-        ciphers: &[Cipher],
-    ) -> io::Result<Option<Bytes>> {
+    pub fn read(&self, file: &impl FileExt, ciphers: &[Cipher]) -> io::Result<Option<Bytes>> {
         let header = &self.header;
         let mut stored = vec![0; header.record.payload_bytes as usize];
         file.read_exact_at(&mut stored, self.offset + header.header_bytes() as u64)?;
@@ -45,7 +41,8 @@ impl FoundRecord {
 
 /// Iterates over the records of a file in order. It continues after damage and after a read error.
 /// Cost: one small read for each record, and at most one search of each byte.
-pub(crate) struct RecordScan<'a, F> {
+#[derive(Debug)]
+pub struct RecordScan<'a, F> {
     file: &'a F,
     length: u64,
     /// Where the last record ends, unless a search is in progress.
@@ -55,16 +52,18 @@ pub(crate) struct RecordScan<'a, F> {
 }
 
 impl<'a, F: FileExt> RecordScan<'a, F> {
-    pub(crate) const fn new(file: &'a F, length: u64) -> Self {
+    pub const fn new(file: &'a F, length: u64) -> Self {
         Self { file, length, expected: Some(0), search_from: 0 }
     }
 
     /// Returns the first record that starts within `span` bytes from `from`.
     fn find(&mut self, from: u64, span: usize) -> io::Result<Option<FoundRecord>> {
-        let left = usize::try_from(self.length - from).unwrap_or(usize::MAX);
-        let mut window = vec![0; left.min(span + SEALED_HEADER_BYTES - 1)];
+        let remaining_bytes = usize::try_from(self.length - from).unwrap_or(usize::MAX);
+        let mut window = vec![0; remaining_bytes.min(span + SEALED_HEADER_BYTES - 1)];
         self.file.read_exact_at(&mut window, from)?;
-        for start in (0..span.min(left)).filter(|at| window[*at..].starts_with(&RECORD_MAGIC)) {
+        for start in
+            (0..span.min(remaining_bytes)).filter(|at| window[*at..].starts_with(&RECORD_MAGIC))
+        {
             let offset = from + start as u64;
             if let Ok(header) = StoredHeader::decode(&window[start..])
                 && offset + header.record_bytes() <= self.length

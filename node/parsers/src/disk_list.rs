@@ -5,21 +5,21 @@
 
 use std::path::PathBuf;
 
-pub(super) const ID_DIGITS: usize = 32;
+pub const ID_DIGITS: usize = 32;
 
 const HEADING: &str = "disks 1";
 
 /// What a data directory records about a blocks directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) id: String,
-    pub(super) path: PathBuf,
+pub struct Record {
+    pub id: String,
+    pub path: PathBuf,
     /// Its share of its file system when it was last seen. 0 for a peer's only directory.
-    pub(super) size_bytes: u64,
+    pub size_bytes: u64,
 }
 
 /// Returns at least one record, or `None` if the text is invalid.
-pub(super) fn parse(text: &str) -> Option<Vec<Record>> {
+pub fn parse(text: &str) -> Option<Vec<Record>> {
     let record = |id: &str, size_bytes, path: &str| {
         (id.len() == ID_DIGITS).then(|| Record { id: id.to_owned(), path: path.into(), size_bytes })
     };
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str) -> Option<Vec<Record>> {
 }
 
 /// If there are several records, no path may contain a line break.
-pub(super) fn format(records: &[Record]) -> String {
+pub fn format(records: &[Record]) -> String {
     if let [only] = records {
         return format!("{}\n{}\n", only.id, only.path.display());
     }

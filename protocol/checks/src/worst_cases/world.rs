@@ -20,40 +20,40 @@ const START: WallTime = WallTime::from_unix_millis(1_800_000_000_000);
 
 /// What one command did.
 #[derive(Debug, Serialize)]
-pub(crate) struct Work {
+pub struct Work {
     /// The variants that name the command, such as `S3.ConfigureBucket.Cors`.
-    pub(crate) command: String,
-    pub(crate) state: &'static str,
+    pub command: String,
+    pub state: &'static str,
     /// Lookups, seeks and scanned rows.
-    pub(crate) reads: usize,
-    pub(crate) read_bytes: usize,
-    pub(crate) decoded_bytes: usize,
-    pub(crate) writes: usize,
-    pub(crate) written_bytes: usize,
-    pub(crate) pattern_steps: usize,
-    pub(crate) cpu_ms: f64,
+    pub reads: usize,
+    pub read_bytes: usize,
+    pub decoded_bytes: usize,
+    pub writes: usize,
+    pub written_bytes: usize,
+    pub pattern_steps: usize,
+    pub cpu_ms: f64,
 }
 
-#[derive(Default)]
-pub(crate) struct World {
-    pub(crate) rows: BTreeMap<Bytes, Bytes>,
+#[derive(Debug, Default)]
+pub struct World {
+    pub rows: BTreeMap<Bytes, Bytes>,
     /// The log index of the last command.
-    pub(crate) index: u64,
-    pub(crate) elapsed_ms: u64,
+    pub index: u64,
+    pub elapsed_ms: u64,
     /// The upload session of the first member.
-    pub(crate) session: u64,
+    pub session: u64,
     /// The request that the following commands carry.
-    pub(crate) client: Option<RequestContext>,
+    pub client: Option<RequestContext>,
     /// Reads the thread's CPU time. Tests have no clock.
-    pub(crate) clock: Option<fn() -> Duration>,
+    pub clock: Option<fn() -> Duration>,
     /// Describes the state in the following measurements.
-    pub(crate) state: &'static str,
-    pub(crate) measured: Vec<Work>,
+    pub state: &'static str,
+    pub measured: Vec<Work>,
 }
 
 impl World {
     /// Returns a cluster in which [`owner`] has one bucket.
-    pub(crate) fn new(level: FeatureLevel) -> Self {
+    pub fn new(level: FeatureLevel) -> Self {
         let mut world = Self::default();
         world.run(found());
         world.run(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
@@ -63,12 +63,12 @@ impl World {
         world
     }
 
-    pub(crate) fn now(&self) -> WallTime {
+    pub fn now(&self) -> WallTime {
         START.after_millis(self.elapsed_ms)
     }
 
     /// Returns an upload that no earlier command has used.
-    pub(crate) fn upload(&self) -> OwnerId {
+    pub fn upload(&self) -> OwnerId {
         upload_in(self.session, self.index)
     }
 
@@ -82,7 +82,7 @@ impl World {
         }
     }
 
-    pub(crate) fn apply(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
+    pub fn apply(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
         let entry = self.next_entry(actor, op);
         self.index += 1;
         let mut draft = Draft::new(&self.rows);
@@ -98,19 +98,19 @@ impl World {
 
     /// Applies a command that must succeed, and returns its log index.
     #[track_caller]
-    pub(crate) fn run_as(&mut self, actor: Actor, op: Op) -> u64 {
+    pub fn run_as(&mut self, actor: Actor, op: Op) -> u64 {
         self.apply(actor, op).expect("the command is accepted");
         self.index
     }
 
     #[track_caller]
-    pub(crate) fn run(&mut self, op: Op) -> u64 {
+    pub fn run(&mut self, op: Op) -> u64 {
         self.run_as(Actor::System, op)
     }
 
     /// Decodes and applies a command as a peer does, records its work and discards its changes.
     #[track_caller]
-    pub(crate) fn attempt(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
+    pub fn attempt(&mut self, actor: Actor, op: Op) -> Result<Outcome, Refusal> {
         let command = name_of(&op);
         let encoded = self.next_entry(actor, op).encode().expect("the command fits in an entry");
         let source = CountingSource { rows: &self.rows, reads: Cell::new(0), bytes: Cell::new(0) };
@@ -143,7 +143,7 @@ impl World {
 
     /// Like [`Self::attempt`], for commands that must succeed. A refusal would skip the work.
     #[track_caller]
-    pub(crate) fn measure(&mut self, actor: Actor, ops: impl IntoIterator<Item = Op>) {
+    pub fn measure(&mut self, actor: Actor, ops: impl IntoIterator<Item = Op>) {
         for op in ops {
             let result = self.attempt(actor.clone(), op);
             assert!(result.is_ok(), "{:?}: {result:?}", self.measured.last());
@@ -152,7 +152,7 @@ impl World {
 
     /// Measures a command and then applies it. Returns its log index.
     #[track_caller]
-    pub(crate) fn measure_and_run(&mut self, actor: Actor, op: Op) -> u64 {
+    pub fn measure_and_run(&mut self, actor: Actor, op: Op) -> u64 {
         self.measure(actor.clone(), [op.clone()]);
         self.run_as(actor, op)
     }

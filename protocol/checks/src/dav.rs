@@ -1,4 +1,4 @@
-//! Checks for the WebDAV parsers. `testnet/fuzz` includes this file too.
+//! Checks for the WebDAV parsers.
 
 use protocol_api::dav::{
     DavPath, DavUrl, Holder, IfHeader, LockRequest, Properties, PropertyQuery, PropertyUpdate,
@@ -6,7 +6,7 @@ use protocol_api::dav::{
 };
 use protocol_metadata::metadata::{LockName, UserName};
 
-pub(crate) fn bodies() -> Vec<Vec<u8>> {
+pub fn bodies() -> Vec<Vec<u8>> {
     [
         "<propfind xmlns='DAV:'><prop><getetag/><x:a xmlns:x='urn:x'/></prop></propfind>",
         "<propertyupdate xmlns='DAV:'><set><prop><x:a xmlns:x='urn:x' x:b='&quot;'>é&#13;<c/></x:a>\
@@ -18,7 +18,7 @@ pub(crate) fn bodies() -> Vec<Vec<u8>> {
     .into()
 }
 
-pub(crate) fn headers() -> Vec<Vec<u8>> {
+pub fn headers() -> Vec<Vec<u8>> {
     [
         "https://a.example/dav/box/%C3%A9/b",
         "</dav/box/a> (<urn:uuid:1> [\"e\"]) (Not <DAV:no-lock>)",
@@ -27,7 +27,7 @@ pub(crate) fn headers() -> Vec<Vec<u8>> {
     .into()
 }
 
-pub(crate) fn check_body(input: &[u8]) -> bool {
+pub fn check_body(input: &[u8]) -> bool {
     let (query, updates) = (PropertyQuery::parse(input), PropertyUpdate::parse(input));
     for name in query.iter().flat_map(|query| &query.names) {
         let element = name.to_element();
@@ -54,7 +54,7 @@ pub(crate) fn check_body(input: &[u8]) -> bool {
     query.is_ok() || updates.is_ok() || lock.is_ok()
 }
 
-pub(crate) fn check_header(input: &[u8]) -> bool {
+pub fn check_header(input: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(input) else { return false };
     assert!((1..=3600).contains(&lock_seconds(text)));
     let path = DavPath::parse(text);

@@ -1,5 +1,4 @@
-//! Checks of bucket policies, networks and sealed part lists, shared with the fuzz targets. Each
-//! returns whether its input was accepted.
+//! Checks of bucket policies, networks and sealed part lists.
 
 use protocol_api::s3::customer_key::{Nonce, SealedManifest};
 use protocol_base::{OwnerId, WallTime};
@@ -9,7 +8,7 @@ use protocol_metadata::metadata::{
     Actor, BucketName, BucketSetting, Command, Op, RequestId, SettingOp,
 };
 
-pub(crate) fn policies() -> Vec<Vec<u8>> {
+pub fn policies() -> Vec<Vec<u8>> {
     let read = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}"#;
     let home = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny",
         "NotPrincipal":{"AWS":["arn:aws:iam:::user/ann"]},"NotAction":["s3:Get*"],
@@ -19,18 +18,18 @@ pub(crate) fn policies() -> Vec<Vec<u8>> {
     vec![read.into(), home.into()]
 }
 
-pub(crate) fn networks() -> Vec<Vec<u8>> {
+pub fn networks() -> Vec<Vec<u8>> {
     vec!["10.1.2.0/24".into(), "2001:db8::1".into()]
 }
 
-pub(crate) fn sealed_manifests() -> Vec<Vec<u8>> {
+pub fn sealed_manifests() -> Vec<Vec<u8>> {
     let parts = Manifest(vec![PartSummary { size: 300, checksum: None }; 2]);
     let nonces = vec![Nonce::of_part(OwnerId::from_bytes([5; 16])); 2];
     vec![SealedManifest { parts, nonces }.encode().expect("it is small").into()]
 }
 
 /// Every policy fits in a command, and reaches the replicas unchanged.
-pub(crate) fn check_policy(input: &[u8]) -> bool {
+pub fn check_policy(input: &[u8]) -> bool {
     let (document, name) =
         (String::from_utf8_lossy(input), BucketName::new("box").expect("it is valid"));
     let Ok(parsed) = policy::parse(&document, &name) else { return false };
@@ -43,7 +42,7 @@ pub(crate) fn check_policy(input: &[u8]) -> bool {
 }
 
 /// A network contains the address that it was written with.
-pub(crate) fn check_network(input: &[u8]) -> bool {
+pub fn check_network(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let Ok(network) = text.parse::<Network>() else { return false };
     assert_eq!(network.to_string().parse(), Ok(network));
@@ -52,7 +51,7 @@ pub(crate) fn check_network(input: &[u8]) -> bool {
     true
 }
 
-pub(crate) fn check_sealed_manifest(input: &[u8]) -> bool {
+pub fn check_sealed_manifest(input: &[u8]) -> bool {
     let Ok(manifest) = SealedManifest::decode(input) else { return false };
     assert_eq!(manifest.nonces.len(), manifest.parts.0.len());
     let again = manifest.encode().expect("it was within the bound");

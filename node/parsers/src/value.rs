@@ -18,7 +18,7 @@ fn split_unit(text: &str) -> (&str, &str) {
 }
 
 /// Parses a size: a number of bytes, or a string such as `500GB` or `1.5 TiB`.
-pub(super) fn bytes(value: &Value) -> Result<u64, String> {
+pub fn bytes(value: &Value) -> Result<u64, String> {
     let text = literal(value);
     let (amount, unit) = split_unit(&text);
     // `Gb` often means gigabits, so only all-lowercase and all-uppercase spellings are corrected.
@@ -38,7 +38,7 @@ pub(super) fn bytes(value: &Value) -> Result<u64, String> {
 }
 
 /// Parses a duration such as `90s` or `10 minutes`.
-pub(super) fn duration(value: &Value) -> Result<Duration, String> {
+pub fn duration(value: &Value) -> Result<Duration, String> {
     protocol_base::duration::parse(&literal(value)).ok_or_else(|| {
         let expected = "use a whole number and one unit, such as 30s, 90m, 1h or 7d";
         format!("{} is not a duration; {expected}", shown(value))
@@ -46,7 +46,7 @@ pub(super) fn duration(value: &Value) -> Result<Duration, String> {
 }
 
 /// Parses a string.
-pub(super) fn text(value: &Value) -> Result<String, String> {
+pub fn text(value: &Value) -> Result<String, String> {
     match value.as_str() {
         Some(text) if text.contains(char::REPLACEMENT_CHARACTER) => {
             Err("the value is not valid UTF-8".to_owned())
@@ -58,7 +58,7 @@ pub(super) fn text(value: &Value) -> Result<String, String> {
 
 /// Parses a path. Shell syntax that no shell has processed is refused unless such a path exists,
 /// because a misread `data-dir` would create a new, empty cluster.
-pub(super) fn path(value: &Value) -> Result<PathBuf, String> {
+pub fn path(value: &Value) -> Result<PathBuf, String> {
     let text = text(value)?;
     let path = PathBuf::from(&text);
     if path.exists() {
@@ -78,7 +78,7 @@ pub(super) fn path(value: &Value) -> Result<PathBuf, String> {
 
 /// Parses the path of a key file. The key itself is refused here, because a later error about a
 /// missing file would log it.
-pub(super) fn key_path(value: &Value) -> Result<PathBuf, String> {
+pub fn key_path(value: &Value) -> Result<PathBuf, String> {
     let text = text(value)?;
     let is_hex = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if text.len() >= 32 && (is_hex || text.ends_with('=')) && !PathBuf::from(&text).exists() {
@@ -88,7 +88,7 @@ pub(super) fn key_path(value: &Value) -> Result<PathBuf, String> {
 }
 
 /// Parses a list of paths. A path that exists is never split at its commas.
-pub(super) fn paths(value: &Value) -> Result<Vec<PathBuf>, String> {
+pub fn paths(value: &Value) -> Result<Vec<PathBuf>, String> {
     if let Some(entries) = value.as_array() {
         return Ok(entries.iter().map(paths).collect::<Result<Vec<_>, _>>()?.concat());
     }
@@ -100,7 +100,7 @@ pub(super) fn paths(value: &Value) -> Result<Vec<PathBuf>, String> {
 }
 
 /// Parses a list: an array, comma-separated strings, or both.
-pub(super) fn texts(value: &Value) -> Result<Vec<String>, String> {
+pub fn texts(value: &Value) -> Result<Vec<String>, String> {
     let Some(entries) = value.as_array() else {
         let list = text(value)?;
         let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
@@ -115,12 +115,12 @@ pub(super) fn texts(value: &Value) -> Result<Vec<String>, String> {
 }
 
 /// Parses a non-negative integer.
-pub(super) fn number(value: &Value) -> Result<u64, String> {
+pub fn number(value: &Value) -> Result<u64, String> {
     literal(value).parse().map_err(|_| format!("{} is not a non-negative integer", shown(value)))
 }
 
 /// Parses a boolean.
-pub(super) fn boolean(value: &Value) -> Result<bool, String> {
+pub fn boolean(value: &Value) -> Result<bool, String> {
     match literal(value).to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
         "false" | "no" | "off" | "0" => Ok(false),
@@ -129,7 +129,7 @@ pub(super) fn boolean(value: &Value) -> Result<bool, String> {
 }
 
 /// Quotes a value for an error message: short, and on one line.
-pub(super) fn shown(value: &Value) -> String {
+pub fn shown(value: &Value) -> String {
     let line: String = value.to_string().chars().take(60).collect();
     line.replace('\n', " ")
 }

@@ -1,7 +1,7 @@
 //! Chooses a file's media type. UnixFS does not store one, and browsers are told not to guess.
 
 /// How much of a file [`of_content`] needs.
-pub(super) const SAMPLE_BYTES: u64 = 512;
+pub const SAMPLE_BYTES: u64 = 512;
 
 /// Signatures of formats that browsers display: offset, bytes and media type.
 const SIGNATURES: &[(usize, &[u8], &str)] = &[
@@ -16,13 +16,13 @@ const SIGNATURES: &[(usize, &[u8], &str)] = &[
     (0, b"\x1a\x45\xdf\xa3", "video/webm"),
 ];
 
-pub(super) fn of_name(name: &str) -> Option<String> {
+pub fn of_name(name: &str) -> Option<String> {
     let guess = mime_guess::from_path(name).first_raw()?;
     let charset = if guess.starts_with("text/") { "; charset=utf-8" } else { "" };
     Some(format!("{guess}{charset}"))
 }
 
-pub(super) fn of_content(sample: &[u8]) -> &'static str {
+pub fn of_content(sample: &[u8]) -> &'static str {
     for (offset, signature, media_type) in SIGNATURES {
         if sample.get(*offset..).is_some_and(|rest| rest.starts_with(signature)) {
             return media_type;

@@ -28,15 +28,15 @@ pub(crate) fn padded<T: FromStr<Err: Debug>>(number: usize, length: usize) -> T 
     format!("{number:0length$}").parse().expect("the name is valid")
 }
 
-pub(crate) fn user(number: usize) -> UserName {
+pub fn user(number: usize) -> UserName {
     padded(number, USER_NAME_BYTES_MAX)
 }
 
-pub(crate) fn bucket(number: usize) -> BucketName {
+pub fn bucket(number: usize) -> BucketName {
     padded(number, BUCKET_NAME_BYTES_MAX)
 }
 
-pub(crate) fn object(number: usize) -> ObjectName {
+pub fn object(number: usize) -> ObjectName {
     ObjectName { bucket: bucket(0), key: padded(number, KEY_BYTES_MAX) }
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn label() -> Label {
     padded(0, LABEL_BYTES_MAX)
 }
 
-pub(crate) fn owner() -> Actor {
+pub fn owner() -> Actor {
     Actor::User(user(0))
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn replicas(count: u8) -> ReplicaCount {
     ReplicaCount::new(count).expect("the count is valid")
 }
 
-pub(crate) fn found() -> Op {
+pub fn found() -> Op {
     Op::Found {
         cluster: ClusterKey::from_seed(SEED.0).public().cluster(),
         name: padded(0, NAME_BYTES_MAX),
@@ -114,7 +114,7 @@ fn dense_metadata() -> BTreeMap<String, String> {
     fitting.map(|name| (name, String::new())).collect()
 }
 
-pub(crate) fn small_object() -> NewObject {
+pub fn small_object() -> NewObject {
     NewObject {
         content_type: ContentType::default(),
         tags: Tags::default(),
@@ -126,7 +126,7 @@ pub(crate) fn setting(setting: BucketSetting) -> Op {
     Op::Setting(SettingOp::Bucket { name: bucket(0), setting })
 }
 
-pub(crate) fn move_op(from: ObjectName, to: ObjectName) -> Op {
+pub fn move_op(from: ObjectName, to: ObjectName) -> Op {
     Op::Move {
         from,
         to,
@@ -135,11 +135,11 @@ pub(crate) fn move_op(from: ObjectName, to: ObjectName) -> Op {
     }
 }
 
-pub(crate) fn delete_op(ObjectName { bucket, key }: ObjectName) -> Op {
+pub fn delete_op(ObjectName { bucket, key }: ObjectName) -> Op {
     Op::Delete { bucket, key, precondition: Precondition::default() }
 }
 
-pub(crate) fn create_multipart(object: &NewObject) -> Op {
+pub fn create_multipart(object: &NewObject) -> Op {
     Op::S3(S3Op::CreateMultipart {
         name: self::object(0),
         object: Box::new(object.clone()),
@@ -148,15 +148,15 @@ pub(crate) fn create_multipart(object: &NewObject) -> Op {
 }
 
 /// What the patterns of a policy are tested against.
-#[derive(Clone, Copy)]
-pub(crate) enum Subject {
+#[derive(Clone, Copy, Debug)]
+pub enum Subject {
     Name,
     Prefix,
     Tag,
 }
 
 /// Returns the command that sets a Deny with as many copies of `pattern` as fit in a policy.
-pub(crate) fn policy_of(subject: Subject, pattern: &str) -> Op {
+pub fn policy_of(subject: Subject, pattern: &str) -> Op {
     let document = |count: usize| {
         let mut deny =
             json!({ "Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*" });
@@ -180,14 +180,14 @@ pub(crate) fn policy_of(subject: Subject, pattern: &str) -> Op {
 }
 
 /// Every byte of these patterns is a pass over the text, and only the last one fails.
-pub(crate) fn slow_policy(subject: Subject) -> Op {
+pub fn slow_policy(subject: Subject) -> Op {
     policy_of(subject, &format!("*{}x*", "?".repeat(250)))
 }
 
 impl World {
     /// Thousands of metadata entries make a state slow to build, so only timed runs have them.
     /// Otherwise one entry fills the limit.
-    pub(crate) fn large_object(&self) -> NewObject {
+    pub fn large_object(&self) -> NewObject {
         let entries = match self.clock {
             Some(_) => dense_metadata(),
             None => [("n".to_owned(), "v".repeat(USER_METADATA_BYTES_MAX - 1))].into(),
@@ -213,7 +213,7 @@ impl World {
     }
 
     /// Writes versions and returns the last one's number. If they have tags, those all differ.
-    pub(crate) fn write(&mut self, name: &ObjectName, object: &NewObject, count: usize) -> u64 {
+    pub fn write(&mut self, name: &ObjectName, object: &NewObject, count: usize) -> u64 {
         for number in 0..count {
             let mut object = object.clone();
             if !object.tags.as_map().is_empty() {
@@ -224,7 +224,7 @@ impl World {
         self.index
     }
 
-    pub(crate) fn drop_box_op(&self) -> Op {
+    pub fn drop_box_op(&self) -> Op {
         let prefix = "0".repeat(DROP_PREFIX_BYTES_MAX - 1) + "/";
         let limit = Volume { bytes: u64::MAX, files: DROP_FILES_MAX };
         self.share_op(Scope::DropBox { prefix, limit })

@@ -6,17 +6,17 @@
 mod accounts;
 mod buckets;
 mod folders;
-pub(super) mod inputs;
+pub mod inputs;
 mod objects;
 mod options;
 mod path_grants;
 mod peers;
-pub(super) mod world;
+pub mod world;
 
 use world::World;
 
 /// Each function builds one state in a new cluster and measures the commands that it makes slow.
-pub(super) const GROUPS: &[fn(&mut World)] = &[
+pub const GROUPS: &[fn(&mut World)] = &[
     objects::many_versions,
     objects::large_versions,
     objects::amendments,

@@ -1,5 +1,4 @@
-//! Checks of the S3 request parsers, shared with the fuzz targets. Each returns whether its input
-//! was accepted.
+//! Checks of the S3 request parsers.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,11 +11,11 @@ use protocol_base::WallTime;
 use protocol_metadata::metadata::BucketName;
 
 /// The secret key and the time of the examples in the S3 reference.
-pub(crate) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
-pub(crate) const NOW: WallTime = WallTime::from_unix_millis(1_369_353_600_000);
+pub const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+pub const NOW: WallTime = WallTime::from_unix_millis(1_369_353_600_000);
 
 /// The reference's example of signed chunks with a trailer.
-pub(crate) const CHUNKED_PUT: &str = "PUT /examplebucket/chunkObject.txt
+pub const CHUNKED_PUT: &str = "PUT /examplebucket/chunkObject.txt
 host: s3.amazonaws.com
 content-encoding: aws-chunked
 x-amz-content-sha256: STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER
@@ -30,7 +29,7 @@ x-amz-storage-class;x-amz-trailer,\
 Signature=106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3b74544bfeb8e";
 
 /// Parses `METHOD TARGET`, followed by one `name: value` per line.
-pub(crate) fn parse(text: &str) -> Result<Head, Rejection> {
+pub fn parse(text: &str) -> Result<Head, Rejection> {
     let mut lines = text.split('\n');
     let (method, target) = lines.next().and_then(|line| line.split_once(' ')).unwrap_or_default();
     let headers = lines.filter_map(|line| line.split_once(':'));
@@ -39,12 +38,12 @@ pub(crate) fn parse(text: &str) -> Result<Head, Rejection> {
 }
 
 /// Verifies a request that claims a signature.
-pub(crate) fn verify(head: &Head, now: WallTime) -> Result<Option<ChunkSigner>, Rejection> {
+pub fn verify(head: &Head, now: WallTime) -> Result<Option<ChunkSigner>, Rejection> {
     Signature::of_request(head, now)?.expect("the request is not anonymous").verify(head, SECRET)
 }
 
 /// Decodes a body that arrives in pieces of `piece_bytes`.
-pub(crate) fn decode(
+pub fn decode(
     mut decoder: BodyDecoder,
     body: &[u8],
     piece_bytes: usize,
@@ -59,7 +58,7 @@ pub(crate) fn decode(
 }
 
 /// Decodes a form with the boundary `b` that arrives in pieces of `piece_bytes`.
-pub(crate) fn decode_form(body: &[u8], piece_bytes: usize) -> Result<(Form, Vec<u8>), Rejection> {
+pub fn decode_form(body: &[u8], piece_bytes: usize) -> Result<(Form, Vec<u8>), Rejection> {
     let head =
         parse("POST /box\ncontent-type: multipart/form-data; charset=utf-8; boundary=\"b\"")?;
     let (mut reader, mut offset) = (FormReader::of_request(&head)?.expect("it is a form"), 0);
@@ -74,7 +73,7 @@ pub(crate) fn decode_form(body: &[u8], piece_bytes: usize) -> Result<(Form, Vec<
 }
 
 /// The canonical target means what the request meant, and no signature leaves a header out.
-pub(crate) fn check_head(input: &[u8]) -> bool {
+pub fn check_head(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let Ok(mut head) = parse(&text) else { return false };
     let mut again = parse(&format!("GET {}", head.canonical_target(&[]))).expect("it is canonical");
@@ -91,7 +90,7 @@ pub(crate) fn check_head(input: &[u8]) -> bool {
 }
 
 /// The first byte is the declared length. The result does not depend on how the rest is split.
-pub(crate) fn check_chunks(input: &[u8]) -> bool {
+pub fn check_chunks(input: &[u8]) -> bool {
     let Some((length, body)) = input.split_first() else { return false };
     let unsigned = format!(
         "PUT /box/key\nx-amz-content-sha256: STREAMING-UNSIGNED-PAYLOAD-TRAILER\n\
@@ -111,7 +110,7 @@ pub(crate) fn check_chunks(input: &[u8]) -> bool {
 }
 
 /// The result does not depend on how the form is split, and the file ends at the first boundary.
-pub(crate) fn check_form(input: &[u8]) -> bool {
+pub fn check_form(input: &[u8]) -> bool {
     let whole = decode_form(input, usize::MAX).ok();
     assert_eq!(decode_form(input, 3).ok(), whole);
     let Some((form, file)) = whole else { return false };
@@ -122,14 +121,14 @@ pub(crate) fn check_form(input: &[u8]) -> bool {
 }
 
 /// Returns a form with the policy `json`.
-pub(crate) fn form_with_policy(json: &[u8], fields: &[(&str, &str)]) -> Form {
+pub fn form_with_policy(json: &[u8], fields: &[(&str, &str)]) -> Form {
     let fields = fields.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     let policy = ("policy".to_owned(), STANDARD.encode(json));
     Form { fields: fields.chain([policy]).collect(), filename: "cat.png".to_owned() }
 }
 
 /// A policy that accepts a form allows some size.
-pub(crate) fn check_policy(input: &[u8]) -> bool {
+pub fn check_policy(input: &[u8]) -> bool {
     let form = form_with_policy(input, &[("key", "${filename}")]);
     let bucket = BucketName::new("box").expect("valid");
     let sizes = Policy::of_form(&form).and_then(|policy| policy.check(&form, &bucket, NOW));
@@ -137,13 +136,13 @@ pub(crate) fn check_policy(input: &[u8]) -> bool {
 }
 
 /// An accepted date can be written as an HTTP date.
-pub(crate) fn check_date(input: &[u8]) -> bool {
+pub fn check_date(input: &[u8]) -> bool {
     let date = parse_date(&String::from_utf8_lossy(input));
     date.inspect(|date| assert!(date.as_unix_millis() < 253_402_300_800_000)).is_some()
 }
 
 /// Expansion adds no markup, and a second pass finds nothing to expand.
-pub(crate) fn check_references(input: &[u8]) -> bool {
+pub fn check_references(input: &[u8]) -> bool {
     let expanded = expand_references(input);
     let markup = |text: &[u8]| text.iter().filter(|byte| b"<>\"'".contains(byte)).count();
     assert_eq!(markup(&expanded), markup(input));

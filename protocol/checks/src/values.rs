@@ -1,5 +1,4 @@
-//! Checks of search queries, settings and small stored values, shared with the fuzz targets. Each
-//! returns whether its input was accepted.
+//! Checks of search queries, settings and small stored values.
 
 use protocol_base::cid::VersionedCid;
 use protocol_base::timeouts::TimeoutPreset;
@@ -10,7 +9,7 @@ use protocol_federation::search::{Query, SummaryQuery};
 use protocol_metadata::metadata::{Outcome, Refusal};
 
 /// The part of a query that is sent to other clusters has no condition that the query lacks.
-pub(crate) fn check_query(input: &[u8]) -> bool {
+pub fn check_query(input: &[u8]) -> bool {
     let Ok(query) = Query::parse(&String::from_utf8_lossy(input)) else { return false };
     drop(SummaryQuery::of(&query, |text| text.split(' ').map(str::to_owned).collect()));
     if let Some(Ok(remote)) = query.for_others().map(|text| Query::parse(&text)) {
@@ -20,7 +19,7 @@ pub(crate) fn check_query(input: &[u8]) -> bool {
 }
 
 /// Sizes, presets, addresses and CIDs of either version, as flags and URLs give them.
-pub(crate) fn check_setting(input: &[u8]) -> bool {
+pub fn check_setting(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input).into_owned();
     let addresses = [text.clone()];
     assert!(address::for_ticket(&[(PeerId::from_public_key([1; 32]), &addresses)]).len() <= 1);
@@ -36,7 +35,7 @@ pub(crate) fn check_setting(input: &[u8]) -> bool {
 }
 
 /// The scrub position, a row of the catalog registry, and the two halves of a command's result.
-pub(crate) fn check_stored(input: &[u8]) -> bool {
+pub fn check_stored(input: &[u8]) -> bool {
     let resume = |bytes: &[u8]| Scrub::resume(Instant::ZERO, ScrubSettings::default(), bytes);
     let position = resume(input).encode();
     assert_eq!(resume(&position).encode(), position);

@@ -3,11 +3,10 @@
 //! The logging library reads any unknown word as a module name and then logs nothing else, so a
 //! mistyped level would turn logging off.
 
+use node_parsers::value;
 use toml::Value;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
-
-use super::value;
 
 /// Name prefixes of the crates in the daemon that log.
 const CRATES: [&str; 20] = [
@@ -37,7 +36,7 @@ const EXPECTED: &str =
     "use error, warn, info, debug, trace, off, or a filter such as info,node::net=debug";
 
 /// Returns the filter in the form that [`Targets`] parses as intended.
-pub(super) fn parse(value: &Value) -> Result<String, String> {
+pub fn parse(value: &Value) -> Result<String, String> {
     let text = value::text(value)?;
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
     let directives: Option<Vec<String>> = parts.map(directive).collect();
@@ -51,7 +50,7 @@ pub(super) fn parse(value: &Value) -> Result<String, String> {
 }
 
 /// Returns the modules in a parsed filter that belong to no known crate.
-pub(super) fn unknown_modules(filter: &str) -> impl Iterator<Item = &str> {
+pub fn unknown_modules(filter: &str) -> impl Iterator<Item = &str> {
     let modules = filter.split(',').filter_map(|directive| directive.split_once('='));
     modules.map(|(module, _)| module).filter(|module| !is_module(module))
 }

@@ -1,5 +1,4 @@
-//! Checks of fragments, storage classes and the class prefix of inventory requests, shared with the
-//! fuzz targets. Each returns whether its input was accepted.
+//! Checks of fragments, storage classes and the class prefix of inventory requests.
 
 use bytes::Bytes;
 use protocol_base::erasure::{Fragment, StorageClass, decodings};
@@ -8,7 +7,7 @@ use protocol_blocks::repair::InventoryRequest;
 
 /// The first byte is the number of equal parts into which the rest is cut, as other peers' responses.
 /// If `k` of them decode, they are the fragments of the result, apart from its padding.
-pub(crate) fn check_fragments(input: &[u8]) -> bool {
+pub fn check_fragments(input: &[u8]) -> bool {
     let Some((count, rest)) = input.split_first() else { return false };
     let parts = rest.chunks(rest.len().div_ceil(usize::from(count % 10).max(1)).max(1));
     let mut fragments = Vec::new();
@@ -32,14 +31,14 @@ pub(crate) fn check_fragments(input: &[u8]) -> bool {
 }
 
 /// A class has one spelling.
-pub(crate) fn check_class(input: &[u8]) -> bool {
+pub fn check_class(input: &[u8]) -> bool {
     let Ok(class) = String::from_utf8_lossy(input).parse::<StorageClass>() else { return false };
     assert_eq!(class.to_string().as_bytes(), input);
     true
 }
 
 /// The encoding is canonical in every class.
-pub(crate) fn check_class_request(input: &[u8]) -> bool {
+pub fn check_class_request(input: &[u8]) -> bool {
     let (class, body) = InventoryRequest::split_class(Bytes::copy_from_slice(input));
     let Ok(request) = InventoryRequest::decode(&body) else { return false };
     assert_eq!(request.encode_for(class), input);
