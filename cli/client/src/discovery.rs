@@ -69,22 +69,22 @@ pub async fn discover(endpoints: &Endpoints) -> Result<Discovery, Fault> {
         // A cluster root limits the system's roots, on which this endpoint may depend.
         Endpoints::open(&[source.to_string()], &[], &Token::None, &found.trust)?.root().await?;
     }
-    let mut listed = Vec::new();
+    let mut advertised = Vec::new();
     for peer in listing.peers {
         match peer.url {
-            Some(url) => listed.extend(address::parse_all(&[url]).unwrap_or_default()),
+            Some(url) => advertised.extend(address::parse_all(&[url]).unwrap_or_default()),
             None => found.missing.push(peer.name),
         }
     }
-    found.urls = eligible(&source, &listed);
+    found.urls = eligible(&source, &advertised);
     Ok(found)
 }
 
-/// Returns the `listed` endpoints that are as trustworthy as `source`, which listed them.
-fn eligible(source: &Url, listed: &[Url]) -> Vec<String> {
+/// Returns the `advertised` endpoints that are as trustworthy as `source`, which listed them.
+fn eligible(source: &Url, advertised: &[Url]) -> Vec<String> {
     // Plain HTTP authenticates no server. Behind a proxy or a port mapping, the peers' addresses
     // could lead to unrelated machines.
-    if source.scheme() == "http" && !listed.contains(source) {
+    if source.scheme() == "http" && !advertised.contains(source) {
         return Vec::new();
     }
     let is_in_reach = |url: &Url| match (address::is_loopback(source), source.scheme()) {
@@ -93,7 +93,8 @@ fn eligible(source: &Url, listed: &[Url]) -> Vec<String> {
         (true, "http") => address::is_loopback(url),
         (true, _) => true,
     };
-    let usable = listed.iter().filter(|url| url.scheme() == source.scheme() && is_in_reach(url));
+    let usable =
+        advertised.iter().filter(|url| url.scheme() == source.scheme() && is_in_reach(url));
     let mut usable: Vec<&Url> = usable.collect();
     usable.sort_by_key(|url| *url != source);
     usable.into_iter().take(LEARNED_MAX).map(base_text).collect()
@@ -139,7 +140,7 @@ mod tests {
 
     #[test]
     fn learns_only_endpoints_that_are_as_trustworthy_as_the_source() {
-        for (source, listed, expected) in [
+        for (source, advertised, expected) in [
             ("https://name", "https://a http://b", "https://a"),
             ("https://a", "https://127.0.0.1 https://localhost https://x.localhost", ""),
             ("https://a", "https://0.0.0.0 https://[::1] https://[::ffff:127.0.0.1]", ""),
@@ -149,8 +150,12 @@ mod tests {
             ("http://proxy", "http://a http://b", ""),
             ("http://127.0.0.1:9", "http://127.0.0.1:1", ""),
         ] {
-            let listed = address::parse_all(&words(listed)).unwrap();
-            assert_eq!(eligible(&source.parse().unwrap(), &listed), words(expected), "{source}");
+            let advertised = address::parse_all(&words(advertised)).unwrap();
+            assert_eq!(
+                eligible(&source.parse().unwrap(), &advertised),
+                words(expected),
+                "{source}"
+            );
         }
     }
 

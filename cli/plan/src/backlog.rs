@@ -70,7 +70,7 @@ impl Backlog {
         to.iter().for_each(|path| self.add(Some(path), Span { first, last }));
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub fn all_changes_stored(&self) -> bool {
         self.changes.is_empty() && self.untracked.is_none()
     }
 

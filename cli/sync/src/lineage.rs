@@ -135,7 +135,7 @@ impl<'a> Lineage<'a> {
         let knows_all = self
             .options
             .pass
-            .is_none_or(|pass| pass.scope.is_none() || pass.queue.backlog().is_empty());
+            .is_none_or(|pass| pass.scope.is_none() || pass.queue.backlog().all_changes_stored());
         if !is_complete || knows_all {
             self.update(self.source, self.destination, |record| {
                 record.is_incomplete = !is_complete

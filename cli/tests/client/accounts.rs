@@ -16,10 +16,6 @@ fn with_input(peer: &FakePeer, args: &[&str], input: &str, home: &Path) -> Outpu
     command(&[&peer.url], args, home).stdin(File::open(file).unwrap()).output().unwrap()
 }
 
-fn last_body(peer: &FakePeer, prefix: &str) -> Value {
-    serde_json::from_str(&peer.recorded(prefix).pop().unwrap().body).unwrap()
-}
-
 #[test]
 fn login_exchanges_a_password_for_a_token_and_saves_only_that() {
     let (peer, home) = (peer(), home());
@@ -32,7 +28,7 @@ fn login_exchanges_a_password_for_a_token_and_saves_only_that() {
     assert_eq!(peer.recorded("POST /api/v1/login").len(), earlier + 1);
     peer.script("POST /api/v1/login", &[(201, r#"{"id":"7","user":"ann","token":"issued"}"#)]);
     assert_exit(&login(), 0, "");
-    assert_eq!(last_body(&peer, "POST /api/v1/login")["password"], " pass word ");
+    assert_eq!(peer.last_body("POST /api/v1/login")["password"], " pass word ");
     let saved = fs::read_to_string(home.path().join("config-home/shoal/profiles.toml")).unwrap();
     assert!(saved.contains("issued") && !saved.contains("pass word"), "{saved}");
 }
@@ -49,9 +45,9 @@ fn passwd_takes_one_or_two_lines_and_no_argument() {
     assert_exit(&shoal(&[&peer.url], &["user", "passwd", "ann", "secret"], home.path()), 2, "");
     assert!(peer.recorded(put).is_empty());
     assert_exit(&with_input(&peer, &passwd, "new one\n", home.path()), 0, "");
-    assert_eq!(last_body(&peer, put), json!({ "password": "new one" }));
+    assert_eq!(peer.last_body(put), json!({ "password": "new one" }));
     assert_exit(&with_input(&peer, &passwd, "old\nnew", home.path()), 0, "");
-    assert_eq!(last_body(&peer, put), json!({ "password": "new", "current_password": "old" }));
+    assert_eq!(peer.last_body(put), json!({ "password": "new", "current_password": "old" }));
 }
 
 #[test]
@@ -65,7 +61,7 @@ fn invite_prints_only_the_link() {
     assert_exit(&run("31d"), 2, "at most 30d");
     let base = peer.url.trim_end_matches('/');
     assert_eq!(text(&run("1h")), format!("{base}/#/invitation?secret=s\n"));
-    assert_eq!(last_body(&peer, post), json!({ "expires_in_ms": 3_600_000 }));
+    assert_eq!(peer.last_body(post), json!({ "expires_in_ms": 3_600_000 }));
     peer.script("GET /api/v1/cluster/options", &[(200, r#"{"url":"https://files.example"}"#)]);
     assert_eq!(text(&run("1h")), "https://files.example/#/invitation?secret=s\n");
 }

@@ -20,16 +20,12 @@ fn with(setting: &str, document: &Value) -> Fixture {
     f
 }
 
-fn sent(f: &Fixture) -> Value {
-    serde_json::from_str(&f.peer.recorded("PUT").pop().unwrap().body).unwrap()
-}
-
 /// Runs a command against a stored document, and returns the new one.
 #[track_caller]
 fn edited(document: &Value, line: &str) -> Value {
     let f = with(line.split(' ').next().unwrap(), document);
     assert_exit(&f.run(&format!("bucket {line}")), 0, "");
-    sent(&f)
+    f.peer.last_body("PUT")
 }
 
 #[test]
@@ -43,7 +39,7 @@ fn the_output_of_the_aws_cli_is_unwrapped() {
         let f = with(name, &Value::Null);
         f.write("in.json", saved.to_string());
         assert_exit(&f.run(&format!("bucket {name} set b in.json")), 0, "");
-        assert_eq!(sent(&f), inner);
+        assert_eq!(f.peer.last_body("PUT"), inner);
     }
 }
 
@@ -123,7 +119,7 @@ fn an_edit_holds_a_lock_and_stops_if_it_cannot_read() {
     assert_exit(&f.run(add), 0, "");
     let methods: Vec<_> = f.peer.recorded("").iter().map(|it| it.line[..3].to_owned()).collect();
     assert_eq!(methods, ["POS", "GET", "PUT", "POS"]);
-    let rule = &sent(&f)["CORSRules"][0];
+    let rule = &f.peer.last_body("PUT")["CORSRules"][0];
     assert_eq!(rule["AllowedOrigins"], json!(["https://a.example"]));
     assert_eq!(rule["AllowedMethods"], json!(["GET", "PUT"]));
 
@@ -164,7 +160,10 @@ fn allow_adds_statements_for_exactly_one_folder() {
         "Sid": "public-read:press/", "Effect": "Allow", "Principal": "*", "Action": ["s3:GetObject"],
         "Resource": "arn:aws:s3:::b/press/*",
     });
-    assert_eq!(sent(&f), json!({ "Version": "2012-10-17", "Statement": [statement] }));
+    assert_eq!(
+        f.peer.last_body("PUT"),
+        json!({ "Version": "2012-10-17", "Statement": [statement] })
+    );
 }
 
 #[test]
@@ -245,5 +244,5 @@ fn encryption_is_shown_and_a_refusal_changes_nothing_else() {
     assert_exit(&f.run("cluster config --require-encryption true --replicas 2"), 4, "not every");
     assert_eq!(f.peer.requests_with("PATCH"), 0);
     assert!(text(&f.run("cluster config --require-encryption true")).ends_with("  required\n"));
-    assert_eq!(sent(&f), json!({ "required": true }));
+    assert_eq!(f.peer.last_body("PUT"), json!({ "required": true }));
 }

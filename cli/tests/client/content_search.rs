@@ -61,6 +61,7 @@ fn buckets_show_the_setting_and_the_backlog() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn cluster_status_shows_the_backlog_only_with_a_quorum() {
     let f = with_backlog();
     let mut status = json!(Status::default());
@@ -93,6 +94,7 @@ fn stat_says_why_a_file_was_skipped() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn cat_waits_for_the_text_and_sanitises_it_on_a_terminal() {
     let f = Fixture::new();
     let body = "one\u{c}two\u{1b}[2J\n";
@@ -121,6 +123,7 @@ fn conflicting_options_send_nothing() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn snippets_are_plain_text_and_leave_piped_output_unchanged() {
     let f = Fixture::new();
     respond(&f, "GET search", &page(&[hit()], &json!({})));

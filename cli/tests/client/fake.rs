@@ -120,6 +120,11 @@ impl FakePeer {
             .collect()
     }
 
+    /// Returns the JSON body of the last request that starts with `prefix`.
+    pub(crate) fn last_body(&self, prefix: &str) -> serde_json::Value {
+        serde_json::from_str(&self.recorded(prefix).pop().unwrap().body).unwrap()
+    }
+
     /// Stores a file's blocks and returns its root.
     pub(crate) fn add_file(&self, bytes: &[u8]) -> Root {
         let mut input = bytes;

@@ -1,15 +1,13 @@
 //! Tests the registry, the runner and the service of `shoal folder`, with a fake `systemctl`.
-#![expect(clippy::disallowed_methods, reason = "the tests wait for a real process")]
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{DeadPeer, assert_exit, command, home, json, text};
+use crate::{DeadPeer, assert_exit, command, eventually, home, json, text};
 
 const REGISTRY: &str = "config-home/shoal/folders.toml";
 
@@ -79,15 +77,6 @@ impl Drop for Runner {
     }
 }
 
-#[track_caller]
-fn eventually(mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(20), "timed out");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 #[test]
 fn a_refused_command_changes_nothing() {
     let computer = Computer::with_folders(&["all/docs"]);
@@ -139,19 +128,19 @@ fn the_runner_follows_the_registry_and_the_profiles() {
     let computer = Computer::with_folders(&["docs"]);
     let peer = DeadPeer::bind();
     let mut runner = Runner(computer.command("run").stderr(Stdio::null()).spawn().unwrap());
-    eventually(|| computer.status("docs")["state"] == "failed");
+    assert!(eventually(|| computer.status("docs")["state"] == "failed"));
     assert!(text(&computer.run("ls")).contains("no profile \"default\""));
     assert_exit(&computer.run("run"), 4, "already running");
 
     computer.log_in(&peer);
-    eventually(|| computer.status("docs")["is_running"] == true);
+    assert!(eventually(|| computer.status("docs")["is_running"] == true));
     assert_exit(&computer.run("pause docs"), 0, "");
     assert_eq!(computer.status("docs")["state"], "paused");
     assert_exit(&computer.run("resume docs"), 0, "");
-    eventually(|| computer.status("docs")["is_running"] == true);
+    assert!(eventually(|| computer.status("docs")["is_running"] == true));
 
     assert_exit(&computer.run("rm docs"), 0, "");
-    eventually(|| runner.0.try_wait().unwrap().is_some_and(|status| status.success()));
+    assert!(eventually(|| runner.0.try_wait().unwrap().is_some_and(|status| status.success())));
     assert_eq!(computer.read("docs/file"), "kept");
 }
 

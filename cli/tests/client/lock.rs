@@ -3,12 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::fake::{FakePeer, LOST, SILENT, problem};
-use crate::{assert_exit, command, home, shoal, text};
+use crate::{assert_exit, command, eventually, home, shoal, text};
 
 const LOCK: &str = "POST /api/v1/locks/n";
 const GRANTED: &str = r#"{"state":"granted","fence":7,"expires_in_ms":3000}"#;
@@ -105,19 +104,9 @@ fn lost_lease_terminates_the_process_group() {
     assert_exit(&output, 4, "the lease is over");
     assert_eq!(fs::read_to_string(home.path().join("log")).unwrap(), "started\nterminated\n");
     let pid = fs::read_to_string(home.path().join("pid")).unwrap();
-    assert!(wait_for_exit(pid.trim()), "its descendants were terminated too");
+    assert!(eventually(|| !is_running(pid.trim())), "its descendants were terminated too");
     let renewed = &operations(&peer)[1];
     assert_eq!((renewed.0.as_str(), &renewed.1["fence"]), ("renew", &json!(7)));
-}
-
-/// Waits for a process to exit. A killed one lingers until it is next scheduled.
-#[expect(clippy::disallowed_methods, reason = "a real process ends in real time")]
-fn wait_for_exit(pid: &str) -> bool {
-    let started = Instant::now();
-    while is_running(pid) && started.elapsed() < Duration::from_secs(60) {
-        std::thread::yield_now();
-    }
-    !is_running(pid)
 }
 
 fn is_running(pid: &str) -> bool {

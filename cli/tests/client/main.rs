@@ -40,6 +40,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -105,6 +106,20 @@ fn text(output: &Output) -> String {
 fn json(output: &Output) -> Value {
     assert_exit(output, 0, "");
     serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Polls until `condition` holds. Returns `false` after a timeout that only a hung client reaches.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "a real process is polled in real time")]
+fn eventually(mut condition: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !condition() {
+        if Instant::now() > deadline {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    true
 }
 
 fn names_in(directory: &Path) -> Vec<String> {

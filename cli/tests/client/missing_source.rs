@@ -26,7 +26,7 @@ fn replace(f: &Fixture, path: &str) {
     fs::create_dir(f.path(path)).unwrap();
 }
 
-fn bucket(f: &Fixture, created: &str) {
+pub(crate) fn bucket(f: &Fixture, created: &str) {
     let bucket = json!({ "name": "b", "owner": "ann", "created": created, "objects": 0, "versions": 0, "bytes": 0 });
     f.peer.script("GET /api/v1/buckets/b", &[(200, &bucket.to_string())]);
 }

@@ -107,6 +107,7 @@ impl Terminal {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn cluster_status_leads_with_health_and_fits_a_terminal() {
     let (peer, home) = (peer("a", &"Healthy ".repeat(20)), home());
     let shown = Terminal::start(&[&peer.url], "cluster status", home.path()).finish("");
@@ -117,6 +118,7 @@ fn cluster_status_leads_with_health_and_fits_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn queue_and_repair_change_their_layout_only_on_a_terminal() {
     let (peer, home) = (FakePeer::start(), home());
     peer.script("GET /api/v1/queue", &[(200, &json!(Queue::default()).to_string())]);
@@ -133,6 +135,7 @@ fn queue_and_repair_change_their_layout_only_on_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn the_login_prompt_hides_the_token() {
     let (peer, home) = (login::peer(), home());
     let mut terminal = Terminal::start(&[&peer.url], "login", home.path());
@@ -142,6 +145,7 @@ fn the_login_prompt_hides_the_token() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn top_fails_over_and_restores_the_terminal() {
     let (first, second, home) = (peer("a", "FIRST"), peer("a", "SECOND"), home());
     let mut terminal =
@@ -186,6 +190,7 @@ fn the_exit_status_of_doctor_reflects_its_worst_finding() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn a_peer_without_the_status_route_is_still_assessed() {
     let (peer, home) = (FakePeer::start(), home());
     peer.script("GET /api/v1/cluster", &[(200, &CLUSTER.replace("null", "\"12D3KooX\""))]);

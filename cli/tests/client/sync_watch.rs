@@ -1,13 +1,10 @@
 //! Tests of `sync --watch` against a fake peer.
-#![expect(clippy::disallowed_methods, reason = "a real process is polled in real time")]
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Child;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use protocol_base::{Cid, Codec};
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,7 +13,7 @@ use serde_json::json;
 use crate::fake::{LOST, SILENT, object, refused};
 use crate::folders::Fixture;
 use crate::sync_safety::set_recoveries;
-use crate::{MIB, assert_exit, bytes_of, command, names_in};
+use crate::{MIB, assert_exit, bytes_of, command, eventually, missing_source, names_in};
 
 const PUSH: &str = "in shoal://b/p --delete --settle 20ms";
 const PULL: &str = "shoal://b/p in --delete";
@@ -50,12 +47,8 @@ impl Watch {
     }
 
     #[track_caller]
-    fn until(&self, mut condition: impl FnMut() -> bool) {
-        let start = Instant::now();
-        while !condition() {
-            assert!(start.elapsed() < Duration::from_secs(120), "gave up waiting: {}", self.log());
-            sleep(Duration::from_millis(5));
-        }
+    fn until(&self, condition: impl FnMut() -> bool) {
+        assert!(eventually(condition), "gave up waiting: {}", self.log());
     }
 
     #[track_caller]
@@ -99,8 +92,7 @@ fn identical(names: &[&str]) -> Fixture {
 
 /// Scripts the bucket's creation time, and a feed that reports `keys` once and then hangs.
 fn bucket(f: &Fixture, created: &str, keys: &[&str]) {
-    let bucket = json!({ "name": "b", "owner": "ann", "created": created, "objects": 0, "versions": 0, "bytes": 0 });
-    f.peer.script("GET /api/v1/buckets/b", &[(200, &bucket.to_string())]);
+    missing_source::bucket(f, created);
     let list = |keys: &[&str]| {
         let changes: Vec<_> =
             keys.iter().map(|key| json!({ "key": key, "object": null })).collect();

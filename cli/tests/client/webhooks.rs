@@ -5,10 +5,6 @@ use serde_json::{Value, json};
 use crate::folders::Fixture;
 use crate::{assert_exit, text};
 
-fn sent(f: &Fixture, request: &str) -> Value {
-    serde_json::from_str(&f.peer.recorded(request).pop().unwrap().body).unwrap()
-}
-
 #[test]
 fn a_new_secret_is_the_only_output_and_a_private_key_is_not_sent() {
     let f = Fixture::new();
@@ -21,7 +17,7 @@ fn a_new_secret_is_the_only_output_and_a_private_key_is_not_sent() {
 
     assert_eq!(text(&f.run(&format!("{create} --batch-size 5"))).trim(), "whsec_x");
     let expected = json!({ "name": "h", "url": "https://receiver.invalid/in", "batch_size": 5 });
-    assert_eq!(sent(&f, "POST /api/v1/webhooks"), expected);
+    assert_eq!(f.peer.last_body("POST /api/v1/webhooks"), expected);
 }
 
 #[test]
@@ -40,7 +36,7 @@ fn a_rule_is_added_to_the_existing_ones() {
         "Events": ["s3:ObjectCreated:*", "s3:ObjectTagging:*"],
         "Filter": { "Key": { "FilterRules": [{ "Name": "suffix", "Value": ".jpg" }] } },
     });
-    assert_eq!(sent(&f, "PUT"), json!({ "QueueConfigurations": [old, new] }));
+    assert_eq!(f.peer.last_body("PUT"), json!({ "QueueConfigurations": [old, new] }));
     assert_exit(&f.run(&line.replace(".jpg", "*.jpg")), 2, "no wildcards");
 }
 
@@ -53,7 +49,7 @@ fn an_authorization_header_comes_from_a_file_with_one_line() {
     assert_exit(&f.run("webhook set h --authorization-file header"), 2, "one line");
     f.write("header", "Bearer t\r\n");
     assert_exit(&f.run("webhook set h --authorization-file header"), 0, "");
-    assert_eq!(sent(&f, "PATCH")["authorization"], "Bearer t");
+    assert_eq!(f.peer.last_body("PATCH")["authorization"], "Bearer t");
     assert_exit(&f.run("webhook set h --no-authorization"), 0, "");
-    assert_eq!(sent(&f, "PATCH")["authorization"], "");
+    assert_eq!(f.peer.last_body("PATCH")["authorization"], "");
 }

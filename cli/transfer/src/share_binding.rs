@@ -56,16 +56,18 @@ impl ShareBinding {
     ) -> Result<Self, Fault> {
         let BindOptions { other_side, on_replacement, dry_run } = options;
         let record = record_path(other_side, &path).ok();
-        let known = load(record.as_deref());
+        let recorded = load(record.as_deref());
         let shares = received(endpoints).await;
         let is_revoked = shares.as_ref().is_ok_and(|shares| {
-            known.as_ref().is_some_and(|known| !shares.iter().any(|it| is_same(it, known)))
+            recorded.as_ref().is_some_and(|recorded| !shares.iter().any(|it| is_same(it, recorded)))
         });
-        let share = match (shares, &known) {
+        let share = match (shares, &recorded) {
             (Ok(shares), None) => path.find(&shares)?.clone(),
-            (Ok(shares), Some(known)) => choose(&shares, known, &path, on_replacement).clone(),
+            (Ok(shares), Some(recorded)) => {
+                choose(&shares, recorded, &path, on_replacement).clone()
+            }
             // A watch may start during an outage.
-            (Err(fault), Some(known)) if is_transient(&fault) => known.clone(),
+            (Err(fault), Some(recorded)) if is_transient(&fault) => recorded.clone(),
             (Err(fault), _) => return Err(fault),
         };
         let name = &path.name;
@@ -79,7 +81,7 @@ impl ShareBinding {
             output::warning(&format!("Shared/{name} is now Shared/{new}; the sync follows it"));
         }
         let is_accepted = on_replacement == OnReplacement::Accept
-            || known.is_none_or(|known| is_same(&known, &share));
+            || recorded.is_none_or(|recorded| is_same(&recorded, &share));
         let binding = Self { path, share, record, on_replacement };
         if is_accepted
             && !dry_run
@@ -145,13 +147,13 @@ impl ShareBinding {
             tokio::time::sleep(POLL_INTERVAL).await;
             // The sync itself reports an outage.
             let Ok(shares) = received(endpoints).await else { continue };
-            let known = load(self.record.as_deref());
+            let recorded = load(self.record.as_deref());
             let old = &self.share;
             let new =
-                choose(&shares, known.as_ref().unwrap_or(old), &self.path, self.on_replacement);
+                choose(&shares, recorded.as_ref().unwrap_or(old), &self.path, self.on_replacement);
             let has_changed = !is_same(old, new) || old.key != new.key || old.access != new.access;
             // Without a record, a new binding would take whichever share has the name.
-            if has_changed && (known.is_some() || self.save().is_ok()) {
+            if has_changed && (recorded.is_some() || self.save().is_ok()) {
                 return;
             }
         }
@@ -174,16 +176,16 @@ fn is_same(first: &SharedItem, second: &SharedItem) -> bool {
     origin(first) == origin(second) && first.bucket == second.bucket
 }
 
-/// Returns the share for a sync that last used `known`.
+/// Returns the share for a sync that last used `recorded`.
 fn choose<'a>(
     shares: &'a [SharedItem],
-    known: &'a SharedItem,
+    recorded: &'a SharedItem,
     path: &SharedPath,
     on_replacement: OnReplacement,
 ) -> &'a SharedItem {
     let named = path.find(shares).ok();
     let replacement = named.filter(|it| is_folder(it) && on_replacement != OnReplacement::Refuse);
-    shares.iter().find(|share| is_same(share, known)).or(replacement).unwrap_or(known)
+    shares.iter().find(|share| is_same(share, recorded)).or(replacement).unwrap_or(recorded)
 }
 
 fn record_path(other_side: &Path, path: &SharedPath) -> io::Result<PathBuf> {

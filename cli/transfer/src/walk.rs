@@ -55,9 +55,9 @@ impl Link {
 }
 
 impl Walk {
-    /// Starts at `root`, and leaves out the blocks in `known` and everything below them.
-    pub fn new(root: Cid, known: BTreeSet<Cid>) -> Result<Self, Fault> {
-        let mut walk = Self { seen: known, ..Self::default() };
+    /// Starts at `root`, and leaves out the blocks in `already_stored` and everything below them.
+    pub fn new(root: Cid, already_stored: BTreeSet<Cid>) -> Result<Self, Fault> {
+        let mut walk = Self { seen: already_stored, ..Self::default() };
         walk.add(vec![Link { cid: root, ancestors: Rc::from(Vec::new()) }])?;
         Ok(walk)
     }
@@ -142,9 +142,9 @@ mod tests {
         (root, nodes.into_iter().map(|block| (block.cid, block.bytes)).collect())
     }
 
-    fn visited((root, nodes): &(Cid, BTreeMap<Cid, Bytes>), known: &[Cid]) -> Vec<Cid> {
-        let known: BTreeSet<Cid> = known.iter().copied().collect();
-        let (mut walk, mut visited) = (Walk::new(*root, known).unwrap(), Vec::new());
+    fn visited((root, nodes): &(Cid, BTreeMap<Cid, Bytes>), already_stored: &[Cid]) -> Vec<Cid> {
+        let already_stored: BTreeSet<Cid> = already_stored.iter().copied().collect();
+        let (mut walk, mut visited) = (Walk::new(*root, already_stored).unwrap(), Vec::new());
         while let Some(batch) = walk.next_batch() {
             assert!(batch.len() <= HAS_CIDS_MAX);
             for link in batch {
@@ -160,10 +160,10 @@ mod tests {
     #[test]
     fn an_append_visits_only_the_new_leaf_and_its_ancestors() {
         let before = file(0..3000);
-        let known = visited(&before, &[]);
-        assert_eq!(known.len(), 3000 + before.1.len());
-        assert_eq!(visited(&file(0..3001), &known).len(), 3);
-        assert!(visited(&before, &known).is_empty());
+        let already_stored = visited(&before, &[]);
+        assert_eq!(already_stored.len(), 3000 + before.1.len());
+        assert_eq!(visited(&file(0..3001), &already_stored).len(), 3);
+        assert!(visited(&before, &already_stored).is_empty());
     }
 
     #[test]

@@ -141,18 +141,18 @@ impl Endpoints {
     }
 
     /// Returns a client that also has the endpoints which the last used one has listed.
-    pub fn with_learned(&self, listed: &[String], trust: &Trust) -> Result<Self, Fault> {
+    pub fn with_learned(&self, advertised: &[String], trust: &Trust) -> Result<Self, Fault> {
         let mut token = self.token.clone();
         if let Token::Saved(_, allowed) = &mut token
             && allowed.contains(&self.last_used().url)
         {
-            allowed.extend(address::parse_all(listed)?);
+            allowed.extend(address::parse_all(advertised)?);
         }
         let urls = |is_learned: bool| -> Vec<String> {
             let peers = self.peers.iter().filter(|peer| peer.is_learned == is_learned);
             peers.map(ToString::to_string).collect()
         };
-        let learned = [listed.to_vec(), urls(true)].concat();
+        let learned = [advertised.to_vec(), urls(true)].concat();
         let mut extended = Self::open(&urls(false), &learned, &token, trust)?;
         extended.profile.clone_from(&self.profile);
         Ok(extended)

@@ -38,15 +38,15 @@ pub(super) struct CopiedBlocks {
 }
 
 impl BlockCopy<'_> {
-    /// Copies the DAG, except the subtrees whose roots are `known`. With `looks_up`, it also leaves
+    /// Copies the DAG, except the subtrees whose roots are `already_stored`. With `looks_up`, it also leaves
     /// out the blocks that the destination reports.
     pub(super) async fn run(
         &self,
-        known: BTreeSet<Cid>,
+        already_stored: BTreeSet<Cid>,
         looks_up: bool,
     ) -> Result<CopiedBlocks, Fault> {
-        let mut has_skipped = !known.is_empty();
-        let mut walk = Walk::new(self.source.root, known)?;
+        let mut has_skipped = !already_stored.is_empty();
+        let mut walk = Walk::new(self.source.root, already_stored)?;
         while let Some(batch) = walk.next_batch() {
             let cids: Vec<Cid> = batch.iter().map(|link| link.cid).collect();
             let held = match looks_up {

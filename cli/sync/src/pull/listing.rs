@@ -94,11 +94,17 @@ pub(super) async fn paths<'a>(
     paths
 }
 
-/// Returns the size of a regular file whose path has no symlink. `known` caches which paths are directories.
-fn file_size<'a>(root: &Path, path: &'a str, known: &mut BTreeMap<&'a str, bool>) -> Option<u64> {
+/// Returns the size of a regular file whose path has no symlink. `directory_cache` caches which paths are directories.
+fn file_size<'a>(
+    root: &Path,
+    path: &'a str,
+    directory_cache: &mut BTreeMap<&'a str, bool>,
+) -> Option<u64> {
     let stat = |path: &str| root.join(path).symlink_metadata().ok();
     let is_reachable = parents(path).all(|parent| {
-        *known.entry(parent).or_insert_with(|| stat(parent).is_some_and(|found| found.is_dir()))
+        *directory_cache
+            .entry(parent)
+            .or_insert_with(|| stat(parent).is_some_and(|found| found.is_dir()))
     });
     is_reachable.then(|| stat(path))?.filter(std::fs::Metadata::is_file).map(|found| found.len())
 }

@@ -26,7 +26,7 @@ pub(super) struct FileUpload<'a> {
     pub(super) relative: &'a str,
     pub(super) path: PathBuf,
     pub(super) name: Name,
-    pub(super) listed: Option<&'a RemoteFile>,
+    pub(super) listed_object: Option<&'a RemoteFile>,
     /// The object whose blocks the upload reuses.
     pub(super) similar: Option<(Name, &'a RemoteFile)>,
     pub(super) ledger: &'a Ledger,
@@ -39,7 +39,7 @@ impl FileUpload<'_> {
         let SyncContext { endpoints, options, .. } = self.sync;
         let mut labels = Labels::default();
         let mut current = None;
-        if self.listed.is_some() || is_retry {
+        if self.listed_object.is_some() || is_retry {
             match read_object(endpoints, &self.name, None).await {
                 Ok(object) => {
                     current = Some(RemoteFile::of(&self.name, &object)?);
@@ -51,7 +51,9 @@ impl FileUpload<'_> {
         }
         // The failed attempt may have been committed. The listed version may be equal but lost.
         if let Some(current) = current.as_ref().filter(|_| is_retry)
-            && self.listed.is_none_or(|listed| listed.version != current.version)
+            && self
+                .listed_object
+                .is_none_or(|listed_object| listed_object.version != current.version)
             && compare::is_identical(endpoints, &self.path, &self.name, current).await?
         {
             self.ledger.transferred(self.relative, SyncedFile::new(current.cid, None));

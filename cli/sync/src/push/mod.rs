@@ -167,7 +167,7 @@ impl Direction for Pusher<'_> {
             relative: path.path,
             path: self.sync.directory.join(path.path),
             name: self.sync.folder.name(path.path)?,
-            listed: self.remote.get(path.path),
+            listed_object: self.remote.get(path.path),
             similar: self.similar(path),
             ledger: &self.ledger,
             open: self.open_files.get(path.path).copied(),

@@ -66,13 +66,13 @@ impl<'a> LiveListing<'a> {
             |reason| Fault::new(Kind::Unavailable, format!("cannot sync {folder}: {reason}"));
         for _ in 0..=LISTINGS_MAX {
             let stale_reads = endpoints.stale_reads();
-            let listed = self.cursor.borrow().is_some() || Box::pin(self.list(saved)).await?;
-            let caught_up = if listed { Box::pin(self.catch_up()).await } else { Ok(None) };
+            let has_listing = self.cursor.borrow().is_some() || Box::pin(self.list(saved)).await?;
+            let caught_up = if has_listing { Box::pin(self.catch_up()).await } else { Ok(None) };
             if endpoints.stale_reads() != stale_reads {
                 self.cursor.take();
                 return Err(unavailable("its cluster has no quorum"));
             }
-            if !listed {
+            if !has_listing {
                 let continuity =
                     if saved.is_empty() { Continuity::Intact } else { Continuity::Replaced };
                 return Ok(Refreshed { continuity, cursor: String::new(), changed: None });

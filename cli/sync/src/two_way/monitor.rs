@@ -102,8 +102,9 @@ impl Monitor {
             let synced =
                 ledger.files.iter().filter(|(_, base)| !base.was_ignored).map(|(path, _)| path);
             // A user who may only read cannot upload a conflict copy.
-            let known = synced.clone().chain(ledger.remote_intents.keys());
-            let copies: BTreeSet<&String> = known.filter(|path| conflict::is_copy(path)).collect();
+            let tracked = synced.clone().chain(ledger.remote_intents.keys());
+            let copies: BTreeSet<&String> =
+                tracked.filter(|path| conflict::is_copy(path)).collect();
             status.files = synced.count() as u64;
             status.conflict_count = copies.len() as u64;
             status.conflicts = copies.into_iter().take(LISTED_MAX).cloned().collect();
@@ -169,16 +170,16 @@ pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
     }
 }
 
-/// Reports the failed and omitted paths that are not `known`, and returns all of them.
+/// Reports the failed and omitted paths that are not `reported`, and returns all of them.
 pub(super) fn report_problems(
     agenda: &Agenda,
-    known: &BTreeSet<String>,
+    reported: &BTreeSet<String>,
     report: &Report,
 ) -> BTreeSet<String> {
-    for (_, fault) in agenda.failures.iter().filter(|(path, _)| !known.contains(*path)) {
+    for (_, fault) in agenda.failures.iter().filter(|(path, _)| !reported.contains(*path)) {
         report.fail(fault.clone());
     }
-    for (path, why) in agenda.omissions.iter().filter(|(path, _)| !known.contains(*path)) {
+    for (path, why) in agenda.omissions.iter().filter(|(path, _)| !reported.contains(*path)) {
         match why {
             Omission::Skipped(reason) => report.skip(path, reason),
             Omission::Unwritable(reason) => report

@@ -229,15 +229,15 @@ impl Source {
             Input::File { file, bytes } => {
                 let mut reader = ReadAt { file, offset: 0 };
                 loop {
-                    let left = usize::try_from(bytes - reader.offset).unwrap_or(usize::MAX);
-                    let expected = left.min(PIECE_BYTES);
+                    let unread_bytes = usize::try_from(bytes - reader.offset).unwrap_or(usize::MAX);
+                    let expected = unread_bytes.min(PIECE_BYTES);
                     let piece = read_piece(&mut reader, expected).map_err(failed)?;
                     if piece.len() != expected {
                         return Err(self.changed());
                     }
                     self.check_unchanged(file)?;
                     let is_taken = take(piece);
-                    if !is_taken || left == expected {
+                    if !is_taken || unread_bytes == expected {
                         return Ok(is_taken);
                     }
                 }

@@ -242,8 +242,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     }
 
     fn has_new_remote_rules(&self) -> bool {
-        let known = self.ledger.borrow().base(IGNORE_FILE).map(|base| base.remote_cid);
-        self.remote.listing().get(IGNORE_FILE).is_some_and(|object| Some(object.cid) != known)
+        let synced_cid = self.ledger.borrow().base(IGNORE_FILE).map(|base| base.remote_cid);
+        self.remote.listing().get(IGNORE_FILE).is_some_and(|object| Some(object.cid) != synced_cid)
     }
 
     fn commit(&self, mut records: Vec<Record>) -> Result<(), Fault> {

@@ -215,11 +215,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             let stored =
                 base.filter(|_| !self.settings.checksum).map(|base| (base.local, base.local_cid));
-            let mut known = hashes.get(path).copied().into_iter().chain(stored);
+            let mut cached_hashes = hashes.get(path).copied().into_iter().chain(stored);
             let state = FileState {
                 local,
                 local_cid: local
-                    .and_then(|now| known.find(|(then, _)| then.vouches_for(&now)))
+                    .and_then(|now| cached_hashes.find(|(then, _)| then.vouches_for(&now)))
                     .map(|(_, cid)| cid),
                 remote: remote.get(path).map(|object| **object),
                 base,

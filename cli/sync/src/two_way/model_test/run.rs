@@ -188,12 +188,12 @@ impl Run {
             }
         }
         // The sync must keep whatever the disaster itself has left.
-        let mut left = in_bucket(world);
+        let mut surviving = in_bucket(world);
         for computer in &mut world.computers {
             computer.durable = computer.disk.clone();
-            left.extend(computer.visible().filter_map(|(_, entry)| Some(entry.as_ref()?.cid)));
+            surviving.extend(computer.visible().filter_map(|(_, entry)| Some(entry.as_ref()?.cid)));
         }
-        world.wanted.retain(|cid| left.contains(cid));
+        world.wanted.retain(|cid| surviving.contains(cid));
         Ok(())
     }
 
