@@ -1,6 +1,6 @@
 //! Tests of `shoal webhook` and `shoal bucket notification`.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::folders::Fixture;
 use crate::{assert_exit, text};
