@@ -3,10 +3,11 @@
 //! The logging library reads any unknown word as a module name and then logs nothing else, so a
 //! mistyped level would turn logging off.
 
-use node_parsers::value;
 use toml::Value;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
+
+use crate::value;
 
 /// Name prefixes of the crates in the daemon that log.
 const CRATES: [&str; 20] = [

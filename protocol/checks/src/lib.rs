@@ -2,7 +2,7 @@
 //!
 //! Each `check_` function gives its input to a decoder and returns whether it was accepted. It panics if
 //! the result breaks an invariant, such as surviving a round trip.
-#![expect(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a panic fails the check")]
+#![expect(clippy::missing_panics_doc, reason = "a panic fails the check")]
 
 pub mod dav;
 pub mod erasure;
