@@ -5,9 +5,13 @@
 //! runs, and tests running in parallel do not affect each other.
 //!
 //! The daemon never calls [`inject`] and has no flag, environment variable or route that does.
+//! Packages do not even contain the bugs: there [`Bugs::has`] is the constant `false`.
 
 use std::cell::Cell;
 use std::marker::PhantomData;
+
+/// Whether this build contains the bugs. The simulator turns on the feature in every profile.
+const COMPILED_IN: bool = cfg!(any(debug_assertions, feature = "fault-injection"));
 
 /// A bug that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,13 +115,18 @@ impl Bugs {
 
     /// Returns whether the set contains `bug`.
     #[must_use]
+    #[inline]
     pub const fn has(self, bug: Bug) -> bool {
-        self.0 & (1 << bug as u32) != 0
+        COMPILED_IN && self.0 & (1 << bug as u32) != 0
     }
 
     /// Returns the set with `bug` added if `enabled` is true.
+    ///
+    /// # Panics
+    /// If it would add a bug to a build that contains none.
     #[must_use]
     pub const fn with(self, bug: Bug, enabled: bool) -> Self {
+        assert!(COMPILED_IN || !enabled, "injected bugs need debug assertions or the simulator");
         Self(self.0 | ((enabled as u64) << bug as u32))
     }
 }
