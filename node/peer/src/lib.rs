@@ -1,5 +1,5 @@
 //! The subsystems of a peer: [`objects`], [`repair`], [`cluster`], [`texts`], [`search`] and
-//! [`federation`]. They combine the services of [`node_services`], and [`Node`] starts them.
+//! [`federation`]. They combine the services of [`node_services`], and [`start`] starts them.
 //!
 //! This crate is internal; programs depend on `node`.
 
@@ -14,7 +14,9 @@ pub mod serve;
 pub mod texts;
 
 pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
-pub use node::{CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartOptions};
+pub use node::{
+    CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartOptions, start,
+};
 pub use node_services::meta::membership_record::lock_out_released_build;
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

@@ -192,7 +192,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
     start_options.memory = config.memory;
-    let started = Node::start_with_contents(
+    let started = node_peer::start(
         env,
         NodeSettings {
             entry,

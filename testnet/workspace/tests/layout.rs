@@ -25,11 +25,11 @@ const IMPORTERS: &[(&str, &[&str])] = &[
     ("node", &["compat"]),
     ("serve", &["node"]),
     ("search", &["compat", "node"]),
-    ("texts", &["node", "search"]),
+    ("texts", &["node", "search", "serve"]),
     ("repair", &["compat", "node", "serve", "texts"]),
     ("federation", &["compat", "node", "search"]),
     ("cluster", &["compat", "node", "repair"]),
-    ("objects", &["compat", "node", "federation", "repair", "texts"]),
+    ("objects", &["compat", "node", "federation", "repair", "serve", "texts"]),
 ];
 
 /// Returns the relative path and the code of each source file, without comments and tests.

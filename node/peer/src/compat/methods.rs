@@ -9,7 +9,7 @@ use node_runtime::env::Env;
 use node_services::work::FailedJobAction;
 use protocol_base::{Fault, PeerId};
 
-use crate::node::Node;
+use crate::node::{Node, NodeSettings, StartOptions, start};
 use crate::repair::{Heal, HealSettings};
 
 impl Heal {
@@ -28,6 +28,20 @@ impl HealSettings {
 }
 
 impl<E: Env> Node<E> {
+    /// Calls [`start`] with the default options.
+    pub async fn start(env: E, settings: NodeSettings) -> Result<Self, Fault> {
+        Self::start_with(env, settings, StartOptions::default()).await
+    }
+
+    /// Calls [`start`] without an index for the text of documents.
+    pub async fn start_with(
+        env: E,
+        settings: NodeSettings,
+        options: StartOptions,
+    ) -> Result<Self, Fault> {
+        Box::pin(start(env, settings, options, None)).await
+    }
+
     /// See [`Self::resolve_failed_job`].
     pub async fn settle_letter(&self, number: u64, action: FailedJobAction) -> Result<(), Fault> {
         self.resolve_failed_job(number, action).await

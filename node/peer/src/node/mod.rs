@@ -1,6 +1,6 @@
 //! [`Node`], a complete peer as the API and the simulator use it.
 //!
-//! [`Node::start`] connects the services. It is generic over the `Env`, so the simulator runs the
+//! [`start()`] connects the services. It is generic over the `Env`, so the simulator runs the
 //! same code as the daemon.
 
 mod contents;
@@ -47,6 +47,7 @@ use crate::texts::Texts;
 
 pub use planted::Planted;
 pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
+pub use start::start;
 pub(crate) use subsystems::Subsystems;
 
 /// A handle to a running peer. Clones share it.

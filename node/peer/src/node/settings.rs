@@ -54,7 +54,7 @@ pub struct NodeSettings {
     pub meta: MetaProbe,
 }
 
-/// Options of [`super::Node::start_with`].
+/// The options that a peer starts with, in addition to its settings.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct StartOptions {

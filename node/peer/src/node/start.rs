@@ -1,7 +1,7 @@
 //! Peer startup: starts the services in order, then each subsystem's background tasks.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::cache::BlockCache;
@@ -9,7 +9,7 @@ use node_runtime::env::{Env, GuestProtocol, Membership, Net};
 use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
 use node_services::index::ContentIndex;
 use node_services::meta::{Meta, StateId};
-use node_services::peers::{Peers, PeersSettings, StatsSource};
+use node_services::peers::{Peers, PeersSettings};
 use node_services::sessions::Sessions;
 use node_services::store::{self, Store};
 use node_services::work::{self, Work};
@@ -24,165 +24,137 @@ use tokio::sync::mpsc;
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cluster::{self, LocalMember};
 use crate::federation::{self, Catalogs};
-use crate::objects::coded::FragmentHandler;
-use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, OutageHandler, TransferState};
+use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::search::{self, PublicIndex, Search};
-use crate::serve::PeerHandler;
-use crate::texts::TextHandler;
+use crate::serve::{Joined, PeerHandler};
 
 /// How often a peer gossips its disk usage. Other peers only display it.
 const USAGE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Starts a peer and returns once it has recovered its store, joined its cluster and begun
+/// serving requests. `contents` is the index for the text of documents.
+///
+/// # Errors
+/// Fails if the store cannot be opened or the cluster rejects the peer.
+pub async fn start<E: Env>(
+    env: E,
+    settings: NodeSettings,
+    options: StartOptions,
+    contents: Option<ContentIndex>,
+) -> Result<Node<E>, Fault> {
+    let contents = contents.filter(|_| !options.witness);
+    let has_contents = contents.is_some();
+    let record = cluster::load_or_create_record(&env, &settings.entry).await?;
+    let cluster = record.cluster;
+    let store = store::start(env.clone(), settings.store_settings()).await?;
+    let rpc = Rpc::new(env.clone(), RpcMetrics::default());
+    let mut meta_settings = settings.meta_settings(cluster);
+    meta_settings.observer = settings.meta.observer.clone();
+    let opened_at = if settings.index.is_some() { StateId::read(&env).await } else { None };
+    let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
+    meta.limit_level(options.level);
+    cluster::verify_peer_key(&env, &meta).await?;
+    if options.witness {
+        cluster::check_witness(&meta, store.usage().blocks).await?;
+    }
+    let (heal, heal_inbox) = Heal::new();
+    let (work, work_inbox, tasks) = Work::new();
+    let (scrub, scrub_inbox) = Scrub::new();
+    let handles = (heal.clone(), scrub.clone());
+    let handler = PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
+    let stats = handler.stats.clone();
+    stats.update_details(|details| details.witness = options.witness);
+    let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
+    for class in Class::ALL {
+        let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
+        let task =
+            dispatch(env.clone(), class, inbox, rpc.clone(), handler.clone(), notices.clone());
+        env.spawn("rpc.dispatch", task);
+    }
+    let local = LocalMember {
+        peer: env.net().local_peer(),
+        name: settings.name.clone(),
+        zone: settings.zone.clone(),
+        capacity_bytes: settings.store.capacity_bytes,
+        rejoin: options.rejoin,
+        timeouts: options.timeouts,
+    };
+    let record = cluster::ensure_member(&env, &meta, record, &settings.entry, local).await?;
+    let first = record.first_peers();
+    let members: BTreeSet<PeerId> = first.iter().map(|(peer, _)| *peer).collect();
+    env.net().set_membership(Some(Membership { cluster, members: members.clone() }));
+    for (peer, addresses) in first {
+        env.net().dial(peer, addresses);
+    }
+    let own = PeersSettings {
+        cluster,
+        name: settings.name.to_string(),
+        zone: settings.zone.clone(),
+        capacity_bytes: settings.store.capacity_bytes,
+        replicas: ReplicaCount::MIN,
+        placements: settings.placements.clone(),
+    };
+    let events = env.net().take_events().ok_or_else(taken)?;
+    let peers =
+        Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?.with_stats(stats);
+    env.spawn("node.usage", report_usage(env.clone(), store.clone(), peers.clone()));
+    let sessions = Sessions::start(env.clone(), meta.clone());
+    let objects = ObjectContext {
+        env,
+        store,
+        peers,
+        rpc,
+        cache: BlockCache::new(settings.cache_bytes),
+        meta,
+        sessions,
+        locks: LockWaits::default(),
+        work,
+        spread: settings.spread,
+        metrics: ObjectMetrics::default(),
+        bugs: settings.bugs(),
+        state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
+    };
+    let mut subsystems = Subsystems::new(objects, &settings, options.witness);
+    handler.joined.get_or_init(|| Joined {
+        objects: Arc::clone(&subsystems.objects),
+        texts: subsystems.search.texts.clone(),
+    });
+    subsystems.repair.conversion_space = handler.conversion_space.clone();
+    let subsystems = Arc::new(subsystems);
+    let planted = settings.bug_fields();
+    let search = Search::over(settings.index).with_contents(contents);
+    let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
+    let node = Node {
+        cluster,
+        subsystems,
+        heal,
+        scrub,
+        search,
+        catalogs,
+        planted,
+        context: Arc::default(),
+    };
+    node.start_background(members, opened_at)?;
+    node.start_federation(settings.federation)?;
+    let healing =
+        repair::run_anti_entropy(node.subsystems.repair.clone(), settings.heal, heal_inbox);
+    node.env().spawn("heal", healing);
+    node.start_scrub(settings.scrub, scrub_inbox)?;
+    node.watch_disks(settings.heal.away);
+    node.start_work(settings.work, work_inbox, tasks);
+    if has_contents || node.texts().own_tools().is_some() {
+        node.env().spawn("texts", node.texts().clone().run(settings.work.steals));
+    }
+    if has_contents {
+        let context = node.subsystems.search.clone();
+        let indexer = search::run_content_indexer(context, node.search.clone());
+        node.env().spawn("search.contents", indexer);
+    }
+    Ok(node)
+}
+
 impl<E: Env> Node<E> {
-    /// Starts a peer and returns once it has recovered its store, joined its cluster and begun
-    /// serving requests.
-    ///
-    /// # Errors
-    /// Fails if the store cannot be opened or the cluster rejects the peer.
-    pub async fn start(env: E, settings: NodeSettings) -> Result<Self, Fault> {
-        Self::start_with(env, settings, StartOptions::default()).await
-    }
-
-    /// Like [`Self::start`], with options.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_with(
-        env: E,
-        settings: NodeSettings,
-        options: StartOptions,
-    ) -> Result<Self, Fault> {
-        Box::pin(Self::start_with_contents(env, settings, options, None)).await
-    }
-
-    /// Like [`Self::start_with`], with an index for the contents of documents.
-    #[doc(hidden)]
-    pub async fn start_with_contents(
-        env: E,
-        settings: NodeSettings,
-        options: StartOptions,
-        contents: Option<ContentIndex>,
-    ) -> Result<Self, Fault> {
-        let contents = contents.filter(|_| !options.witness);
-        let has_contents = contents.is_some();
-        let record = cluster::load_or_create_record(&env, &settings.entry).await?;
-        let cluster = record.cluster;
-        let store = store::start(env.clone(), settings.store_settings()).await?;
-        let rpc = Rpc::new(env.clone(), RpcMetrics::default());
-        let mut meta_settings = settings.meta_settings(cluster);
-        meta_settings.observer = settings.meta.observer.clone();
-        let opened_at = if settings.index.is_some() { StateId::read(&env).await } else { None };
-        let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
-        meta.limit_level(options.level);
-        cluster::verify_peer_key(&env, &meta).await?;
-        if options.witness {
-            cluster::check_witness(&meta, store.usage().blocks).await?;
-        }
-        let (heal, heal_inbox) = Heal::new();
-        let (work, work_inbox, tasks) = Work::new();
-        let (scrub, scrub_inbox) = Scrub::new();
-        let handles = (heal.clone(), scrub.clone());
-        let handler =
-            PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
-        let stats = StatsSource::default();
-        stats.update_details(|details| details.witness = options.witness);
-        let peer_table = Arc::new(OnceLock::new());
-        let handler = OutageHandler { peers: Arc::clone(&peer_table), inner: handler };
-        let data_path = Arc::new(OnceLock::<ObjectContext<E>>::new());
-        let handler = FragmentHandler { objects: Arc::clone(&data_path), inner: handler };
-        let texts = Arc::new(OnceLock::new());
-        let handler = TextHandler { texts: Arc::clone(&texts), inner: handler };
-        let conversion_space = repair::ConversionSpace::default();
-        let handler = stats.wrap(conversion_space.wrap(store.clone(), handler));
-        let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
-        for class in Class::ALL {
-            let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
-            let task =
-                dispatch(env.clone(), class, inbox, rpc.clone(), handler.clone(), notices.clone());
-            env.spawn("rpc.dispatch", task);
-        }
-        let local = LocalMember {
-            peer: env.net().local_peer(),
-            name: settings.name.clone(),
-            zone: settings.zone.clone(),
-            capacity_bytes: settings.store.capacity_bytes,
-            rejoin: options.rejoin,
-            timeouts: options.timeouts,
-        };
-        let record = cluster::ensure_member(&env, &meta, record, &settings.entry, local).await?;
-        let first = record.first_peers();
-        let members: BTreeSet<PeerId> = first.iter().map(|(peer, _)| *peer).collect();
-        env.net().set_membership(Some(Membership { cluster, members: members.clone() }));
-        for (peer, addresses) in first {
-            env.net().dial(peer, addresses);
-        }
-        let own = PeersSettings {
-            cluster,
-            name: settings.name.to_string(),
-            zone: settings.zone.clone(),
-            capacity_bytes: settings.store.capacity_bytes,
-            replicas: ReplicaCount::MIN,
-            placements: settings.placements.clone(),
-        };
-        let events = env.net().take_events().ok_or_else(taken)?;
-        let peers =
-            Peers::start(env.clone(), own, rpc.clone(), events, gossip).await?.with_stats(stats);
-        peer_table.get_or_init(|| peers.clone());
-        env.spawn("node.usage", report_usage(env.clone(), store.clone(), peers.clone()));
-        let sessions = Sessions::start(env.clone(), meta.clone());
-        let objects = ObjectContext {
-            env,
-            store,
-            peers,
-            rpc,
-            cache: BlockCache::new(settings.cache_bytes),
-            meta,
-            sessions,
-            locks: LockWaits::default(),
-            work,
-            spread: settings.spread,
-            metrics: ObjectMetrics::default(),
-            bugs: settings.bugs(),
-            state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
-        };
-        data_path.get_or_init(|| objects.clone());
-        let mut subsystems = Subsystems::new(objects, &settings, options.witness);
-        texts.get_or_init(|| subsystems.search.texts.clone());
-        subsystems.repair.conversion_space = conversion_space;
-        let subsystems = Arc::new(subsystems);
-        let planted = settings.bug_fields();
-        let search = Search::over(settings.index).with_contents(contents);
-        let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
-        let node = Self {
-            cluster,
-            subsystems,
-            heal,
-            scrub,
-            search,
-            catalogs,
-            planted,
-            context: Arc::default(),
-        };
-        node.start_background(members, opened_at)?;
-        node.start_federation(settings.federation)?;
-        let healing =
-            repair::run_anti_entropy(node.subsystems.repair.clone(), settings.heal, heal_inbox);
-        node.env().spawn("heal", healing);
-        node.start_scrub(settings.scrub, scrub_inbox)?;
-        node.watch_disks(settings.heal.away);
-        node.start_work(settings.work, work_inbox, tasks);
-        if has_contents || node.texts().own_tools().is_some() {
-            node.env().spawn("texts", node.texts().clone().run(settings.work.steals));
-        }
-        if has_contents {
-            let context = node.subsystems.search.clone();
-            let indexer = search::run_content_indexer(context, node.search.clone());
-            node.env().spawn("search.contents", indexer);
-        }
-        Ok(node)
-    }
-
     /// Starts the membership, lock, garbage collection, drain, conversion and indexing tasks.
     fn start_background(
         &self,

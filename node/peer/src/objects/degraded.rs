@@ -5,24 +5,18 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use node_runtime::env::Env;
-use node_runtime::rpc::Handler;
 use node_services::meta::Freshness;
-use node_services::peers::{Peers, View};
-use protocol_base::wire::{Class, Reply, Request};
+use node_services::peers::View;
+use protocol_base::wire::{Class, PeerRequest, Reply};
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_metadata::metadata::{Actor, Op, SettingOp, query};
 
 use super::ObjectContext;
 use super::propose::COMMIT_TIMEOUT;
-
-/// Inventory format 1, kind 130: asks which of the two storage peers is offline.
-const REQUEST_BODY: &[u8] = &[1, 130];
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -55,7 +49,7 @@ impl<E: Env> ObjectContext<E> {
 }
 
 /// Returns the offline one of two storage peers, if the other is online.
-fn offline_storage_peer(view: &View) -> Option<PeerId> {
+pub(crate) fn offline_storage_peer(view: &View) -> Option<PeerId> {
     let [first, second] = view.storage_pair()?;
     match (view.is_online(first), view.is_online(second)) {
         (false, true) => Some(first),
@@ -117,7 +111,7 @@ async fn is_outage_confirmed<E: Env>(context: &ObjectContext<E>, peer: PeerId) -
 
 /// Returns the storage peer that `observer` considers offline.
 async fn ask_observer<E: Env>(context: &ObjectContext<E>, observer: PeerId) -> Option<PeerId> {
-    let request = Request::Inventory { body: Bytes::from_static(REQUEST_BODY) };
+    let request = PeerRequest::OfflinePeer.into_wire();
     let reply = context.rpc.call(observer, Class::Control, request, REQUEST_TIMEOUT).await;
     let Ok(Reply::Inventory { body }) = reply else { return None };
     std::str::from_utf8(&body).ok()?.parse().ok()
@@ -138,27 +132,4 @@ pub(super) async fn mark_holders<E: Env>(
     }
     context.state.degraded.0.fetch_add(1, Ordering::Relaxed);
     Ok(())
-}
-
-/// Tells other members which storage peer is offline, and passes other requests to `inner`.
-#[derive(Clone)]
-pub(crate) struct OutageHandler<H> {
-    /// Empty until this peer has joined.
-    pub(crate) peers: Arc<OnceLock<Peers>>,
-    pub(crate) inner: H,
-}
-
-impl<H: Handler> Handler for OutageHandler<H> {
-    async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
-        if !matches!(&request, Request::Inventory { body } if body == REQUEST_BODY) {
-            return self.inner.handle(from, request).await;
-        }
-        let offline = self.peers.get().and_then(|peers| offline_storage_peer(&peers.view()));
-        let text = offline.map(|peer| peer.to_string()).unwrap_or_default();
-        Ok(Reply::Inventory { body: text.into() })
-    }
-
-    fn work(&self, from: PeerId, body: Bytes) {
-        self.inner.work(from, body);
-    }
 }

@@ -45,7 +45,7 @@ pub use upload::{UploadOptions, Uploaded};
 pub use write::{Change, Description, pin_content, put_object, put_object_with_metadata};
 
 pub(crate) use context::TransferState;
-pub(crate) use degraded::OutageHandler;
+pub(crate) use degraded::offline_storage_peer;
 pub use download::block_of;
 pub use join::join_parts;
 pub use late::WriteTerms;

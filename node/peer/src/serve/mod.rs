@@ -1,21 +1,27 @@
-//! Serves requests from other members by passing each to the store, repair, the job queue or Raft.
+//! Serves requests from other members by passing each to the subsystem that owns it.
 //!
 //! It contains no policy.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use node_runtime::env::Env;
 use node_runtime::env::LogLimiter;
 use node_runtime::rpc::Handler;
 use node_services::meta::Meta;
+use node_services::peers::StatsSource;
 use node_services::store::Store;
 use node_services::work::Work;
+use protocol_base::wire::PeerRequest::{self, Basic};
 use protocol_base::wire::{Reply, Request};
 use protocol_base::{Cid, Fault, Kind, PeerId};
+use protocol_federation::text::TEXT_MESSAGE_PREFIX;
 use tracing::warn;
 
-use crate::repair::{Heal, Scrub, repair_status};
+use crate::objects::coded::{distribute_fragments, measure_block};
+use crate::objects::{ObjectContext, offline_storage_peer};
+use crate::repair::{ConversionSpace, Heal, Scrub, repair_status};
+use crate::texts::Texts;
 
 /// The RPC handler of this peer. Clones share its services.
 #[derive(Clone, Debug)]
@@ -27,6 +33,16 @@ pub struct PeerHandler<E: Env> {
     scrub: Scrub,
     work: Work,
     limiter: Arc<Mutex<LogLimiter>>,
+    pub(crate) stats: StatsSource,
+    pub(crate) conversion_space: ConversionSpace,
+    pub(crate) joined: Arc<OnceLock<Joined<E>>>,
+}
+
+/// The subsystems that exist only once this peer has joined its cluster.
+#[derive(Debug)]
+pub(crate) struct Joined<E: Env> {
+    pub(crate) objects: Arc<ObjectContext<E>>,
+    pub(crate) texts: Texts<E>,
 }
 
 impl<E: Env> PeerHandler<E> {
@@ -39,19 +55,28 @@ impl<E: Env> PeerHandler<E> {
         work: Work,
     ) -> Self {
         let limiter = Arc::new(Mutex::new(LogLimiter::new()));
-        Self { env, store, meta, heal, scrub, work, limiter }
+        let (stats, conversion_space, joined) = Default::default();
+        Self { env, store, meta, heal, scrub, work, limiter, stats, conversion_space, joined }
+    }
+
+    fn joined(&self) -> Result<&Joined<E>, Fault> {
+        self.joined.get().ok_or_else(|| Fault::new(Kind::Unavailable, "this peer is starting"))
     }
 }
 
 impl<E: Env> Handler for PeerHandler<E> {
     fn work(&self, from: PeerId, body: Bytes) {
-        self.work.deliver(from, body);
+        if !body.starts_with(TEXT_MESSAGE_PREFIX) {
+            self.work.deliver(from, body);
+        } else if let Some(joined) = self.joined.get() {
+            joined.texts.deliver(from, body.slice(TEXT_MESSAGE_PREFIX.len()..));
+        }
     }
 
     async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
         let store = &self.store;
-        match request {
-            Request::PutBlock { cid, owner, root, bytes } => {
+        match PeerRequest::from_wire(request) {
+            Basic(Request::PutBlock { cid, owner, root, bytes }) => {
                 // Verify before storing, because later uploads of the same content rely on this
                 // replica.
                 let checked = bytes.clone();
@@ -71,44 +96,91 @@ impl<E: Env> Handler for PeerHandler<E> {
                 }
                 Ok(Reply::Put(store.put_verified(cid, bytes, owner, root).await?))
             }
-            Request::Claim { cids, owner, root } => {
+            Basic(Request::Claim { cids, owner, root }) => {
                 let claimed = store.claim(cids, owner, root).await?;
                 let held = claimed.iter().map(Option::is_some).collect();
                 let bytes = claimed.into_iter().map(Option::unwrap_or_default).collect();
                 Ok(Reply::Held { held, bytes })
             }
-            Request::GetBlock { cid } => {
+            Basic(Request::GetBlock { cid }) => {
                 let found = store.get(cid).await?;
                 found.map(Reply::Block).ok_or_else(|| not_held(cid))
             }
-            Request::GetBlocks { cids } => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
-            Request::PutBlocks { blocks } => Ok(Reply::Stored(store.put_batch(blocks).await)),
-            Request::HasBlocks { cids } => {
+            Basic(Request::GetBlocks { cids }) => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
+            Basic(Request::PutBlocks { blocks }) => {
+                Ok(Reply::Stored(store.put_batch(blocks).await))
+            }
+            Basic(Request::HasBlocks { cids }) => {
                 let (held, bytes) = store.has_or_awaits(cids).await?;
                 Ok(Reply::Held { held, bytes })
             }
-            Request::Referenced { cids, owners } => {
+            Basic(Request::Referenced { cids, owners }) => {
                 Ok(Reply::Held { held: store.referenced(cids, owners).await?, bytes: Vec::new() })
             }
-            Request::Release { owner } => {
+            Basic(Request::Release { owner }) => {
                 let (blocks, bytes) = store.release(owner).await?;
                 Ok(Reply::Released { blocks, bytes })
             }
-            Request::Owners { cid } => Ok(Reply::Owners(store.owners(cid).await?)),
-            Request::Inventory { body } => {
+            Basic(Request::Owners { cid }) => Ok(Reply::Owners(store.owners(cid).await?)),
+            Basic(Request::Inventory { body }) => {
                 Ok(Reply::Inventory { body: self.heal.handle_request(from, body).await? })
             }
-            Request::RepairStatus => {
+            Basic(Request::RepairStatus) => {
                 let status = repair_status(&self.heal, &self.scrub, &self.work).await?;
                 let body = status.encode();
                 let body = body.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
                 Ok(Reply::RepairStatus { body })
             }
-            Request::Meta { body } => Ok(Reply::Meta { body: self.meta.serve(from, body).await? }),
+            Basic(Request::Meta { body }) => {
+                Ok(Reply::Meta { body: self.meta.serve(from, body).await? })
+            }
+            PeerRequest::Stats => self.stats.serve().await,
+            PeerRequest::ConversionSpace => Box::pin(self.conversion_space.serve(store)).await,
+            PeerRequest::OfflinePeer => {
+                let view = self.joined.get().map(|joined| joined.objects.peers.view());
+                let offline = view.and_then(|view| offline_storage_peer(&view));
+                let text = offline.map(|peer| peer.to_string()).unwrap_or_default();
+                Ok(Reply::Inventory { body: text.into() })
+            }
+            PeerRequest::Text { body } if !body.starts_with(TEXT_MESSAGE_PREFIX) => {
+                Err(Fault::new(Kind::Invalid, "this peer has another version of the extractor"))
+            }
+            PeerRequest::Text { body } => Box::pin(self.joined()?.texts.serve(&body)).await,
+            PeerRequest::DistributeFragments { key, owner, block } => {
+                Box::pin(distribute_fragments(&self.joined()?.objects, key, owner, block)).await
+            }
+            PeerRequest::MeasureBlock { key, owner } => {
+                Box::pin(measure_block(&self.joined()?.objects, key, owner)).await
+            }
         }
     }
 }
 
 fn not_held(cid: Cid) -> Fault {
     Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"))
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_base::wire::{PeerRequest, Request};
+    use protocol_blocks::repair::InventoryRequest;
+    use protocol_blocks::work::Message;
+    use protocol_federation::text::TextCall;
+
+    #[test]
+    fn requests_keep_their_wire_form_and_collide_with_no_other_message() {
+        let text = TextCall::Tools.encode().unwrap();
+        assert!(Message::decode(&text).is_err());
+        for (request, body) in [
+            (PeerRequest::Stats, vec![1, 128]),
+            (PeerRequest::ConversionSpace, vec![1, 129]),
+            (PeerRequest::OfflinePeer, vec![1, 130]),
+            (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
+        ] {
+            assert!(InventoryRequest::decode(&body).is_err());
+            let wire = Request::Inventory { body: body.into() };
+            assert_eq!(request.clone().into_wire(), wire);
+            assert_eq!(PeerRequest::from_wire(wire), request);
+        }
+    }
 }

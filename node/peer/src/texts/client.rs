@@ -7,7 +7,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
 use protocol_base::format::Blob;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::{Class, PeerRequest, Reply};
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, StoredText, TextCall, TextReply, TextRequest};
 use tracing::debug;
@@ -136,7 +136,7 @@ impl<E: Env> Texts<E> {
 
     pub(super) async fn call(&self, peer: PeerId, call: TextCall) -> Result<TextReply, Fault> {
         let class = if call == TextCall::Tools { Class::Control } else { Class::Background };
-        let request = Request::Inventory { body: call.encode().map_err(format_fault)? };
+        let request = PeerRequest::Text { body: call.encode().map_err(format_fault)? }.into_wire();
         let reply = self.context().rpc.call(peer, class, request, TIMEOUT).await?;
         let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
         TextReply::decode(&body).map_err(format_fault)

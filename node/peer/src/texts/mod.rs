@@ -34,7 +34,6 @@ use crate::repair::RepairContext;
 pub use protocol_federation::text::{REQUEST_ROOTS_MAX, TextRequest};
 
 pub(crate) use metrics::TextMetrics;
-pub(crate) use server::TextHandler;
 
 /// A handle to this peer's texts. Clones share them.
 #[derive(Clone, Debug)]

@@ -1,57 +1,28 @@
 //! Serves other members' requests for texts, and routes the messages of the extraction queue.
 
-use std::sync::{Arc, OnceLock};
-
 use bytes::Bytes;
 use node_runtime::env::Env;
-use node_runtime::rpc::Handler;
 use protocol_base::format::Blob;
 use protocol_base::limits::TEXT_STORED_BYTES_MAX;
-use protocol_base::wire::{Reply, Request};
+use protocol_base::wire::Reply;
 use protocol_base::{Fault, Kind, PeerId};
-use protocol_federation::text::{TEXT_MESSAGE_PREFIX, TextCall, TextReply, TextRequest};
+use protocol_federation::text::{TextCall, TextReply, TextRequest};
 
 use super::cache::satisfies;
 use super::{Texts, format_fault, roots_of};
 
-/// An RPC handler that passes everything but messages about texts to `inner`.
-#[derive(Clone)]
-pub(crate) struct TextHandler<E: Env, H> {
-    /// Set once the peer has joined its cluster.
-    pub(crate) texts: Arc<OnceLock<Texts<E>>>,
-    pub(crate) inner: H,
-}
-
-impl<E: Env, H: Handler> Handler for TextHandler<E, H> {
-    async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
-        if let Request::Inventory { body } = &request
-            && body.starts_with(TEXT_MESSAGE_PREFIX)
-        {
-            let Some(texts) = self.texts.get() else {
-                return Err(Fault::new(Kind::Unavailable, "this peer is starting"));
-            };
-            let call = TextCall::decode(body).map_err(format_fault)?;
-            let reply = Box::pin(texts.serve(call)).await?;
-            return Ok(Reply::Inventory { body: reply.encode().map_err(format_fault)? });
-        }
-        self.inner.handle(from, request).await
-    }
-
-    fn work(&self, from: PeerId, body: Bytes) {
-        if !body.starts_with(TEXT_MESSAGE_PREFIX) {
-            return self.inner.work(from, body);
-        }
-        // Without a queue the message is lost, which the protocol tolerates.
-        if let Some(queue) = self.texts.get().and_then(Texts::queue) {
-            queue.work.deliver(from, body.slice(TEXT_MESSAGE_PREFIX.len()..));
-        }
-    }
-}
-
 impl<E: Env> Texts<E> {
-    async fn serve(&self, call: TextCall) -> Result<TextReply, Fault> {
+    /// Passes a message to the extraction queue. Without a queue it is lost, which the protocol tolerates.
+    pub(crate) fn deliver(&self, from: PeerId, message: Bytes) {
+        if let Some(queue) = self.queue() {
+            queue.work.deliver(from, message);
+        }
+    }
+
+    /// Serves an encoded [`TextCall`].
+    pub(crate) async fn serve(&self, body: &[u8]) -> Result<Reply, Fault> {
         let mut is_obtaining = false;
-        let wanted = match call {
+        let wanted = match TextCall::decode(body).map_err(format_fault)? {
             TextCall::Tools => Vec::new(),
             TextCall::Fetch { wanted } => wanted,
             TextCall::Obtain { wanted, is_recent } => {
@@ -69,7 +40,8 @@ impl<E: Env> Texts<E> {
             }
         };
         let reply = self.reply_with(&wanted).await?;
-        Ok(TextReply { has_more: reply.has_more || is_obtaining, ..reply })
+        let reply = TextReply { has_more: reply.has_more || is_obtaining, ..reply };
+        Ok(Reply::Inventory { body: reply.encode().map_err(format_fault)? })
     }
 
     /// Returns a response with as many of the wanted texts as are cached and fit.
@@ -91,19 +63,5 @@ impl<E: Env> Texts<E> {
         let texts = self.shared.cache.read(&roots).await?;
         let texts = texts.iter().map(|text| Blob(text.bytes().clone())).collect();
         Ok(TextReply { tools: self.own_tools(), texts, has_more })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use protocol_blocks::repair::InventoryRequest;
-    use protocol_blocks::work::Message;
-    use protocol_federation::text::TextCall;
-
-    #[test]
-    fn the_prefix_collides_with_no_other_message() {
-        let body = TextCall::Tools.encode().unwrap();
-        assert!(InventoryRequest::decode(&body).is_err());
-        assert!(Message::decode(&body).is_err());
     }
 }

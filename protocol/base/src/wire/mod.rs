@@ -8,6 +8,7 @@ mod class;
 mod encoding;
 mod frame;
 mod message;
+mod peer_request;
 mod schema;
 
 pub use batch::OwnedBlock;
@@ -16,3 +17,4 @@ pub use frame::{Frame, FrameError, FrameHeader, VERSION};
 pub use message::{
     BlockOutcome, GossipEntry, GossipState, Message, Notice, Reply, Request, WireError, is_address,
 };
+pub use peer_request::PeerRequest;

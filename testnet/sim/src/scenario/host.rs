@@ -154,9 +154,7 @@ impl Host {
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {
-            match Box::pin(Node::start_with_contents(env.clone(), settings, options, contents))
-                .await
-            {
+            match Box::pin(node_peer::start(env.clone(), settings, options, contents)).await {
                 Ok(node) => {
                     host.on_started(node.clone());
                     let reason = node.failed().await;

@@ -12,7 +12,7 @@ use node_runtime::env::Env;
 use protocol_base::erasure::{Coding, Fragment};
 use protocol_base::fault_injection::Bug;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{BlockOutcome, Class, Reply, Request};
+use protocol_base::wire::{BlockOutcome, Class, PeerRequest, Reply};
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, PeerId};
 
 use super::{claim, derive_twice, require_holders};
@@ -143,7 +143,9 @@ impl<E: Env> FragmentWrite<E> {
     /// Sends the whole leaf to one holder. Returns whether that peer stored all the fragments.
     async fn delegate(&self, bytes: Bytes, holders: &[PeerId]) -> Result<bool, Fault> {
         let peer = holders[usize::from(self.key.digest()[31]) % holders.len()];
-        let put = Request::PutBlock { cid: self.key, owner: self.owner, root: true, bytes };
+        let put =
+            PeerRequest::DistributeFragments { key: self.key, owner: self.owner, block: bytes }
+                .into_wire();
         let request = async {
             let reply = self.context.rpc.call(peer, Class::Bulk, put, BLOCK_REQUEST_TIMEOUT).await;
             // An error may come from any holder, so it is not held against this one.
@@ -203,7 +205,7 @@ impl<E: Env> FragmentWrite<E> {
         if peer == context.peers.view().own() {
             return self.claim_and_measure().await.map(Some);
         }
-        let request = Request::Claim { cids: vec![self.key], owner: self.owner, root: true };
+        let request = PeerRequest::MeasureBlock { key: self.key, owner: self.owner }.into_wire();
         let reply = context.rpc.call(peer, class, request, BLOCK_REQUEST_TIMEOUT).await?;
         let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         if held == [true] { Ok(bytes.first().copied()) } else { Err(self.not_held()) }

@@ -3,28 +3,20 @@
 //! A version is stored in both its old and its new form (storage class) until its conversion ends. The leader
 //! therefore asks the holders for their free space, and reserves what the whole new form needs before it
 //! writes any of it.
-//!
-//! The question travels as an inventory request of a reserved kind, which an older peer rejects at once. The
-//! response is JSON.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::try_join_all;
 use node_runtime::env::Env;
-use node_runtime::rpc::Handler;
 use node_services::store::Store;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::{Class, PeerRequest, Reply};
 use protocol_base::{Fault, Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
 use crate::objects::replica::unexpected_reply;
 use crate::repair::RepairContext;
-
-/// Inventory format 1, kind 129.
-const REQUEST_BODY: &[u8] = &[1, 129];
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -64,13 +56,11 @@ impl ConversionSpace {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a handler that reports this peer's space and passes other requests to `inner`.
-    pub(crate) fn wrap<E: Env, H: Handler>(
-        &self,
-        store: Store<E>,
-        inner: H,
-    ) -> impl Handler + use<E, H> {
-        SpaceHandler { space: self.clone(), store, inner }
+    /// Serves [`PeerRequest::ConversionSpace`].
+    pub(crate) async fn serve<E: Env>(&self, store: &Store<E>) -> Result<Reply, Fault> {
+        let json = serde_json::to_vec(&self.report(store).await);
+        let json = json.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+        Ok(Reply::Inventory { body: json.into() })
     }
 
     /// Sets the shortage to report, in words that complete "waiting for".
@@ -87,34 +77,12 @@ impl ConversionSpace {
     }
 }
 
-#[derive(Clone)]
-struct SpaceHandler<E: Env, H> {
-    space: ConversionSpace,
-    store: Store<E>,
-    inner: H,
-}
-
-impl<E: Env, H: Handler> Handler for SpaceHandler<E, H> {
-    async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
-        if !matches!(&request, Request::Inventory { body } if body == REQUEST_BODY) {
-            return self.inner.handle(from, request).await;
-        }
-        let json = serde_json::to_vec(&Box::pin(self.space.report(&self.store)).await);
-        let json = json.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-        Ok(Reply::Inventory { body: json.into() })
-    }
-
-    fn work(&self, from: PeerId, body: Bytes) {
-        self.inner.work(from, body);
-    }
-}
-
 async fn report_of<E: Env>(context: &RepairContext<E>, peer: PeerId) -> Result<SpaceReport, Fault> {
     let view = context.peers.view();
     if peer == view.own() {
         return Ok(context.conversion_space.report(&context.store).await);
     }
-    let request = Request::Inventory { body: Bytes::from_static(REQUEST_BODY) };
+    let request = PeerRequest::ConversionSpace.into_wire();
     match context.rpc.call(peer, Class::Control, request, TIMEOUT).await {
         Ok(Reply::Inventory { body }) => {
             serde_json::from_slice(&body).map_err(|_| unexpected_reply(peer))
@@ -216,11 +184,6 @@ fn check_fit<E: Env>(
 
 #[cfg(test)]
 mod tests {
-    #[test]
-    fn the_request_does_not_collide_with_an_inventory_request() {
-        assert!(protocol_blocks::repair::InventoryRequest::decode(super::REQUEST_BODY).is_err());
-    }
-
     #[test]
     fn conversions_leave_room_for_uploads() {
         let rooms = [0, 820, 960, 1000].map(|used| super::room_bytes(used, 1000 - used));

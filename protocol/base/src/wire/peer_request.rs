@@ -1,0 +1,77 @@
+//! Every request that a member serves, and its form on the wire.
+//!
+//! An old peer lets an unknown request type time out, but rejects an unknown kind of inventory
+//! request at once. Later requests are therefore sent as inventory kinds from 128 upwards.
+
+use bytes::Bytes;
+
+use super::Request;
+use crate::{Cid, OwnerId};
+
+const INVENTORY_FORMAT: u8 = 1;
+const STATS: u8 = 128;
+const CONVERSION_SPACE: u8 = 129;
+const OFFLINE_PEER: u8 = 130;
+const TEXT: u8 = 131;
+
+/// A decoded request. The facade does not export this enum, so it can grow.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerRequest {
+    /// A request that has its own type on the wire.
+    Basic(Request),
+    /// Asks for the peer's statistics, as JSON.
+    Stats,
+    /// Asks how many bytes conversions may store on the peer, as JSON.
+    ConversionSpace,
+    /// Asks for the id of the offline one of two storage peers, as text.
+    OfflinePeer,
+    /// An encoded `protocol_federation::text::TextCall`, which starts with its format and kind.
+    Text { body: Bytes },
+    /// Gives a whole block to the holder of a fragment, which stores the fragments on all holders.
+    DistributeFragments { key: Cid, owner: OwnerId, block: Bytes },
+    /// Adds an owner's reference to a fragment, and asks for the length of the whole block.
+    MeasureBlock { key: Cid, owner: OwnerId },
+}
+
+impl PeerRequest {
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`Request` is released and cannot grow")]
+    pub fn from_wire(request: Request) -> Self {
+        match request {
+            Request::Inventory { body } => match body[..] {
+                [INVENTORY_FORMAT, STATS] => Self::Stats,
+                [INVENTORY_FORMAT, CONVERSION_SPACE] => Self::ConversionSpace,
+                [INVENTORY_FORMAT, OFFLINE_PEER] => Self::OfflinePeer,
+                [INVENTORY_FORMAT, TEXT, ..] => Self::Text { body },
+                _ => Self::Basic(Request::Inventory { body }),
+            },
+            // No fragment is referenced as a root, so that flag marks the next two requests.
+            Request::PutBlock { cid, owner, root: true, bytes } if cid.is_fragment() => {
+                Self::DistributeFragments { key: cid, owner, block: bytes }
+            }
+            Request::Claim { cids, owner, root } => match cids[..] {
+                [key] if root && key.is_fragment() => Self::MeasureBlock { key, owner },
+                _ => Self::Basic(Request::Claim { cids, owner, root }),
+            },
+            request => Self::Basic(request),
+        }
+    }
+
+    #[must_use]
+    pub fn into_wire(self) -> Request {
+        let inventory = |kind| Request::Inventory { body: vec![INVENTORY_FORMAT, kind].into() };
+        match self {
+            Self::Basic(request) => request,
+            Self::Stats => inventory(STATS),
+            Self::ConversionSpace => inventory(CONVERSION_SPACE),
+            Self::OfflinePeer => inventory(OFFLINE_PEER),
+            Self::Text { body } => Request::Inventory { body },
+            Self::DistributeFragments { key, owner, block } => {
+                Request::PutBlock { cid: key, owner, root: true, bytes: block }
+            }
+            Self::MeasureBlock { key, owner } => {
+                Request::Claim { cids: vec![key], owner, root: true }
+            }
+        }
+    }
+}
