@@ -63,7 +63,8 @@ def check_impls(report: Report, exports: Exports, owner: Item, impls: list[Item]
             if impl.body["trait"] is None:
                 prefix = f"<{subject}>" if "<" in subject else subject
                 for member in impl.children():
-                    check_value(report, syntax, f"{prefix}::{member.name}", member, generics)
+                    if exports.offers(f"{exports.canonical[owner]}::{member.name}", impl, member):
+                        check_value(report, syntax, f"{prefix}::{member.name}", member, generics)
             elif (trait := syntax.path(impl.body["trait"])) in IGNORED_TRAITS:
                 report.omissions.add(f"implementations of {trait}: {IGNORED_TRAITS[trait]}")
             else:

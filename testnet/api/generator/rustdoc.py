@@ -48,6 +48,7 @@ class Item:
         self.is_local: bool = item["crate_id"] == 0
         self.is_public: bool = item["visibility"] == "public"
         self.is_exhaustive = "non_exhaustive" not in item["attrs"]
+        self.is_hidden = {"other": "#[doc(hidden)]"} in item["attrs"]
 
     def children(self, key: str = "items") -> list["Item"]:
         return [self.crate.items[item_id] for item_id in self.body[key]]

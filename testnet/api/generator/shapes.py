@@ -6,6 +6,8 @@ from report import Report
 from rustdoc import Item, tagged
 from syntax import Syntax
 
+NO_FIELDS = " => {}"
+
 
 def check_type(report: Report, syntax: Syntax, path: str, item: Item) -> None:
     generics = syntax.generics(item.body["generics"])
@@ -24,11 +26,16 @@ def check_type(report: Report, syntax: Syntax, path: str, item: Item) -> None:
         if path == canonical or tagged(item.body["kind"])[0] != "plain":
             report.add(generics.check(value, f"match v {{ {_arm(report, syntax, path, item)} }}"))
     elif path == canonical:
-        arms = [_arm(report, syntax, f"{path}::{variant.name}", variant) for variant in item.children("variants")]
-        if not item.is_exhaustive:
+        variants = {f"{path}::{variant.name}": variant for variant in item.children("variants")}
+        arms = [_arm(report, syntax, *variant) for variant in variants.items() if syntax.exports.offers(*variant)]
+        if not item.is_exhaustive or len(arms) < len(variants):
             arms.append("_ => {}")
-        lines = "".join(f"    {arm}\n" for arm in arms)
-        report.add(generics.check(value, f"match v {{\n{lines}}}" if arms else "match *v {}"))
+        # Variants without fields share one arm.
+        units = " | ".join(arm.removesuffix(NO_FIELDS) for arm in arms if arm.endswith(NO_FIELDS))
+        lines = "".join(f"\n    {arm}" for arm in arms if not arm.endswith(NO_FIELDS))
+        if units:
+            lines += ("\n    " if lines else " ") + units + NO_FIELDS
+        report.add(generics.check(value, f"match v {{{lines} }}" if arms else "match *v {}"))
 
 
 def _arm(report: Report, syntax: Syntax, path: str, item: Item) -> str:
@@ -42,6 +49,9 @@ def _arm(report: Report, syntax: Syntax, path: str, item: Item) -> str:
     bindings: dict[str, str] = {}
     assertions = ""
     for field in (item.crate.items[field_id] for field_id in field_ids if field_id is not None):
+        if not syntax.exports.offers(f"{path}::{field.name}", field):
+            has_private_fields = True
+            continue
         bindings[field.name] = "_"
         with report.unless_unnameable(f"the type of {path}.{field.name}"):
             variable = f"f{field.name}" if kind == "tuple" else field.name

@@ -27,7 +27,7 @@ def check_trait(report: Report, syntax: Syntax, path: str, item: Item) -> None:
         return
 
     caller = replace(syntax, self_type="This")
-    members = item.children()
+    members = [member for member in item.children() if syntax.exports.offers(f"{path}::{member.name}", member)]
     for member in members:
         member_path = f"<This as {path}>::{member.name}"
         if member.kind != "assoc_type":
