@@ -21,6 +21,7 @@ fn up_works_with_private_metrics() {
     assert_eq!(status.matches("sees 2 of 2 alive").count(), 2, "{status}");
 }
 
+#[cfg(feature = "fault-tests")]
 #[test]
 fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
     // Without `unshare` on `PATH`, there are no network namespaces.

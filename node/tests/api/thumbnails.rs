@@ -111,6 +111,7 @@ async fn a_file_is_read_once_whether_or_not_it_is_an_image() {
 }
 
 #[tokio::test]
+#[ignore = "needs ffmpeg and heif-thumbnailer"]
 async fn a_refusal_gives_its_reason() {
     let daemon = Daemon::start(&[]).await;
     for (key, file, reason) in [
@@ -153,6 +154,7 @@ async fn camera_and_editor_files_are_upright_and_have_the_right_colours() {
 }
 
 #[tokio::test]
+#[ignore = "needs ffmpeg, heif-thumbnailer and pdftoppm"]
 async fn the_systems_programs_render_heic_photos_videos_and_pdfs() {
     let daemon = Daemon::start(&[]).await;
     for (name, size) in [
@@ -170,6 +172,7 @@ async fn the_systems_programs_render_heic_photos_videos_and_pdfs() {
 }
 
 #[tokio::test]
+#[ignore = "needs ffmpeg"]
 async fn files_that_exceed_the_daemons_own_limits_have_thumbnails() {
     let mut progressive = Vec::new();
     GzDecoder::new(sample("52-megapixels.jpg.gz").as_slice())

@@ -72,7 +72,7 @@ async fn one_address_cannot_take_every_connection() {
 
 #[tokio::test]
 #[ignore = "takes a minute"]
-async fn an_archive_that_is_read_slowly_arrives_whole() {
+async fn full_only_an_archive_that_is_read_slowly_arrives_whole() {
     const FILE_BYTES: usize = 24 << 20;
     let daemon = Daemon::start(&[]).await;
     daemon.put("box/a", &"a".repeat(FILE_BYTES)).await;

@@ -146,7 +146,7 @@ async fn content_that_is_lost_never_gives_a_complete_response() {
 
 #[tokio::test]
 #[ignore = "needs a JDK"]
-async fn java_reads_an_archive_without_seeking() {
+async fn full_only_java_reads_an_archive_without_seeking() {
     let daemon = Daemon::start(&[]).await;
     let mut expected = String::new();
     for (key, size) in [("a", 0), ("b/", 0), ("c", 65_535), ("d", 65_536), ("e", 3_000_000)] {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::damage::{check_objects, put_objects};
-use super::process::{Daemon, shoald};
+use super::process::Daemon;
 use super::settings::config;
 
 const MIB: u64 = 1 << 20;
@@ -58,11 +58,11 @@ fn a_printed_configuration_keeps_the_cache_a_share_of_memory() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "jemalloc"), ignore = "needs jemalloc")]
+#[cfg(feature = "jemalloc")]
 fn the_allocator_options_are_linked_into_the_daemon() {
     let dir = tempfile::tempdir().unwrap();
     let setup = "export MALLOC_CONF=confirm_conf:true,stats_print:true";
-    let output = shoald(dir.path(), setup).arg("--version").output().unwrap();
+    let output = super::process::shoald(dir.path(), setup).arg("--version").output().unwrap();
     let report = String::from_utf8(output.stderr).unwrap();
     let lines = include_str!("../../src/daemon/allocator.c").lines();
     let options: Vec<_> = lines.filter_map(|line| line.trim().strip_prefix('"')).collect();

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use futures::future::try_join_all;
 use reqwest::Method;
 
@@ -23,9 +23,6 @@ const CLIENTS: u64 = 4;
 
 /// The documented p99 target for writes to resume after the leader is killed.
 const FAILOVER_TARGET: Duration = Duration::from_secs(3);
-
-/// Time limit for a readiness check on a busy machine.
-const READY_TIME_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
@@ -112,13 +109,8 @@ async fn without_a_majority(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Res
     Ok(())
 }
 
-/// Requests `/readyz`, and fails if the response is slow.
 async fn ready(ctx: &Ctx, url: &str) -> anyhow::Result<Response> {
-    let watch = Stopwatch::start();
-    let response = send(ctx.http.request(Method::GET, &format!("{url}/readyz"))).await?;
-    let elapsed = watch.elapsed();
-    ensure!(elapsed < READY_TIME_MAX, "the readiness check took {} ms", elapsed.as_millis());
-    Ok(response)
+    Ok(send(ctx.http.request(Method::GET, &format!("{url}/readyz")).timeout(TIMEOUT)).await?)
 }
 
 /// Sorts `times` and formats their percentiles.

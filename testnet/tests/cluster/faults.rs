@@ -46,12 +46,12 @@ fn regression_seeds_pass() {
 #[test]
 fn seed_determines_the_run_regardless_of_earlier_runs() {
     let (used, fresh) = (Options::default(), Options::default());
-    let first: Vec<_> = (1..=4).map(|seed| (seed, outcome(seed, &used))).collect();
+    let first: Vec<_> = SEEDS.take(4).map(|seed| (seed, outcome(seed, &used))).collect();
+    assert_ne!(first[0].1.digest, first[1].1.digest);
     for (seed, first) in first.into_iter().rev() {
         assert_eq!(outcome(seed, &used), first, "seed {seed} with cached placements");
         assert_eq!(outcome(seed, &fresh), first, "seed {seed}");
     }
-    assert_ne!(outcome(1, &used).digest, outcome(2, &used).digest);
 }
 
 /// Searches from `likely`, a seed that has detected the bug before.

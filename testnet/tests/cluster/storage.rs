@@ -7,9 +7,9 @@ use shoal_testnet::sim::scenario::storage::{Options, Workload, run};
 #[test]
 fn a_seed_determines_the_run() {
     let options = Options::default();
-    let first = run(1, &options).unwrap();
-    assert_ne!(run(2, &options).unwrap().summary, first.summary);
-    assert_eq!(run(1, &options).unwrap(), first);
+    let first = run(21, &options).unwrap();
+    assert_ne!(run(22, &options).unwrap().summary, first.summary);
+    assert_eq!(run(21, &options).unwrap(), first);
 }
 
 /// A cluster that rejects every request would pass all checks.

@@ -146,12 +146,13 @@ async fn write_garbage(node: &Node<SimEnv>, table: SideTable, version: u8, root:
 #[test]
 fn the_scenario_passes_and_is_deterministic() {
     let options = storage::Options::default();
-    let outcomes = [1, 2, 3, 3].map(|seed| texts::run(seed, &options).unwrap());
+    // The `simulation` step of `testnet/test` runs the seeds before these.
+    let outcomes = [21, 22, 22].map(|seed| texts::run(seed, &options).unwrap());
     for outcome in &outcomes {
         assert!(outcome.violations.is_empty(), "{outcome:?}");
     }
     assert!(outcomes.iter().any(|outcome| outcome.counts["extractions"] > 0));
-    assert_eq!(outcomes[2], outcomes[3]);
+    assert_eq!(outcomes[1], outcomes[2]);
 }
 
 #[test]

@@ -6,10 +6,10 @@ use shoal_testnet::sim::properties::Violation;
 #[test]
 fn seed_determines_the_run() {
     let options = Options::default();
-    for seed in [1, 2] {
-        assert_eq!(run(seed, &options).unwrap(), run(seed, &options).unwrap(), "seed {seed}");
-    }
-    assert_ne!(run(1, &options).unwrap().digest, run(2, &options).unwrap().digest);
+    let outcomes = || [21, 22].map(|seed| run(seed, &options).unwrap());
+    let first = outcomes();
+    assert_eq!(outcomes(), first);
+    assert_ne!(first[0].digest, first[1].digest);
 }
 
 /// The `simulation` step of `testnet/test` runs the seeds before these.

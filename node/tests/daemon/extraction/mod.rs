@@ -70,13 +70,22 @@ fn pages(text: &str) -> Vec<&str> {
     text.trim_end_matches('\n').split_terminator('\x0c').map(str::trim).collect()
 }
 
-#[test]
-fn pdfs_are_read_with_and_without_pdftotext() {
+fn assert_reads_pdfs(setup: &str) {
     let file = pdf(&[text_page("herring"), String::new(), text_page("mackerel")]);
-    for setup in [REAL_PROGRAMS, NO_PROGRAMS] {
-        assert_eq!(pages(&extract(setup, &[], &file).unwrap()), ["herring", "", "mackerel"]);
-        assert_fails(extract(setup, &[], &file[..40]), "damaged: ");
-    }
+    assert_eq!(pages(&extract(setup, &[], &file).unwrap()), ["herring", "", "mackerel"]);
+    assert_fails(extract(setup, &[], &file[..40]), "damaged: ");
+}
+
+#[test]
+#[ignore = "needs pdftotext"]
+fn pdfs_are_read_with_pdftotext() {
+    // Without this check, the daemon would fall back to its own parser.
+    assert_reads_pdfs("hash pdftotext");
+}
+
+#[test]
+fn pdfs_are_read_without_pdftotext() {
+    assert_reads_pdfs(NO_PROGRAMS);
     assert_fails(
         extract(NO_PROGRAMS, &[], &b"\x7fELF\x02\x01\x01\0\0\0\0\0".repeat(9)),
         "unsupported: ",
@@ -84,6 +93,7 @@ fn pdfs_are_read_with_and_without_pdftotext() {
 }
 
 #[test]
+#[ignore = "needs tesseract, pdftoppm and pdftotext"]
 fn pictures_and_scanned_pages_are_recognised_if_ocr_is_on() {
     let original = tempfile::NamedTempFile::new().unwrap();
     fs::write(&original, pdf(&[text_page("The harbour opens at seven")])).unwrap();
@@ -104,6 +114,7 @@ fn pictures_and_scanned_pages_are_recognised_if_ocr_is_on() {
 }
 
 #[test]
+#[ignore = "needs tesseract and pdftoppm"]
 fn ocr_needs_tesseract_and_each_language() {
     let dir = tempfile::tempdir().unwrap();
     let mut daemon = Daemon::spawn(dir.path(), NO_PROGRAMS, &["--ocr", "eng"]);
@@ -221,17 +232,27 @@ fn get(daemon: &Daemon, path: &str) -> Value {
 }
 
 #[test]
-fn a_bomb_an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let daemon = Daemon::start(dir.path(), FAKE_PDFTOTEXT, &["--extract-timeout", "1s"]);
-    daemon.retry("PUT /api/v1/buckets/docs", r#"{"index_contents":true}"#);
-    daemon.retry("PUT /api/v1/objects/other/number", "7");
+fn a_bomb_costs_one_skipped_file() {
+    assert_skipped("2m", &[("bomb.docx", decompression_bomb(), "too_large")]);
+}
+
+#[test]
+fn an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
     let hostile = [
-        ("bomb.docx", decompression_bomb(), "too_large"),
         ("endless.pdf", subverting("while :; do :; done"), "timeout"),
         ("crashing.pdf", subverting("kill -SEGV $$"), "crashed"),
     ];
-    for (key, file, _) in &hostile {
+    assert_skipped("1s", &hostile);
+}
+
+/// Checks that each file is skipped for its reason, while the daemon serves and indexes others.
+fn assert_skipped(time_limit: &str, hostile: &[(&str, Vec<u8>, &str)]) {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = Daemon::start(dir.path(), FAKE_PDFTOTEXT, &["--extract-timeout", time_limit]);
+    daemon.retry("PUT /api/v1/buckets/docs", r#"{"index_contents":true}"#);
+    daemon.retry("PUT /api/v1/objects/other/number", "7");
+    let files = hostile.len() as u64 + 1;
+    for (key, file, _) in hostile {
         put(&daemon, key, file);
     }
     put(&daemon, "ordinary.txt", b"A shoal of herring");
@@ -239,12 +260,12 @@ fn a_bomb_an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
     wait_for("the extractions", || {
         assert_eq!(get(&daemon, "objects/other/number"), 7);
         let counts = get(&daemon, "indexing");
-        (counts["indexed"].as_u64()? + counts["skipped"].as_u64()? == 4).then_some(())
+        (counts["indexed"].as_u64()? + counts["skipped"].as_u64()? == files).then_some(())
     });
-    for (key, _, reason) in &hostile {
+    for (key, _, reason) in hostile {
         let status = get(&daemon, &format!("text-status/docs/{key}"));
         assert_eq!(status["reason"], *reason, "{key}: {status}");
     }
     daemon.wait_until("the hit", || get(&daemon, "search?q=herring")["total"] == 1);
-    assert_eq!(daemon.metric("shoal_text_extractions_total"), 4);
+    assert_eq!(daemon.metric("shoal_text_extractions_total"), files);
 }

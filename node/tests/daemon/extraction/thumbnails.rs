@@ -32,6 +32,7 @@ fn a_missing_program_is_named_in_the_refusal_and_in_the_status() {
 }
 
 #[test]
+#[ignore = "needs ffmpeg"]
 fn a_playlist_that_is_disguised_as_a_video_is_not_followed() {
     let dir = tempfile::tempdir().unwrap();
     let private = dir.path().join("private.mp4");

@@ -251,7 +251,7 @@ fn a_large_cluster_learns_of_all_members_in_few_rounds() {
 
 #[test]
 #[ignore = "takes minutes even when optimised"]
-fn a_thousand_peers_learn_of_each_other_within_sixty_rounds() {
+fn full_only_a_thousand_peers_learn_of_each_other_within_sixty_rounds() {
     let (mut network, took) = convergence(1, 1000);
     assert!(took <= secs(30), "{took:?}");
     network.run(secs(30));
@@ -287,7 +287,7 @@ fn no_false_deaths_with_ten_percent_loss() {
 
 #[test]
 #[ignore = "takes minutes even when optimised"]
-fn no_false_deaths_among_fifty_peers_in_ten_minutes() {
+fn full_only_no_false_deaths_among_fifty_peers_in_ten_minutes() {
     for seed in 0..4 {
         assert_eq!(false_deaths(seed, 50, secs(600)), 0, "seed {seed}");
     }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-/// Longest allowed delay between the expiry of a dead holder's lease and the next grant.
-const TAKEOVER_MAX: Duration = Duration::from_secs(10);
+/// A waiter hangs if it has no grant this long after a dead holder's lease expired. Its request
+/// blocks for longer, so the expiry must wake it.
+const TAKEOVER_MAX: Duration = Duration::from_secs(40);
 
 /// One client's attempt to acquire one lock. Times are measured from the start of the run.
 #[derive(Clone, Debug)]

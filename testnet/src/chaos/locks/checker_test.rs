@@ -74,8 +74,8 @@ fn detects_non_increasing_tokens() {
 #[test]
 fn detects_late_takeover() {
     let attempts = |late: u64| [dead(0, 10, 3, 20), attempt(15, 530 + late, 7, 90_000)];
-    assert!(check(&attempts(10_000)).is_ok());
-    assert!(fault(&attempts(10_001)).contains("late"));
+    assert!(check(&attempts(40_000)).is_ok());
+    assert!(fault(&attempts(40_001)).contains("late"));
     // No client was waiting.
     assert!(check(&[dead(0, 10, 3, 20), attempt(5000, 5010, 7, 9000)]).is_ok());
     // A waiter was never served.

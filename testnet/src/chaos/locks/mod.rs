@@ -33,13 +33,13 @@ const LOCKS: usize = 8;
 const DEATHS: usize = 100;
 
 /// Long enough that no live client's lease expires.
-const TTL: Duration = Duration::from_secs(60);
+const TTL: Duration = Duration::from_secs(180);
 
 /// The shortest allowed lease, used by a client that is about to die.
 const LAST_TTL: Duration = Duration::from_millis(500);
 
 /// How long one request blocks for a grant.
-const WAIT: Duration = Duration::from_secs(20);
+const WAIT: Duration = Duration::from_secs(50);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let cluster = ctx.start_cluster(&UpOptions::default()).await?;

@@ -15,12 +15,10 @@ use super::super::outcome::{REQUEST_TIMEOUT, Response, send};
 use super::super::wait::{Stopwatch, pause};
 use super::latencies::Latencies;
 use super::objects::{BUCKET, FOLDER, ObjectState, Objects, folder, left, name};
+use crate::chaos::wait::TIMEOUT;
 use crate::http::Http;
 
 pub(super) const ENDPOINTS: usize = 3;
-
-/// How long to retry a request. No longer than `shoal` does without a `Retry-After` header.
-const TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Initial backoff after all endpoints have failed. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(20);

@@ -126,7 +126,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use rawzip::path::ZipFilePath;
 
     use super::{NAME_BYTES_MAX, Paths, folded};
@@ -176,8 +175,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn every_key_gets_its_own_safe_path(
             keys in prop::collection::btree_set("([aA./\\\\: _]|\\(2\\)|x{254}){1,6}", 1..40)

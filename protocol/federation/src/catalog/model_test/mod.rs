@@ -182,7 +182,7 @@ fn catalogs_converge_without_reviving_withdrawn_entries() {
 
 #[test]
 #[ignore = "a thousand seeds"]
-fn catalogs_converge_over_a_thousand_seeds() {
+fn full_only_catalogs_converge_over_a_thousand_seeds() {
     histories(0..1_000, Bugs::default()).unwrap();
 }
 
