@@ -8,11 +8,13 @@ use bytes::Bytes;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ClockReading, Command, Content, ContentType, ControlOp, Draft,
-    FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Precondition,
-    Principal, Refusal, RequestId, Role, StampedCommand, Tags, apply_stamped, upload_in,
+    FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Principal, Refusal,
+    RequestId, Role, StampedCommand, apply_stamped, upload_in,
 };
+use testnet_data::ops;
 
 pub(crate) type Applied = Result<Outcome, Refusal>;
 
@@ -51,6 +53,19 @@ pub(crate) fn token(user: &str, secret: u8, ttl_ms: Option<u64>) -> Op {
         Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
         None => Op::CreateToken { user, hash, label },
     }
+}
+
+/// Returns the line of a golden file that pins the encoding of a command.
+pub(crate) fn command_line(op: Op) -> String {
+    let at = WallTime::from_unix_millis(300);
+    let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
+    format!("command {}", hex(&command.encode().unwrap()))
+}
+
+#[track_caller]
+pub(crate) fn assert_golden(lines: &[String], golden: &str) {
+    let found = lines.join("\n") + "\n";
+    assert!(found == golden, "the encodings are now:\n{found}");
 }
 
 #[derive(Clone, Default)]
@@ -101,15 +116,17 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn upgrade(&mut self) {
-        let level = FeatureLevel::ACCESS_CONTROL;
+    pub(crate) fn raise_level(&mut self, level: FeatureLevel) {
         self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    }
+
+    pub(crate) fn upgrade(&mut self) {
+        self.raise_level(FeatureLevel::ACCESS_CONTROL);
     }
 
     /// Raises the level to 3, where the leader starts to add clock readings.
     pub(crate) fn start_cluster_time(&mut self) {
-        let level = FeatureLevel::DATA_SAFETY;
-        self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+        self.raise_level(FeatureLevel::DATA_SAFETY);
         self.reading = Some(ClockReading { leader: 1, term: 1, millis: 0 });
         self.admin(Op::Purge { entries: Vec::new() });
     }
@@ -151,16 +168,7 @@ impl Cluster {
         let ObjectName { bucket, key } = object(target);
         let content_type = ContentType::default();
         let content = Content { root: root(target), size: 1, content_type, upload: self.upload() };
-        let (tags, precondition) = (Tags::default(), Precondition::default());
-        let op = Op::Put {
-            bucket,
-            key,
-            content,
-            tags,
-            public: false,
-            precondition,
-            create_bucket: true,
-        };
+        let op = ops::put_creating(bucket, key, content);
         self.run(user, op)
     }
 

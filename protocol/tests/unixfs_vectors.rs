@@ -10,6 +10,7 @@ use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::limits::DIRECTORY_BYTES_MAX;
 use protocol_base::{Cid, Codec};
 use serde_json::Value;
+use testnet_data::trees::{Tree, tree};
 
 const VECTORS: &str = include_str!("vectors/unixfs-v1-2025.jsonl");
 
@@ -98,9 +99,6 @@ fn every_file_has_the_root_that_ipfs_tools_compute() {
     assert!(count >= 10, "{count} vectors were checked");
 }
 
-/// A directory tree in a vector: the path and size of each file.
-type Tree = Vec<(String, u64)>;
-
 /// Builds a directory and its subdirectories. Each file's number seeds its content.
 fn build_tree(files: &[(usize, &str, u64)], blocks: &mut Vec<Block>) -> Root {
     let mut entries = Vec::new();
@@ -124,43 +122,9 @@ fn entry(name: &str, root: Root) -> Entry {
     Entry { name: name.to_owned(), cid: root.cid, dag_bytes: root.dag_bytes }
 }
 
-fn numbered(count: usize, digits: usize) -> Tree {
-    (0..count).map(|number| (format!("f{number:0digits$}"), 3)).collect()
-}
-
 fn tree_of(name: &str, vector: &Value) -> Tree {
-    let length = |field: &str| usize::try_from(vector[field].as_u64().unwrap()).unwrap();
-    match name {
-        "dir-empty" => Vec::new(),
-        "dir-one" => vec![("a.txt".into(), 5)],
-        "dir-nested" => [
-            ("readme.md", 100),
-            ("z/last", 1),
-            ("sub/a", 3),
-            ("sub/deeper/b+c %.bin", 70_000),
-            ("sub/deeper/big", (3 << 20) + 5),
-            ("ünï/日本.txt", 9),
-            ("A", 1),
-            ("a", 2),
-            (".hidden", 4),
-        ]
-        .map(|(path, size)| (path.to_owned(), size))
-        .into(),
-        "dir-flat-1000" => numbered(1000, 7),
-        "dir-hamt-6000" => numbered(6000, 13),
-        "dir-hamt-nested" => {
-            let big = numbered(6000, 13).into_iter();
-            let mut tree: Tree = big.map(|(name, size)| (format!("big/{name}"), size)).collect();
-            tree.push(("small/x".into(), 1));
-            tree
-        }
-        "dir-edge-flat" | "dir-edge-hamt" => {
-            let mut tree = numbered(length("entries"), length("name_len") - 1);
-            tree.last_mut().unwrap().0 = format!("z{}", "y".repeat(length("last_name_len") - 1));
-            tree
-        }
-        _ => panic!("{name} is not known"),
-    }
+    let length = |field: &str| usize::try_from(vector[field].as_u64().unwrap_or(0)).unwrap();
+    tree(name, length("entries"), length("name_len"), length("last_name_len")).unwrap()
 }
 
 #[test]

@@ -4,7 +4,7 @@ use reqwest::RequestBuilder;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::daemon::{Daemon, Expect, Reply, eventually};
+use super::daemon::{Daemon, Expect, Reply, eventually, three_voters};
 
 const PASSWORD: &str = "correct horse";
 
@@ -28,17 +28,6 @@ async fn create_user(daemon: &Daemon, name: &str) -> String {
     let request = daemon.admin(&format!("PUT /api/v1/users/{name}/password"));
     request.json(&json!({ "password": PASSWORD })).expect(204).await;
     token
-}
-
-async fn three_voters() -> [Daemon; 3] {
-    let a0 = Daemon::start(&["--name", "a0"]).await;
-    let (a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
-    eventually("three voters", async || {
-        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
-        (status["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
-    [a0, a1, a2]
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::daemon::{Daemon, Expect, User, eventually};
+use super::daemon::{Daemon, Expect, User, admin, eventually};
 use super::policy_documents::{allow, when};
 use super::s3::{ENABLE_VERSIONING, complete, part, start, start_upload};
 
@@ -63,10 +63,6 @@ fn summary(page: &Value) -> String {
     let mut changes: Vec<_> = page["changes"].as_array().unwrap().iter().map(describe).collect();
     changes.sort();
     changes.join(" ")
-}
-
-fn admin(daemon: &Daemon) -> User<'_> {
-    User { daemon, token: daemon.token.clone() }
 }
 
 async fn succeed(request: RequestBuilder) {

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually, three_voters};
 
 async fn get(daemon: &Daemon, path: &str) -> Value {
     daemon.admin(&format!("GET /api/v1/{path}")).expect(200).await.json()
@@ -11,16 +11,6 @@ async fn get(daemon: &Daemon, path: &str) -> Value {
 
 async fn set(daemon: &Daemon, body: Value, status: u16) -> Value {
     daemon.admin("PATCH /api/v1/buckets/box").json(&body).expect(status).await.json()
-}
-
-async fn three_peers() -> [Daemon; 3] {
-    let a0 = Daemon::start(&["--name", "a0"]).await;
-    let (a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
-    eventually("three voters", async || {
-        (get(&a0, "status").await["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
-    [a0, a1, a2]
 }
 
 async fn wait_for_metrics(daemon: &Daemon, series: &[&str]) {
@@ -63,7 +53,7 @@ async fn a_refused_class_changes_nothing() {
 
 #[tokio::test]
 async fn an_owner_chooses_the_class_and_a_retry_is_applied_once() {
-    let [a0, _a1, _a2] = &three_peers().await;
+    let [a0, _a1, _a2] = &three_voters().await;
     let ann = a0.restricted("ann").await;
     let classes = ann.request("GET classes").expect(200).await.json();
     let figures = |at: usize| {
@@ -97,7 +87,7 @@ async fn an_owner_chooses_the_class_and_a_retry_is_applied_once() {
 
 #[tokio::test]
 async fn a_conversion_reports_its_progress_and_why_it_waits() {
-    let [a0, _a1, a2] = &three_peers().await;
+    let [a0, _a1, a2] = &three_voters().await;
     let content = "0123456789abcdef".repeat(1 << 14);
     a0.put("box/large", &content).await;
     a0.put("box/small", "stays replicated").await;
@@ -149,7 +139,7 @@ async fn a_conversion_reports_its_progress_and_why_it_waits() {
 
 #[tokio::test]
 async fn a_part_is_coded_only_for_a_bucket_that_its_user_can_see() {
-    let [a0, _a1, _a2] = &three_peers().await;
+    let [a0, _a1, _a2] = &three_voters().await;
     let ann = a0.restricted("ann").await;
     let coded = json!({ "class": "2+1" });
     a0.admin("PUT /api/v1/buckets/hidden").json(&coded).expect(201).await;

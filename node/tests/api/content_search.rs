@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::customer_keys::files;
-use super::daemon::{Daemon, Expect, KEY_FILE, User, eventually};
+use super::daemon::{Daemon, Expect, KEY_FILE, User, admin, eventually};
 use super::policy_documents::{allow, deny, when};
 use super::s3::{ENABLE_VERSIONING, start};
 
@@ -25,10 +25,6 @@ pub(super) async fn wait_for_hits(daemon: &Daemon, query: &str, expected: &[&str
         (is_settled && is_expected).then_some(found)
     })
     .await
-}
-
-fn admin(daemon: &Daemon) -> User<'_> {
-    User { daemon, token: daemon.token.clone() }
 }
 
 async fn get(user: &User<'_>, path: &str) -> Value {

@@ -6,12 +6,14 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::Stdio;
 use std::time::Duration;
 
+use protocol_api::Status;
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
+
+use crate::daemon::process;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -19,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) const KEY_FILE: &str = "encryption.key";
 
 pub(crate) struct Daemon {
-    process: Child,
+    process: process::Daemon,
     directory: TempDir,
     client: Client,
     pub(crate) scheme: &'static str,
@@ -31,8 +33,7 @@ impl Daemon {
     /// Founds a cluster.
     pub(crate) async fn start(flags: &[&str]) -> Self {
         let mut daemon = Self::spawn(flags).await;
-        let token = fs::read_to_string(daemon.directory.path().join("data/admin-token")).unwrap();
-        daemon.token = token.trim().to_owned();
+        daemon.token = daemon.process.token();
         daemon
     }
 
@@ -57,18 +58,10 @@ impl Daemon {
         let key_file =
             key_file.write(true).create_new(true).mode(0o600).open(directory.path().join(KEY_FILE));
         key_file.unwrap().write_all(&[b'k'; 32]).unwrap();
-        let process = Command::new(env!("CARGO_BIN_EXE_shoald"))
-            .current_dir(&directory)
-            .args(["--data-dir", "data", "--mdns", "false"])
-            .args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"])
-            .args(flags)
-            .env("SHOAL_LOG", "info,node::api=debug")
-            .env("SHOAL_S3", "127.0.0.1:0")
-            .stdout(Stdio::null())
-            .stderr(File::create(directory.path().join("log")).unwrap())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
+        let mut command = process::shoald(directory.path(), "true");
+        command.env("SHOAL_LOG", "info,node::api=debug").env("SHOAL_S3", "127.0.0.1:0");
+        command.stdout(Stdio::null()).stderr(File::create(directory.path().join("log")).unwrap());
+        let process = process::Daemon::on_loopback(command, flags);
         let client = Client::builder().no_proxy().timeout(TIMEOUT);
         // Each test makes its own certificate.
         let client = client.danger_accept_invalid_certs(true).build().unwrap();
@@ -155,8 +148,7 @@ impl Daemon {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        let pid = Pid::from_raw(self.process.id().unwrap().try_into().unwrap()).unwrap();
-        kill_process(pid, signal).unwrap();
+        kill_process(Pid::from_child(&self.process.child), signal).unwrap();
     }
 }
 
@@ -222,4 +214,35 @@ pub(crate) async fn eventually<T>(what: &str, probe: impl AsyncFn() -> Option<T>
         assert!(tokio::time::Instant::now() < deadline, "timed out waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+pub(crate) fn admin(daemon: &Daemon) -> User<'_> {
+    User { daemon, token: daemon.token.clone() }
+}
+
+pub(crate) async fn share(daemon: &Daemon, body: Value) -> String {
+    daemon.admin("POST /api/v1/shares").json(&body).expect(201).await.text("path")
+}
+
+pub(crate) async fn status_when(
+    daemon: &Daemon,
+    what: &str,
+    holds: impl Fn(&Status) -> bool,
+) -> Status {
+    eventually(what, async || {
+        let reply = daemon.admin("GET /api/v1/status").expect(200).await;
+        Some(serde_json::from_str(&reply.body).unwrap()).filter(&holds)
+    })
+    .await
+}
+
+pub(crate) async fn three_voters() -> [Daemon; 3] {
+    let a0 = Daemon::start(&["--name", "a0"]).await;
+    let (a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
+    eventually("three voters", async || {
+        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
+        (status["health"]["failures_tolerated"] == 1).then_some(())
+    })
+    .await;
+    [a0, a1, a2]
 }

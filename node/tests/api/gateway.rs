@@ -8,7 +8,7 @@ use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::json;
 
-use super::daemon::{Daemon, Expect, User};
+use super::daemon::{Daemon, Expect, User, admin};
 
 const MIB: usize = 1 << 20;
 
@@ -41,10 +41,6 @@ impl Tree {
         let pin = format!("PUT content/{}?upload={upload}&size={}", root.cid, root.dag_bytes);
         user.request(&pin).expect(201).await;
     }
-}
-
-fn admin(daemon: &Daemon) -> User<'_> {
-    User { daemon, token: daemon.token.clone() }
 }
 
 async fn set_public(user: &User<'_>, cid: Cid, public: bool) {

@@ -1,17 +1,9 @@
 //! Status, events, metrics, request ids and the loss of quorum.
 
-use protocol_api::{HealthState, Status};
+use protocol_api::HealthState;
 use rustix::process::Signal;
 
-use super::daemon::{Daemon, Expect, eventually};
-
-async fn status_when(daemon: &Daemon, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
-    eventually(what, async || {
-        let reply = daemon.admin("GET /api/v1/status").expect(200).await;
-        Some(serde_json::from_str(&reply.body).unwrap()).filter(&holds)
-    })
-    .await
-}
+use super::daemon::{Daemon, Expect, eventually, status_when};
 
 #[tokio::test]
 async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {

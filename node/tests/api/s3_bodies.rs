@@ -8,8 +8,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::daemon::Expect;
+use super::s3::start;
 use super::s3_client::S3;
-use super::s3_requests::{fails, start};
+use super::s3_requests::fails;
 
 /// Replaces text in the body of a request that is already signed.
 fn altered(request: RequestBuilder, from: &str, to: &str) -> RequestBuilder {

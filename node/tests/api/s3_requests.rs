@@ -3,15 +3,8 @@
 use futures::future::join_all;
 use reqwest::RequestBuilder;
 
-use super::daemon::{Daemon, Expect, Reply};
-use super::s3_client::S3;
-
-pub(super) async fn start(flags: &[&str]) -> (Daemon, S3) {
-    let daemon = Daemon::start(flags).await;
-    let s3 = S3::new(&daemon, "admin").await;
-    s3.put("box", "").await;
-    (daemon, s3)
-}
+use super::daemon::{Expect, Reply};
+use super::s3::start;
 
 /// Expects an error that has a message, and returns that message.
 pub(super) async fn fails(request: RequestBuilder, status: u16, code: &str) -> String {

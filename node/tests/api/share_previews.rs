@@ -4,9 +4,9 @@ use std::io::Cursor;
 
 use image_webp::WebPDecoder;
 use reqwest::RequestBuilder;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::daemon::{Daemon, Expect};
+use super::daemon::{Daemon, Expect, share};
 use super::policy_documents::{deny, document};
 
 const JPEG: &[u8] = include_bytes!("../fixtures/images/baseline.jpg");
@@ -15,10 +15,6 @@ const JPEG: &[u8] = include_bytes!("../fixtures/images/baseline.jpg");
 async fn put(daemon: &Daemon, key: &str, file: &[u8]) {
     let request = daemon.admin(&format!("PUT /api/v1/objects/box/{key}")).body(file.to_vec());
     request.header("content-type", "application/octet-stream").expect(201).await;
-}
-
-async fn share(daemon: &Daemon, body: Value) -> String {
-    daemon.admin("POST /api/v1/shares").json(&body).expect(201).await.text("path")
 }
 
 fn get(daemon: &Daemon, link: &str, rest: &str) -> RequestBuilder {

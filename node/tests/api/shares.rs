@@ -6,16 +6,11 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
 
-use super::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually, share};
 use super::policy_documents::{deny, document};
 use super::zip::{entries, unzip};
 
 const CREATE: &str = "POST /api/v1/shares";
-
-/// Returns the path of a new link of the administrator.
-async fn share(daemon: &Daemon, body: Value) -> String {
-    daemon.admin(CREATE).json(&body).expect(201).await.text("path")
-}
 
 fn get(daemon: &Daemon, path: &str, rest: &str) -> RequestBuilder {
     daemon.guest(&format!("GET {path}{rest}"))

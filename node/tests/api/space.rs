@@ -1,12 +1,12 @@
 //! Tests that failed uploads free their space, that the status reports usable space, and that a
 //! refused write names its cause.
 
-use protocol_api::{CapacityState, HealthState, Status};
+use protocol_api::{CapacityState, HealthState};
 use protocol_base::{Cid, Codec, Prng};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect, eventually, status_when};
 use super::s3_client::S3;
 
 const MIB: usize = 1 << 20;
@@ -14,14 +14,6 @@ const MIB: usize = 1 << 20;
 fn noise(seed: u64, bytes: usize) -> Vec<u8> {
     let mut prng = Prng::new(seed);
     (0..bytes / 8).flat_map(|_| prng.next_u64().to_le_bytes()).collect()
-}
-
-async fn status_when(daemon: &Daemon, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
-    eventually(what, async || {
-        let reply = daemon.admin("GET /api/v1/status").expect(200).await;
-        Some(serde_json::from_str(&reply.body).unwrap()).filter(&holds)
-    })
-    .await
 }
 
 /// Waits until a peer holds only the one small block that the wait itself keeps writing. Those

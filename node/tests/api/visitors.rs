@@ -4,16 +4,12 @@ use std::time::Duration;
 
 use node_api::http::{ServerOptions, serve_with};
 use reqwest::{Client, RequestBuilder};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-use super::daemon::{Daemon, Expect};
-
-async fn share(daemon: &Daemon, body: Value) -> String {
-    daemon.admin("POST /api/v1/shares").json(&body).expect(201).await.text("path")
-}
+use super::daemon::{Daemon, Expect, share};
 
 fn client_at(address: &str) -> Client {
     Client::builder().no_proxy().local_address(address.parse().ok()).build().unwrap()

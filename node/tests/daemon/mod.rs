@@ -16,7 +16,7 @@ mod file_limit;
 mod https_settings;
 mod login;
 mod memory;
-mod process;
+pub(crate) mod process;
 mod removed;
 mod replace;
 mod s3;

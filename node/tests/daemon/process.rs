@@ -31,16 +31,17 @@ pub(crate) struct Daemon {
 impl Daemon {
     pub(crate) fn spawn(dir: &Path, setup: &str, flags: &[&str]) -> Self {
         let output = File::create(dir.join("output")).unwrap();
-        let child = shoald(dir, setup)
-            .args(["--data-dir", "data", "--replicas", "1", "--mdns", "false"])
-            .args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"])
-            .args(flags)
-            .env("SHOAL_S3", "off")
-            .stdout(output.try_clone().unwrap())
-            .stderr(output)
-            .spawn()
-            .unwrap();
-        Self { child, dir: dir.to_owned() }
+        let mut command = shoald(dir, setup);
+        command.args(["--replicas", "1"]).env("SHOAL_S3", "off");
+        command.stdout(output.try_clone().unwrap()).stderr(output);
+        Self::on_loopback(command, flags)
+    }
+
+    /// Runs a command from [`shoald`] on free loopback ports, with the data directory `data`.
+    pub(crate) fn on_loopback(mut command: Command, flags: &[&str]) -> Self {
+        command.args(["--data-dir", "data", "--mdns", "false"]);
+        command.args(["--http", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]).args(flags);
+        Self { child: command.spawn().unwrap(), dir: command.get_current_dir().unwrap().to_owned() }
     }
 
     pub(crate) fn start(dir: &Path, setup: &str, flags: &[&str]) -> Self {

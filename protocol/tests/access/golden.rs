@@ -1,13 +1,12 @@
 //! Golden vectors for the commands, refusals and rows of feature level 2. They must never change.
 
 use protocol_base::WallTime;
+use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};
 
-use crate::cluster::{Cluster, create_restricted, grant, name, restrict, revoke, token};
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
+use crate::cluster::{
+    Cluster, assert_golden, create_restricted, grant, name, restrict, revoke, token,
+};
 
 #[test]
 fn encodings_are_unchanged() {
@@ -44,6 +43,5 @@ fn encodings_are_unchanged() {
     for (key, value) in cluster.new_rows() {
         lines.push(format!("row {} {} {}", char::from(key[0]), hex(&key[1..]), hex(value)));
     }
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -3,6 +3,7 @@
 use protocol_base::Kind;
 use protocol_base::limits::GRANTS_MAX;
 use protocol_metadata::metadata::{Access, Op, Precondition, Refusal, query};
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, revoke};
 
@@ -11,36 +12,16 @@ fn kind(result: Applied) -> Option<Kind> {
 }
 
 fn copy(from: &str, to: &str) -> Op {
-    Op::Copy {
-        from: object(from),
-        version: None,
-        to: object(to),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-        tags: None,
-        content_type: None,
-    }
+    ops::copy(object(from), object(to))
 }
 
 /// Commands that change `docs/a`, in an order in which all can succeed.
 fn writes(version: u64) -> Vec<Op> {
     let (bucket, key, any) = (|| name("docs"), || name("a"), Precondition::default);
-    let rename = |from, to| Op::Move {
-        from: object(from),
-        to: object(to),
-        from_precondition: any(),
-        to_precondition: any(),
-    };
+    let rename = |from, to| ops::rename(object(from), object(to));
     vec![
         copy("mine/a", "docs/a"),
-        Op::SetObject {
-            bucket: bucket(),
-            key: key(),
-            tags: None,
-            content_type: None,
-            public: Some(true),
-            precondition: any(),
-        },
+        ops::set_public(bucket(), key(), true),
         rename("docs/a", "mine/b"),
         rename("mine/a", "docs/a"),
         Op::Restore { bucket: bucket(), key: key(), version, precondition: any() },
@@ -68,13 +49,7 @@ fn each_access_allows_exactly_its_commands() {
         for op in writes(version) {
             assert_eq!(kind(cluster.run("ann", op.clone())), write_error, "{access:?} {op:?}");
         }
-        let keep = Op::SetBucket {
-            name: name("docs"),
-            owner: None,
-            keep_versions: Some(Some(1)),
-            quota_bytes: None,
-            quota_objects: None,
-        };
+        let keep = ops::keep_versions(name("docs"), Some(1));
         let remove = Op::RemoveBucket { name: name("docs") };
         for op in [keep, remove, grant("docs", "ann", Access::Write), revoke("docs", "ann")] {
             assert_eq!(kind(cluster.run("ann", op)), Some(manage_error));

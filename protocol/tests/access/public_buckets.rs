@@ -6,8 +6,9 @@ use protocol_base::format::encode;
 use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, Bounded, Catalog, Command, Content, ContentType, FeatureLevel,
-    ObjectName, Op, Precondition, Refusal, RequestId, Tags, query, upload_in,
+    ObjectName, Op, Precondition, Refusal, RequestId, query, upload_in,
 };
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, grant, name, object, root};
 
@@ -31,8 +32,7 @@ fn doc(number: u64) -> ObjectName {
 fn put_as(ObjectName { bucket, key }: ObjectName, number: u64) -> Op {
     let (root, upload) = (root(&number.to_string()), upload_in(2, number + 1));
     let content = Content { root, size: 1, content_type: ContentType::default(), upload };
-    let (tags, precondition) = (Tags::default(), Precondition::default());
-    Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: true }
+    ops::put_creating(bucket, key, content)
 }
 
 fn put(number: u64) -> Op {
@@ -57,8 +57,7 @@ fn delete(number: u64) -> Op {
 }
 
 fn rename(from: ObjectName, to: ObjectName) -> Op {
-    let (from_precondition, to_precondition) = (Precondition::default(), Precondition::default());
-    Op::Move { from, to, from_precondition, to_precondition }
+    ops::rename(from, to)
 }
 
 impl Cluster {

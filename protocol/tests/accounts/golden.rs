@@ -5,16 +5,13 @@ use protocol_base::WallTime;
 use protocol_base::format::encode;
 use protocol_metadata::metadata::accounts::{AccountRefusal, GroupOp, LoginOp};
 use protocol_metadata::metadata::policy::RequestContext;
+use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Access, Op, Refusal};
 
 use super::{
     accept, add_member, bearer, cluster, create_group, grant_group, invite, open, set_password,
 };
-use crate::cluster::name;
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
+use crate::cluster::{assert_golden, name};
 
 #[test]
 fn encodings_are_unchanged() {
@@ -69,6 +66,5 @@ fn encodings_are_unchanged() {
     for (key, value) in cluster.state.iter().filter(|(key, _)| key[0] == b'$') {
         lines.push(format!("row {} {}", hex(key), hex(value)).trim_end().to_owned());
     }
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -6,13 +6,11 @@ use protocol_metadata::metadata::accounts::oidc::{
     GroupMapping, OidcOp, OidcProvider, OidcSignIn, is_secure_url,
 };
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupOp, LoginOp};
-use protocol_metadata::metadata::{
-    Actor, ControlOp, FeatureLevel, Label, Op, Refusal, home, query,
-};
+use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::{Actor, FeatureLevel, Label, Op, Refusal, home, query};
 
-use super::golden::hex;
 use super::{accept, add_member, bearer, create_group, invite, open, set_password};
-use crate::cluster::{Cluster, create_restricted, name, token};
+use crate::cluster::{Cluster, assert_golden, create_restricted, name, token};
 
 const LIFETIME_MS: u64 = 60_000;
 const CLIENT_SECRET: &str = "hunter2";
@@ -38,8 +36,7 @@ fn configure(provider: OidcProvider) -> Op {
 /// Returns a cluster whose provider has the revision 300 and maps `Staff` to `team`.
 fn cluster() -> Cluster {
     let mut cluster = super::cluster();
-    let level = FeatureLevel::FILES;
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(FeatureLevel::FILES);
     cluster.admin(create_group("team"));
     cluster.index = 299;
     cluster.admin(configure(provider()));
@@ -308,6 +305,5 @@ fn encodings_are_unchanged() {
     {
         lines.push(format!("row {} {}", hex(key), hex(value)));
     }
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("oidc_golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("oidc_golden.txt"));
 }

@@ -7,9 +7,9 @@ use protocol_base::wire::{Message, Request};
 use protocol_blocks::repair::{InventoryRequest, Restore};
 use protocol_blocks::work::{Job, JobId, JobKind, Row, RowState};
 use protocol_metadata::metadata::s3::hex;
-use protocol_metadata::metadata::{Command, RequestId};
 
 use super::*;
+use crate::cluster::{assert_golden, command_line};
 
 #[test]
 fn encodings_are_unchanged() {
@@ -20,9 +20,7 @@ fn encodings_are_unchanged() {
     let mut lines = Vec::new();
     let mut run = |cluster: &mut Cluster, op: Op| {
         cluster.admin(op.clone());
-        let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(300));
-        let command = Command { request, at, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(command_line(op));
     };
     run(&mut cluster, set("docs", "2+1"));
     let convert = convert_op(&cluster, &pending(&cluster)[1]);
@@ -55,6 +53,5 @@ fn encodings_are_unchanged() {
     assert_eq!(Row::decode(&row.encode().unwrap()).as_ref(), Ok(&row));
     lines.push(format!("job {}", hex(&row.encode().unwrap())));
 
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -13,6 +13,7 @@ use protocol_metadata::metadata::{
     Actor, ClassOp, Content, ContentType, ControlOp, FeatureLevel, Label, Member, MemberState,
     ObjectName, Op, PendingVersion, Precondition, Refusal, Tags, UploadState, query,
 };
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
@@ -74,8 +75,7 @@ fn put_op(target: &str, size: u64, upload: OwnerId) -> Op {
     let ObjectName { bucket, key } = object(target);
     let content =
         Content { root: root(target), size, content_type: ContentType::default(), upload };
-    let (tags, precondition) = (Tags::default(), Precondition::default());
-    Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: true }
+    ops::put_creating(bucket, key, content)
 }
 
 fn put(cluster: &mut Cluster, target: &str, size: u64) -> OwnerId {

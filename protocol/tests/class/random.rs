@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use protocol_base::Prng;
 use protocol_metadata::metadata::UploadForm;
 use protocol_metadata::metadata::query::{ContentName, NamedContent};
+use testnet_data::ops;
 
 use super::*;
 
@@ -30,9 +31,8 @@ fn random_op(cluster: &Cluster, prng: &mut Prng) -> Option<Op> {
         3 => set(bucket.as_str(), pick(prng, &["replicated", "2+1", "4+2"])),
         4 => Op::Delete { bucket, key, precondition: Precondition::default() },
         5 | 6 => {
-            let (from_precondition, to_precondition) = Default::default();
             let (from, to) = (ObjectName { bucket, key }, object(&target(prng)));
-            Op::Move { from, to, from_precondition, to_precondition }
+            ops::rename(from, to)
         }
         7 => {
             let NamedContent { root, size, upload, .. } = all[prng.index(all.len())?];

@@ -6,7 +6,7 @@ use protocol_metadata::metadata::share::Scope;
 use protocol_metadata::metadata::{Actor, Command, Op, RequestId, StampedCommand};
 
 use super::{Drive, follow};
-use crate::cluster::name;
+use crate::cluster::{assert_golden, name};
 
 #[test]
 fn encodings_are_unchanged() {
@@ -30,6 +30,5 @@ fn encodings_are_unchanged() {
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'*');
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
     lines.extend(moving);
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -16,6 +16,7 @@ use protocol_metadata::metadata::{
     Precondition, SettingOp, Tags, query,
 };
 use serde_json::json;
+use testnet_data::ops;
 
 use crate::cluster::{Cluster, name, object, root};
 
@@ -133,13 +134,7 @@ impl Drive {
     }
 
     fn keep_versions(&mut self, keep: Option<u32>) {
-        self.run(Op::SetBucket {
-            name: name("box"),
-            owner: None,
-            keep_versions: Some(keep),
-            quota_bytes: None,
-            quota_objects: None,
-        });
+        self.run(ops::keep_versions(name("box"), keep));
     }
 
     fn deny(&mut self, user: &str, action: &str, keys: &str) {

@@ -10,6 +10,7 @@ use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
     Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Precondition, Tags,
 };
+use testnet_data::ops;
 
 use super::{cluster, drain, queued, rule, set_rules};
 use crate::cluster::{Cluster, name, object, root};
@@ -57,28 +58,13 @@ fn native_commands() {
     let (c, any) = (&mut cluster(), Precondition::default);
     c.put("bob", "docs/a").unwrap();
     assert_eq!(drain(c), ["ObjectCreated:Put docs/a"]);
-    let copy = Op::Copy {
-        from: object("docs/a"),
-        version: None,
-        to: object("docs/b"),
-        from_precondition: any(),
-        to_precondition: any(),
-        tags: None,
-        content_type: None,
-    };
+    let copy = ops::copy(object("docs/a"), object("docs/b"));
     causes(c, copy, &["ObjectCreated:Copy docs/b"]);
     let (from, to) = (object("docs/b"), object("docs/c"));
-    let rename = Op::Move { from, to, from_precondition: any(), to_precondition: any() };
+    let rename = ops::rename(from, to);
     let moved = causes(c, rename, &["ObjectRemoved:Delete docs/b", "ObjectCreated:Copy docs/c"]);
 
-    let set = |tags, public| Op::SetObject {
-        bucket: name("docs"),
-        key: name("a"),
-        tags,
-        content_type: None,
-        public,
-        precondition: any(),
-    };
+    let set = |tags, public| ops::set_object(name("docs"), name("a"), tags, None, public);
     causes(c, set(Some(tags()), None), &["ObjectTagging:Put docs/a"]);
     causes(c, set(Some(tags()), Some(false)), &[]);
     causes(c, set(Some(Tags::default()), None), &["ObjectTagging:Delete docs/a"]);

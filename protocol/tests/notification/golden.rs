@@ -11,7 +11,7 @@ use protocol_metadata::metadata::{Actor, Command, Op, Refusal, RequestId};
 use serde_json::{Value, json};
 
 use super::{create, queued, rule, set_rules, webhook};
-use crate::cluster::{Cluster, name, root};
+use crate::cluster::{Cluster, assert_golden, name, root};
 
 fn golden_rule() -> Rule {
     let events = vec!["s3:ObjectCreated:*".to_owned()];
@@ -63,8 +63,7 @@ fn encodings_are_unchanged() {
     let cluster = with_one_event();
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'!');
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }
 
 #[test]

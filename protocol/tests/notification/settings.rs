@@ -2,15 +2,14 @@
 
 use protocol_metadata::metadata::notification::{Authorization, NotificationOp, Rule, query};
 use protocol_metadata::metadata::s3::hex;
-use protocol_metadata::metadata::{BucketSetting, ControlOp, FeatureLevel, Op, SettingOp, policy};
+use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op, SettingOp, policy};
 use serde_json::json;
 
 use super::{cluster, drain, remove, rows, rule, set_rules, webhook};
 use crate::cluster::{Applied, Cluster, name};
 
 fn raise_level(cluster: &mut Cluster) {
-    let level = FeatureLevel::FILES;
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(FeatureLevel::FILES);
 }
 
 fn filter(cluster: &mut Cluster, prefix: &str, suffix: &str) -> Applied {

@@ -4,6 +4,7 @@ use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Command, RequestId, SettingRefusal};
 
 use super::*;
+use crate::cluster::{assert_golden, command_line};
 
 #[test]
 fn the_zone_setting_keeps_its_encoding() {
@@ -17,15 +18,12 @@ fn the_zone_setting_keeps_its_encoding() {
 fn encodings_are_unchanged() {
     let mut lines = Vec::new();
     for op in commands() {
-        let at = WallTime::from_unix_millis(300);
-        let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(command_line(op));
     }
     let stale = Refusal::from(SettingRefusal::StaleRevision);
     lines.push(format!("refusal {}", hex(&stale.encode().unwrap())));
     for (key, value) in option_rows(&configured_cluster()) {
         lines.push(format!("row {}={}", hex(&key), hex(&value)));
     }
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

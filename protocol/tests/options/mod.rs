@@ -20,8 +20,7 @@ const KEY: [u8; 4] = [0xde; 4];
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new();
     cluster.start_cluster_time();
-    let level = FeatureLevel::FILES;
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(FeatureLevel::FILES);
     cluster
 }
 

@@ -7,6 +7,7 @@ use protocol_metadata::metadata::s3::{
     VersionChange, VersionId, Website,
 };
 use protocol_metadata::metadata::{Access, AccessOp, ClassOp, Content, ContentType, query};
+use testnet_data::ops;
 
 use super::*;
 use crate::cluster::{grant, object, revoke, root};
@@ -112,17 +113,7 @@ fn native_commands(cluster: &mut Cluster) -> Vec<(&'static str, Op)> {
         ("PutObjectAcl", set_object("p/a", None, Some(true))),
         ("PutObjectAcl", set_object("p/a", None, Some(false))),
         ("PutObject", set_object("p/a", None, None)),
-        (
-            "PutObject",
-            Op::SetObject {
-                bucket: bucket(),
-                key: key(),
-                tags: None,
-                content_type,
-                public: None,
-                precondition: precondition(),
-            },
-        ),
+        ("PutObject", ops::set_object(bucket(), key(), None, content_type, None)),
         (
             "PutObject",
             Op::S3(S3Op::SetMetadata { name: a.clone(), metadata, precondition: precondition() }),
@@ -262,7 +253,7 @@ fn each_command_needs_exactly_its_actions() {
 fn settings_that_s3_lacks_stay_with_the_owner_and_obey_a_deny() {
     let mut start = cluster();
     start.admin(grant("box", "eve", Access::Read));
-    let (bucket, keep_versions) = (|| name("box"), Some(Some(1)));
+    let bucket = || name("box");
     let publish = Op::Access(AccessOp::SetBucketPublic { bucket: bucket(), public: true });
     for (action, op) in [
         ("PutBucketAcl", grant("box", "uma", Access::Write)),
@@ -272,16 +263,7 @@ fn settings_that_s3_lacks_stay_with_the_owner_and_obey_a_deny() {
             "PutLifecycleConfiguration",
             Op::Class(ClassOp::Set { bucket: bucket(), class: name("replicated") }),
         ),
-        (
-            "PutLifecycleConfiguration",
-            Op::SetBucket {
-                name: bucket(),
-                owner: None,
-                keep_versions,
-                quota_bytes: None,
-                quota_objects: None,
-            },
-        ),
+        ("PutLifecycleConfiguration", ops::keep_versions(bucket(), Some(1))),
     ] {
         let mut cluster = start.clone();
         cluster.set_policy(&[allow("ann", "*", ALL), deny("bob", action, ALL)]);
@@ -299,14 +281,7 @@ fn an_administrator_removes_a_policy_that_denies_everything() {
     let put = put_with(&cluster, |_| {});
     assert_denied(&mut cluster, "admin", &put);
     assert!(cluster.rights("admin").allows(&Operation::on_bucket(Action::GetBucketPolicy)));
-    let quota_bytes = Some(Some(100));
-    cluster.admin(Op::SetBucket {
-        name: name("box"),
-        owner: None,
-        keep_versions: None,
-        quota_bytes,
-        quota_objects: None,
-    });
+    cluster.admin(ops::quota_bytes(name("box"), Some(100)));
     cluster.set_policy(&[deny("*", "*", "*")]);
     cluster.admin(set(BucketSetting::Policy(None)));
     cluster.run("bob", put).unwrap();

@@ -12,6 +12,7 @@ use protocol_metadata::metadata::{ClockReading, Command, RequestId, StampedComma
 
 use super::encryption::join;
 use super::*;
+use crate::cluster::assert_golden;
 
 /// Returns a policy with every kind of principal, pattern, key and test.
 fn statements() -> Vec<Value> {
@@ -156,8 +157,7 @@ fn encodings_are_unchanged() {
     lines.extend(
         Action::ALL.iter().enumerate().map(|(bit, it)| format!("action {bit} {}", it.name())),
     );
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }
 
 #[test]

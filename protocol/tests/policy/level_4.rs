@@ -2,7 +2,8 @@
 
 use protocol_metadata::metadata::policy::Header;
 use protocol_metadata::metadata::s3::{NewObject, UserMetadata, hex};
-use protocol_metadata::metadata::{Command, ControlOp, FeatureLevel, RequestId, StampedCommand};
+use protocol_metadata::metadata::{Command, FeatureLevel, RequestId, StampedCommand};
+use testnet_data::ops;
 
 use super::commands::{begin_upload, complete, put_part};
 use super::*;
@@ -10,8 +11,7 @@ use super::*;
 const ALL: &str = "box box/*";
 
 pub(super) fn upgraded(mut cluster: Cluster) -> Cluster {
-    let level = FeatureLevel::FILES;
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(FeatureLevel::FILES);
     cluster
 }
 
@@ -143,13 +143,7 @@ fn the_initiator_of_an_upload_need_not_repeat_its_headers() {
 fn the_version_limit_does_not_get_around_a_deny() {
     for (mut cluster, expected) in [(cluster(), 2), (upgraded(cluster()), 5)] {
         cluster.set_versioning(true);
-        cluster.admin(Op::SetBucket {
-            name: name("box"),
-            owner: None,
-            keep_versions: Some(Some(2)),
-            quota_bytes: None,
-            quota_objects: None,
-        });
+        cluster.admin(ops::keep_versions(name("box"), Some(2)));
         cluster.set_policy(&[deny("bob", "DeleteObjectVersion", "box/kept")]);
         for target in ["kept", "other"].repeat(5) {
             cluster.write(target);

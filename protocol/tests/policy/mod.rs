@@ -21,6 +21,7 @@ use protocol_metadata::metadata::{
     Tags,
 };
 use serde_json::{Value, json};
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, create_restricted, name};
 use crate::s3::store::key;
@@ -103,8 +104,7 @@ fn copy_op(from: ObjectName, version: Option<u64>, to: ObjectName) -> Op {
 }
 
 fn move_op(from: ObjectName, to: ObjectName) -> Op {
-    let (from_precondition, to_precondition) = Default::default();
-    Op::Move { from, to, from_precondition, to_precondition }
+    ops::rename(from, to)
 }
 
 fn set_object(target: &str, tags: Option<Tags>, public: Option<bool>) -> Op {

@@ -1,12 +1,11 @@
 //! Golden vectors for the commands, refusals and rows of user quotas. They must never change.
 
-use protocol_base::WallTime;
 use protocol_base::limits::USAGE_COUNT_STEP;
 use protocol_metadata::metadata::s3::hex;
-use protocol_metadata::metadata::{Actor, Command, Op, QuotaOp, Refusal, RequestId, upload_in};
+use protocol_metadata::metadata::{Op, QuotaOp, Refusal, upload_in};
 
 use super::{charge, pin, put, raise_level, set_quota};
-use crate::cluster::{Cluster, name};
+use crate::cluster::{Cluster, assert_golden, command_line, name};
 
 fn rows(cluster: &Cluster) -> Vec<String> {
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'8');
@@ -36,9 +35,7 @@ fn encodings_are_unchanged() {
         ("ann", charge(upload, 300, true)),
     ] {
         cluster.run(user, op.clone()).unwrap();
-        let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(300));
-        let command = Command { request, at, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(command_line(op));
     }
     for refusal in [
         Refusal::UserQuotaExceeded { user: name("ann"), limit: 300, used: 7 },
@@ -47,6 +44,5 @@ fn encodings_are_unchanged() {
         lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
     }
     lines.extend(rows(&cluster));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

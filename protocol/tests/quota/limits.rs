@@ -2,6 +2,7 @@
 
 use protocol_metadata::metadata::s3::{Origin, PutObject};
 use protocol_metadata::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
+use testnet_data::ops;
 
 use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, root};
@@ -71,15 +72,7 @@ fn buckets_parts_pins_and_uploads_share_one_limit() {
     assert_over_quota(part(&mut cluster, id, 2, 1), "bob");
     assert_over_quota(pin(&mut cluster, "bob", "y", 1), "bob");
     assert_over_quota(cluster.run("bob", charge(upload, 1, false)), "bob");
-    let copy = Op::Copy {
-        from: object("docs/a"),
-        version: None,
-        to: object("box/copy"),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-        tags: None,
-        content_type: None,
-    };
+    let copy = ops::copy(object("docs/a"), object("box/copy"));
     assert_over_quota(cluster.run("bob", copy), "bob");
     assert_eq!(query::bucket(&cluster.state, &name("fresh")), Ok(None));
     assert_eq!(usage_of(&cluster, "bob").total(), 100);

@@ -10,6 +10,7 @@ use protocol_metadata::metadata::{
     Content, ContentType, ControlOp, FeatureLevel, ObjectName, Op, Precondition, QuotaOp, Tags,
     Usage, query,
 };
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
@@ -32,8 +33,7 @@ fn set_bucket(bucket: &str, owner: Option<&str>, quota_bytes: Option<u64>) -> Op
 }
 
 fn raise_level(cluster: &mut Cluster) {
-    let level = FeatureLevel::DATA_SAFETY;
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(FeatureLevel::DATA_SAFETY);
 }
 
 /// Returns a cluster at level 3 in which `bob` owns the native bucket `docs` and the unversioned
@@ -52,9 +52,7 @@ fn put(cluster: &mut Cluster, user: &str, target: &str, size: u64) -> Applied {
     let ObjectName { bucket, key } = object(target);
     let content_type = ContentType::default();
     let content = Content { root: root(target), size, content_type, upload: cluster.upload() };
-    let (tags, precondition) = (Tags::default(), Precondition::default());
-    let op =
-        Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: true };
+    let op = ops::put_creating(bucket, key, content);
     cluster.run(user, op)
 }
 

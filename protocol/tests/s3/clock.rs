@@ -6,9 +6,9 @@ use protocol_metadata::metadata::s3::{
     RetentionMode, S3Refusal, VersionChange, VersionId, query as s3_query,
 };
 use protocol_metadata::metadata::{
-    Actor, ClockReading, Command, DueEntry, Op, Precondition, RequestId, StampedCommand, Tags,
-    query,
+    Actor, ClockReading, Command, DueEntry, Op, RequestId, StampedCommand, Tags, query,
 };
+use testnet_data::ops;
 
 use super::store::{DAY_MS, change, configure, delete, key};
 use crate::cluster::{Cluster, name};
@@ -209,14 +209,7 @@ fn a_locked_version_keeps_its_tags_number_owner_and_time() {
     cluster.s3(change("a", id, VersionChange::LegalHold(true))).unwrap();
     let before = cluster.find("a", None).unwrap();
     cluster.pass(5);
-    let set = |tags, public| Op::SetObject {
-        bucket: name("box"),
-        key: name("a"),
-        tags,
-        content_type: None,
-        public,
-        precondition: Precondition::default(),
-    };
+    let set = |tags, public| ops::set_object(name("box"), name("a"), tags, None, public);
     let locked = Err(S3Refusal::Locked.into());
     assert_eq!(cluster.run("admin", set(Some(tags("x")), None)), locked);
     assert_eq!(cluster.s3(change("a", id, VersionChange::Tags(tags("x")))), locked);

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::store::{change, configure, create, delete, key};
-use crate::cluster::{Cluster, name, root};
+use crate::cluster::{Cluster, assert_golden, name, root};
 
 fn commands(cluster: &Cluster) -> Vec<S3Op> {
     let pairs = || [("k".to_owned(), "v".to_owned())].into();
@@ -140,6 +140,5 @@ fn encodings_are_unchanged() {
     let block = manifest.encode().unwrap();
     assert_eq!(Manifest::decode(&block), Ok(manifest));
     lines.push(format!("manifest {}", hex(&block)));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -4,6 +4,7 @@ use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Period, Retention, RetentionMode, S3Refusal, VersionChange,
 };
 use protocol_metadata::metadata::{Access, Op, Precondition, Refusal};
+use testnet_data::ops;
 
 use super::store::{DAY_MS, change, configure, delete};
 use crate::cluster::{Applied, Cluster, grant, name};
@@ -23,25 +24,13 @@ fn no_native_command_removes_a_locked_version() {
     let mut cluster = retaining(RetentionMode::Compliance);
     cluster.put("bob", "box/a").unwrap();
     let id = cluster.ids("a")[0];
-    let set = |content_type, public| Op::SetObject {
-        bucket: name("box"),
-        key: name("a"),
-        tags: None,
-        content_type,
-        public,
-        precondition: Precondition::default(),
-    };
+    let set =
+        |content_type, public| ops::set_object(name("box"), name("a"), None, content_type, public);
     assert_eq!(cluster.run("admin", set(Some(name("text/plain")), None)), LOCKED);
     let version = cluster.admin(set(None, Some(true)));
     let remove = Op::DeleteVersion { bucket: name("box"), key: name("a"), version };
     assert_eq!(cluster.run("admin", remove.clone()), LOCKED);
-    cluster.admin(Op::SetBucket {
-        name: name("box"),
-        owner: None,
-        keep_versions: Some(Some(1)),
-        quota_bytes: None,
-        quota_objects: None,
-    });
+    cluster.admin(ops::keep_versions(name("box"), Some(1)));
     cluster.put("bob", "box/a").unwrap();
     let precondition = Precondition::default();
     cluster.admin(Op::Delete { bucket: name("box"), key: name("a"), precondition });

@@ -2,6 +2,7 @@
 
 use protocol_metadata::metadata::s3::{Assembly, VersionChange, VersionId};
 use protocol_metadata::metadata::{ObjectName, Op, Precondition, Refusal, query};
+use testnet_data::ops;
 
 use super::store::{DAY_MS, change, delete};
 use crate::cluster::{Applied, Cluster, name, object, root};
@@ -14,9 +15,8 @@ impl Cluster {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Applied {
-        let (from_precondition, to_precondition) = Default::default();
         let (from, to) = (object(from), object(to));
-        self.run("bob", Op::Move { from, to, from_precondition, to_precondition })
+        self.run("bob", ops::rename(from, to))
     }
 
     /// Returns the version numbers of an object, newest first.
@@ -73,13 +73,7 @@ fn a_move_that_would_discard_versions_is_refused() {
     let mut cluster = Cluster::at_level_3(false);
     let numbers = [cluster.put_numbered("docs/a"), cluster.put_numbered("docs/a")];
     cluster.put_numbered("few/other");
-    cluster.admin(Op::SetBucket {
-        name: name("few"),
-        owner: None,
-        keep_versions: Some(Some(1)),
-        quota_bytes: None,
-        quota_objects: None,
-    });
+    cluster.admin(ops::keep_versions(name("few"), Some(1)));
     for target in ["box/a", "few/a"] {
         let refusal = cluster.rename("docs/a", target).unwrap_err();
         assert!(matches!(&refusal, Refusal::Invalid { detail } if detail.contains("keeps 1")));
@@ -92,13 +86,7 @@ fn a_move_is_refused_if_newer_versions_in_another_bucket_would_displace_its_own(
     let mut cluster = Cluster::at_level_3(false);
     let targets = ["few/older", "docs/a", "docs/a", "few/newer"];
     let [_, first, second, _] = targets.map(|target| cluster.put_numbered(target));
-    cluster.admin(Op::SetBucket {
-        name: name("few"),
-        owner: None,
-        keep_versions: Some(Some(2)),
-        quota_bytes: None,
-        quota_objects: None,
-    });
+    cluster.admin(ops::keep_versions(name("few"), Some(2)));
     let refusal = cluster.rename("docs/a", "few/newer").unwrap_err();
     assert!(matches!(&refusal, Refusal::Invalid { detail } if detail.contains("keeps 2")));
     assert_eq!(cluster.numbers("docs/a"), [second, first]);
@@ -141,15 +129,7 @@ fn the_last_reference_to_go_sets_the_deadline() {
     let mut cluster = Cluster::at_level_3(false);
     let upload = cluster.upload();
     cluster.put("bob", "docs/a").unwrap();
-    let copy = Op::Copy {
-        from: object("docs/a"),
-        version: None,
-        to: object("box/a"),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-        tags: None,
-        content_type: None,
-    };
+    let copy = ops::copy(object("docs/a"), object("box/a"));
     cluster.run("bob", copy).unwrap();
     let precondition = Precondition::default();
     cluster.run("bob", Op::Delete { bucket: name("docs"), key: name("a"), precondition }).unwrap();

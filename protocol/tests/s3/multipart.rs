@@ -6,6 +6,7 @@ use protocol_metadata::metadata::s3::{
     ListedPart, Origin, Part, PutObject, S3Op, S3Refusal, hex, query, select_parts,
 };
 use protocol_metadata::metadata::{Op, Refusal};
+use testnet_data::ops;
 
 use super::store::key;
 use crate::cluster::{Cluster, name, root};
@@ -65,13 +66,7 @@ fn completion_ends_the_upload_once() {
 #[test]
 fn parts_count_against_the_quota_and_go_with_their_bucket() {
     let mut cluster = Cluster::with_bucket(false);
-    cluster.admin(Op::SetBucket {
-        name: name("box"),
-        owner: None,
-        keep_versions: None,
-        quota_bytes: Some(Some(100)),
-        quota_objects: None,
-    });
+    cluster.admin(ops::quota_bytes(name("box"), Some(100)));
     let (first, second) = (cluster.start("a"), cluster.start("a"));
     cluster.part(first, 1, 60).unwrap();
     let part = cluster.part(first, 1, 70).unwrap();

@@ -5,6 +5,7 @@ use protocol_metadata::metadata::s3::{
     VersionId, query,
 };
 use protocol_metadata::metadata::{Access, Content, ContentType, Op, Precondition, Refusal, Tags};
+use testnet_data::ops;
 
 use super::store::{DAY_MS, change, create, delete, id_of, key};
 use crate::cluster::{Cluster, grant, name, object, root};
@@ -23,15 +24,9 @@ fn level_1_rejects_s3_commands_and_native_commands_write_no_s3_rows() {
     let refusal = cluster.s3(create(false)).unwrap_err();
     assert!(refusal.to_string().contains("shoal cluster upgrade"), "{refusal}");
     cluster.put("bob", "docs/a").unwrap();
-    let (bucket, key, precondition) = (name("docs"), name("a"), Precondition::default());
-    let set = Op::SetObject {
-        bucket,
-        key,
-        tags: Some(tags()),
-        content_type: None,
-        public: None,
-        precondition,
-    };
+    let bucket = name("docs");
+    let key = name("a");
+    let set = ops::set_object(bucket, key, Some(tags()), None, None);
     cluster.run("bob", set).unwrap();
     cluster.run("bob", native_delete("docs", "a")).unwrap();
     assert!(cluster.s3_rows().is_empty());
@@ -141,15 +136,11 @@ fn user_metadata_follows_a_native_move() {
     let mut cluster = Cluster::new();
     let metadata = UserMetadata::new([("mtime".to_owned(), "1.5".to_owned())].into()).unwrap();
     let content_type = ContentType::default();
-    let put = Op::Put {
-        bucket: name("docs"),
-        key: name("a"),
-        content: Content { root: root("a"), size: 1, content_type, upload: cluster.upload() },
-        tags: Tags::default(),
-        public: false,
-        precondition: Precondition::default(),
-        create_bucket: false,
-    };
+    let put = ops::put(
+        name("docs"),
+        name("a"),
+        Content { root: root("a"), size: 1, content_type, upload: cluster.upload() },
+    );
     assert_eq!(put.clone().with_metadata(UserMetadata::default()), put);
     cluster.admin(put.with_metadata(metadata.clone()));
     let (from, to) = (object("docs/a"), object("docs/b"));

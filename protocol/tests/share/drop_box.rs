@@ -5,6 +5,7 @@ use protocol_base::limits::{DROP_NAME_BYTES_MAX, DROP_PREFIX_BYTES_MAX};
 use protocol_metadata::metadata::policy::PublicAccessBlock;
 use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal, Volume};
 use protocol_metadata::metadata::{Access, ListQuery, Op, Precondition, QuotaOp, Refusal, query};
+use testnet_data::ops;
 
 use super::{
     cluster, create, deny_insecure, drop_box, folder, link, new_link, receive, refused, set_block,
@@ -81,13 +82,7 @@ fn quotas_and_policies_bind_uploads_and_a_refusal_uses_no_room() {
         buckets: None,
     }));
     assert!(matches!(send(&mut cluster, id, "a", 20), Err(Refusal::UserQuotaExceeded { .. })));
-    cluster.admin(Op::SetBucket {
-        name: name("docs"),
-        owner: None,
-        keep_versions: None,
-        quota_bytes: Some(Some(10)),
-        quota_objects: None,
-    });
+    cluster.admin(ops::quota_bytes(name("docs"), Some(10)));
     assert!(matches!(send(&mut cluster, id, "a", 10), Err(Refusal::QuotaExceeded { .. })));
     deny_insecure(&mut cluster, "s3:PutObject", "*.exe");
     assert_eq!(send(&mut cluster, id, "a.exe", 1).unwrap_err().kind(), Kind::Denied);

@@ -3,10 +3,10 @@
 use protocol_base::WallTime;
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal};
-use protocol_metadata::metadata::{Actor, Command, Op, PasswordHash, Refusal, RequestId};
+use protocol_metadata::metadata::{Op, PasswordHash, Refusal};
 
 use super::{cluster, create, drop_box, file, folder, new_link, receive, stored};
-use crate::cluster::name;
+use crate::cluster::{assert_golden, command_line, name};
 
 #[test]
 fn encodings_are_unchanged() {
@@ -27,9 +27,7 @@ fn encodings_are_unchanged() {
             _ => Op::Share(ShareOp::Revoke { id: 102 }),
         };
         cluster.run("bob", op.clone()).unwrap();
-        let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(300));
-        let command = Command { request, at, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(command_line(op));
     }
     for refusal in [
         ShareRefusal::NoShare(300),
@@ -49,6 +47,5 @@ fn encodings_are_unchanged() {
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
     let code = stored(&cluster, 101).unlock_code(WallTime::from_unix_millis(300));
     lines.push(format!("code {}", code.unwrap()));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

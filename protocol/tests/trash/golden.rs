@@ -7,7 +7,7 @@ use protocol_metadata::metadata::{BucketSetting, Precondition};
 use serde::Serialize;
 
 use super::{delete, keep_deleted, rename, tag, write};
-use crate::cluster::{Cluster, name, object};
+use crate::cluster::{Cluster, assert_golden, name, object};
 
 fn line(kind: &str, value: &impl Serialize) -> String {
     format!("{kind} {}", hex(&postcard::to_stdvec(value).unwrap()))
@@ -46,6 +46,5 @@ fn encodings_are_unchanged() {
         TrashRefusal::Changed,
     ];
     lines.extend(refusals.iter().map(|refusal| line("refusal", refusal)));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

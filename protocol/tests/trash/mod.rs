@@ -10,6 +10,7 @@ use protocol_metadata::metadata::{
     BucketSetting, Content, ContentType, ObjectName, ObjectVersion, Op, Precondition, SettingOp,
     Tags, query,
 };
+use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
@@ -25,9 +26,7 @@ fn cluster() -> Cluster {
 fn write(cluster: &mut Cluster, target: &str, text: &str) -> u64 {
     let (ObjectName { bucket, key }, content_type) = (object(target), ContentType::default());
     let content = Content { root: root(text), size: 1, content_type, upload: cluster.upload() };
-    let (tags, precondition) = Default::default();
-    let op =
-        Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: true };
+    let op = ops::put_creating(bucket, key, content);
     cluster.run("bob", op).unwrap();
     cluster.index
 }
@@ -40,16 +39,14 @@ fn delete(cluster: &mut Cluster, target: &str) -> u64 {
 }
 
 fn rename(cluster: &mut Cluster, from: &str, to: &str) {
-    let (from_precondition, to_precondition) = Default::default();
-    let op = Op::Move { from: object(from), to: object(to), from_precondition, to_precondition };
+    let op = ops::rename(object(from), object(to));
     cluster.run("bob", op).unwrap();
 }
 
 fn tag(cluster: &mut Cluster, target: &str, colour: &str) {
     let ObjectName { bucket, key } = object(target);
     let tags = Some(Tags::new([("colour".to_owned(), colour.to_owned())].into()).unwrap());
-    let precondition = Precondition::default();
-    let op = Op::SetObject { bucket, key, tags, content_type: None, public: None, precondition };
+    let op = ops::set_object(bucket, key, tags, None, None);
     cluster.run("bob", op).unwrap();
 }
 

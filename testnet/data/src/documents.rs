@@ -60,35 +60,38 @@ impl DocumentFormat {
 /// Returns a PDF with these pages. Lines are not wrapped, and about 100 letters fit on one.
 pub fn pdf(pages: &[&str]) -> Vec<u8> {
     // Three shared objects come first, and then each page and its content stream.
-    let page_id = |index: usize| 4 + 2 * index;
-    let kids: Vec<String> =
-        (0..pages.len()).map(|index| format!("{} 0 R", page_id(index))).collect();
-    let mut objects = vec![
-        "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),
-        format!("<< /Type /Pages /Kids [{}] /Count {} >>", kids.join(" "), pages.len()),
-        "<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica /Encoding /WinAnsiEncoding >>"
-            .to_owned(),
-    ];
-    for (index, text) in pages.iter().enumerate() {
-        objects.push(format!(
-            "<< /Type /Page /Parent 2 0 R /MediaBox [0 0 595 842] /Contents {} 0 R \
-             /Resources << /Font << /F1 3 0 R >> >> >>",
-            page_id(index) + 1
-        ));
+    let stream = |text: &&str| {
         let lines = text.replace('\n', ") Tj 0 -16 Td (");
-        let stream = format!("BT /F1 9 Tf 40 800 Td ({lines}) Tj ET");
-        objects.push(format!("<< /Length {} >>\nstream\n{stream}\nendstream", stream.len()));
+        format!("BT /F 9 Tf 40 800 Td ({lines}) Tj ET")
+    };
+    pdf_of_streams(&Vec::from_iter(pages.iter().map(stream)), 595, 842)
+}
+
+/// Returns a PDF with one content stream per page. Its font is `/F`, and sizes are in points.
+pub fn pdf_of_streams(pages: &[String], width: usize, height: usize) -> Vec<u8> {
+    let kids: String = (0..pages.len()).map(|index| format!("{} 0 R ", 5 + 2 * index)).collect();
+    let mut objects = vec![
+        "<</Type/Catalog/Pages 2 0 R>>".to_owned(),
+        format!("<</Type/Pages/Kids[{kids}]/Count {}>>", pages.len()),
+        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>".to_owned(),
+    ];
+    for page in pages {
+        objects.push(format!("<</Length {}>>\nstream\n{page}\nendstream", page.len()));
+        let contents = objects.len();
+        objects.push(format!(
+            "<</Type/Page/Parent 2 0 R/MediaBox[0 0 {width} {height}]\
+             /Resources<</Font<</F 3 0 R>>>>/Contents {contents} 0 R>>"
+        ));
     }
     let size = objects.len() + 1;
     let mut file = "%PDF-1.4\n".to_owned();
-    let mut xref = format!("xref\n0 {size}\n0000000000 65535 f \n");
+    let mut table = format!("xref\n0 {size}\n0000000000 65535 f \n");
     for (index, object) in objects.iter().enumerate() {
-        xref += &format!("{:010} 00000 n \n", file.len());
+        table += &format!("{:010} 00000 n \n", file.len());
         file += &format!("{} 0 obj\n{object}\nendobj\n", index + 1);
     }
     let start = file.len();
-    format!("{file}{xref}trailer\n<< /Size {size} /Root 1 0 R >>\nstartxref\n{start}\n%%EOF\n")
-        .into()
+    format!("{file}{table}trailer\n<</Size {size}/Root 1 0 R>>\nstartxref\n{start}\n%%EOF\n").into()
 }
 
 fn docx(text: &str) -> Vec<u8> {

@@ -3,4 +3,6 @@
 pub mod content;
 pub mod corpus;
 pub mod documents;
+pub mod ops;
+pub mod trees;
 pub mod words;

@@ -227,6 +227,50 @@ fn unsupported_bug(bug: BugName) -> io::Error {
     io::Error::other(format!("this scenario does not support the injected bug {bug:?}"))
 }
 
+/// Prints the runs of a range of seeds, and tracks which of them failed.
+struct Report<'a, W> {
+    args: &'a SimArgs,
+    out: &'a mut W,
+    /// The properties that the injected bug violates, if there is one.
+    expected: &'a [Property],
+    failed: Vec<u64>,
+}
+
+impl<W: Write> Report<'_, W> {
+    /// Prints a run, and returns whether it detected the injected bug.
+    fn add(
+        &mut self,
+        seed: u64,
+        lines: &[String],
+        summary: &str,
+        violations: &[Violation],
+    ) -> io::Result<bool> {
+        for line in lines {
+            writeln!(self.out, "{line}")?;
+        }
+        writeln!(self.out, "{summary}")?;
+        for violation in violations {
+            writeln!(self.out, "  violation {violation}")?;
+        }
+        if !violations.is_empty() {
+            self.failed.push(seed);
+        }
+        let found = violations.iter().find(|it| self.expected.contains(&it.property));
+        if let Some(name) = found.map(|it| it.property.name()) {
+            let attempt = seed - self.args.seed + 1;
+            writeln!(self.out, "found at seed {seed}, attempt {attempt}, by {name}")?;
+        }
+        Ok(found.is_some())
+    }
+
+    /// Prints the last line, and returns whether the command succeeded.
+    fn finish(self) -> io::Result<bool> {
+        let Self { args, out, failed, .. } = self;
+        writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
+        Ok(failed.is_empty() && args.plant.is_none())
+    }
+}
+
 fn run_catalogs(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     let believe_lagging = match args.plant {
         None => false,
@@ -234,27 +278,16 @@ fn run_catalogs(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         Some(other) => return Err(unsupported_bug(other)),
     };
     let options = catalogs::Options { believe_lagging, verbose: args.trace };
-    let mut failed = Vec::new();
+    let expected = believe_lagging.then_some(Property::Withdrawn);
+    let expected = expected.as_slice();
+    let mut report = Report { args, out, expected, failed: Vec::new() };
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = catalogs::run(seed, &options)?;
-        for line in &outcome.lines {
-            writeln!(out, "{line}")?;
-        }
-        writeln!(out, "{}", outcome.summary())?;
-        for violation in &outcome.violations {
-            writeln!(out, "  violation {violation}")?;
-        }
-        if !outcome.violations.is_empty() {
-            failed.push(seed);
-        }
-        let detects_bug = |violation: &Violation| violation.property == Property::Withdrawn;
-        if believe_lagging && outcome.violations.iter().any(detects_bug) {
-            writeln!(out, "found at seed {seed}, attempt {}", seed - args.seed + 1)?;
+        if report.add(seed, &outcome.lines, &outcome.summary(), &outcome.violations)? {
             return Ok(true);
         }
     }
-    writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
-    Ok(failed.is_empty() && args.plant.is_none())
+    report.finish()
 }
 
 fn run_storage(args: &SimArgs, workload: Workload, out: &mut impl Write) -> io::Result<bool> {
@@ -262,92 +295,53 @@ fn run_storage(args: &SimArgs, workload: Workload, out: &mut impl Write) -> io::
     let (peers, bug, verbose) = (args.peers, bug.transpose()?, args.trace);
     let options = storage::Options { workload, peers, bug, verbose, ..storage::Options::default() };
     let run_seed = if args.scenario == ScenarioName::Texts { texts::run } else { storage::run };
-    let (mut failed, mut totals) = (Vec::new(), BTreeMap::<&str, u64>::new());
+    let expected = bug.and_then(storage::violated_by);
+    let expected = expected.as_slice();
+    let mut report = Report { args, out, expected, failed: Vec::new() };
+    let mut totals = BTreeMap::<&str, u64>::new();
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = run_seed(seed, &options)?;
-        for line in outcome.lines.iter().chain([&outcome.summary]) {
-            writeln!(out, "{line}")?;
-        }
-        for violation in &outcome.violations {
-            writeln!(out, "  violation {violation}")?;
+        if report.add(seed, &outcome.lines, &outcome.summary, &outcome.violations)? {
+            return Ok(true);
         }
         for (name, count) in outcome.counts {
             *totals.entry(name).or_default() += count;
         }
-        if !outcome.violations.is_empty() {
-            failed.push(seed);
-        }
-        if let Some(property) = bug.and_then(storage::violated_by)
-            && outcome.violations.iter().any(|violation| violation.property == property)
-        {
-            let name = property.name();
-            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
-            return Ok(true);
-        }
     }
-    writeln!(out, "completed: {totals:?}")?;
-    writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
-    Ok(failed.is_empty() && args.plant.is_none())
+    writeln!(report.out, "completed: {totals:?}")?;
+    report.finish()
 }
 
 fn run_meta(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     let plant = args.plant.map(|bug| bug.for_meta().ok_or_else(|| unsupported_bug(bug)));
     let options =
         consensus::Options { peers: args.peers, plant: plant.transpose()?, verbose: args.trace };
-    let mut failed = Vec::new();
+    let expected = options.plant.map_or(&[][..], |bug| bug.violated_properties());
+    let mut report = Report { args, out, expected, failed: Vec::new() };
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = consensus::run(seed, &options)?;
-        for line in &outcome.lines {
-            writeln!(out, "{line}")?;
-        }
-        writeln!(out, "{}", outcome.summary())?;
-        for violation in &outcome.violations {
-            writeln!(out, "  violation {violation}")?;
-        }
-        if !outcome.violations.is_empty() {
-            failed.push(seed);
-        }
-        let detects_bug = |plant: consensus::InjectedBug| {
-            outcome
-                .violations
-                .iter()
-                .find(|violation| plant.violated_properties().contains(&violation.property))
-        };
-        if let Some(violation) = options.plant.and_then(detects_bug) {
-            let name = violation.property.name();
-            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
+        if report.add(seed, &outcome.lines, &outcome.summary(), &outcome.violations)? {
             return Ok(true);
         }
     }
-    writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
-    Ok(failed.is_empty() && args.plant.is_none())
+    report.finish()
 }
 
 fn run_faults(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     let plant = args.plant.map(|bug| bug.for_faults().ok_or_else(|| unsupported_bug(bug)));
     let plant = plant.transpose()?;
     let options = Options { peers: args.peers, plant, verbose: args.trace, ..Options::default() };
-    let mut failed = Vec::new();
+    let expected = options.plant.map_or(&[][..], |bug| bug.violated_properties());
+    let mut report = Report { args, out, expected, failed: Vec::new() };
     let mut total = Stats::default();
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = run(seed, &options)?;
-        print(&outcome, out)?;
-        total.add(&outcome.stats);
-        if !outcome.violations.is_empty() {
-            failed.push(seed);
-        }
-        let detects_bug = |plant: InjectedBug| {
-            outcome
-                .violations
-                .iter()
-                .find(|violation| plant.violated_properties().contains(&violation.property))
-        };
-        if let Some(violation) = options.plant.and_then(detects_bug) {
-            let name = violation.property.name();
-            writeln!(out, "found at seed {seed}, attempt {}, by {name}", seed - args.seed + 1)?;
+        if report.add(seed, &outcome.lines, &summary(&outcome), &outcome.violations)? {
             return Ok(true);
         }
+        total.add(&outcome.stats);
     }
+    let out = &mut report.out;
     writeln!(
         out,
         "uploads: {} acknowledged, refused {}",
@@ -363,8 +357,7 @@ fn run_faults(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         format_counts(&total.failed)
     )?;
     writeln!(out, "faults: {:?}", total.faults)?;
-    writeln!(out, "{} seeds, {} with violations {failed:?}", args.count, failed.len())?;
-    Ok(failed.is_empty() && args.plant.is_none())
+    report.finish()
 }
 
 /// Formats counts by error kind. Requests that got no response are listed as `gone`.
@@ -373,16 +366,12 @@ fn format_counts(kinds: &BTreeMap<Option<Kind>, u64>) -> String {
     kinds.iter().map(|(kind, count)| format!("{} {count} ", name(kind))).collect()
 }
 
-fn print(outcome: &Outcome, out: &mut impl Write) -> io::Result<()> {
-    for line in &outcome.lines {
-        writeln!(out, "{line}")?;
-    }
+fn summary(outcome: &Outcome) -> String {
     let stats = &outcome.stats;
     let refused: u64 = stats.refused.values().sum();
     let failed: u64 = stats.failed.values().sum();
     let faults: u64 = stats.faults.values().sum();
-    writeln!(
-        out,
+    format!(
         "seed {} digest {} peers {} uploads {}+{refused} downloads {}+{failed} faults {faults} events {} virtual {} s",
         outcome.seed,
         outcome.digest,
@@ -391,9 +380,5 @@ fn print(outcome: &Outcome, out: &mut impl Write) -> io::Result<()> {
         stats.delivered,
         outcome.events,
         outcome.duration.as_secs(),
-    )?;
-    for violation in &outcome.violations {
-        writeln!(out, "  violation {violation}")?;
-    }
-    Ok(())
+    )
 }

@@ -18,9 +18,10 @@ use protocol_base::{Cid, ClusterId, Codec, PeerId, WallTime};
 use protocol_metadata::backup::{BackupEncoder, BackupHeader};
 use protocol_metadata::metadata::{
     self, Actor, BucketName, Content, ContentType, DisplayName, Draft, FeatureLevel, Member,
-    MemberState, ObjectKey, Op, Precondition, RequestId, Tags, UserName, upload_in,
+    MemberState, ObjectKey, Op, RequestId, UserName, upload_in,
 };
 use serde::Serialize;
+use testnet_data::ops;
 use tokio::process::Command;
 
 use super::report::Table;
@@ -164,15 +165,11 @@ fn generate(path: &Path, objects: u64) -> anyhow::Result<()> {
             content_type: ContentType::default(),
             upload: upload_in(session, number),
         };
-        let op = Op::Put {
-            bucket: BucketName::new("photos")?,
-            key: ObjectKey::new(&format!("album-{}/image-{number}.jpg", number / 1_000))?,
+        let op = ops::put_creating(
+            BucketName::new("photos")?,
+            ObjectKey::new(&format!("album-{}/image-{number}.jpg", number / 1_000))?,
             content,
-            tags: Tags::default(),
-            public: false,
-            precondition: Precondition::default(),
-            create_bucket: true,
-        };
+        );
         apply(Actor::User(UserName::admin()), op)?;
     }
     let header =

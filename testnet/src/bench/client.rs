@@ -123,6 +123,6 @@ pub(super) async fn range(url: &str, cid: &str, first: u64, last: u64) -> anyhow
     run(url, &["cat", cid, "--range", &format!("{first}-{last}")]).await
 }
 
-fn text(path: &Path) -> anyhow::Result<&str> {
+pub(super) fn text(path: &Path) -> anyhow::Result<&str> {
     path.to_str().with_context(|| format!("{} is not Unicode", path.display()))
 }

@@ -1,29 +1,22 @@
 //! Traffic, time and client memory of a sync between two clusters, before and after an append.
-#![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-use std::process::Stdio;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use testnet_fakes::proxy::Proxy;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
-use tokio::task::JoinHandle;
 
 use super::client;
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions, program};
-use crate::process;
 
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
@@ -97,20 +90,24 @@ async fn measure(
     fs::create_dir_all(home.join("shoal"))?;
     let path = home.join("shoal/profiles.toml");
     let mut profiles = File::options().write(true).create_new(true).mode(0o600).open(path)?;
-    let relays = [Relay::start(source).await?, Relay::start(destination).await?];
+    let relays = [Proxy::start(source, None).await?, Proxy::start(destination, None).await?];
     for (name, url, relay) in [("from", source, &relays[0]), ("to", destination, &relays[1])] {
         client::run(url, &["user", "create", "copier", "--restricted"]).await?;
         client::run(url, &["bucket", "create", "data", "--owner", "copier"]).await?;
         let token = field(url, &["key", "create", "--user", "copier", "--json"], "token").await?;
-        writeln!(profiles, "[{name}]\nendpoints = [\"{}\"]\ntoken = \"{token}\"", relay.url)?;
+        writeln!(
+            profiles,
+            "[{name}]\nendpoints = [\"http://{}\"]\ntoken = \"{token}\"",
+            relay.address
+        )?;
     }
 
     let file = scratch.write("mirror-source", Content { seed: 43, size })?;
-    let arguments = ["upload", text(&file)?, "--to", "data/object"];
+    let arguments = ["upload", client::text(&file)?, "--to", "data/object"];
     client::run_with_cache(source, &arguments, Some(home.as_path())).await?;
     let first = sync(&home, &relays).await?;
     let file = scratch.write("mirror-source", Content { seed: 44, size: APPENDED_BYTES })?;
-    client::run(source, &["append", "data/object", text(&file)?]).await?;
+    client::run(source, &["append", "data/object", client::text(&file)?]).await?;
     let append = sync(&home, &relays).await?;
 
     let stat = ["stat", "data/object", "--json"];
@@ -125,83 +122,18 @@ async fn field(url: &str, arguments: &[&str], name: &str) -> anyhow::Result<Stri
     Ok(output[name].as_str().with_context(|| format!("shoal printed no {name}"))?.to_owned())
 }
 
-fn text(path: &Path) -> anyhow::Result<&str> {
-    path.to_str().context("the scratch directory is not Unicode")
-}
-
-async fn sync(home: &Path, relays: &[Relay; 2]) -> anyhow::Result<Cost> {
-    let (home, start) = (std::path::absolute(home)?, Instant::now());
-    let mut child = Command::new(program("shoal")?)
-        .args(["sync", "shoal://data", "shoal://data", "--from-profile=from", "--to-profile=to"])
-        .env("XDG_CONFIG_HOME", &home)
-        .env("XDG_CACHE_HOME", &home)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .context("cannot start shoal")?;
-    let (pid, mut peak_bytes) = (child.id().context("shoal exited immediately")?, 0);
-    while !process::has_ended(pid) {
-        peak_bytes = process::peak_bytes(pid).unwrap_or(0).max(peak_bytes);
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-    let status = child.wait().await?;
-    ensure!(status.success(), "shoal sync: {status}");
-    let [source_bytes, destination_bytes] =
-        relays.each_ref().map(|relay| relay.bytes.swap(0, Ordering::Relaxed));
-    Ok(Cost { seconds: start.elapsed().as_secs_f64(), peak_bytes, source_bytes, destination_bytes })
-}
-
-/// A TCP proxy in front of a peer that counts the bytes in both directions.
-struct Relay {
-    url: String,
-    bytes: Arc<AtomicU64>,
-    task: JoinHandle<()>,
-}
-
-impl Relay {
-    async fn start(peer_url: &str) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let url = format!("http://{}", listener.local_addr()?);
-        let (peer, bytes) =
-            (peer_url.trim_start_matches("http://").to_owned(), Arc::new(AtomicU64::new(0)));
-        let counter = Arc::clone(&bytes);
-        let task = tokio::spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(relay(client, peer.clone(), Arc::clone(&counter)));
-            }
-        });
-        Ok(Self { url, bytes, task })
-    }
-}
-
-impl Drop for Relay {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-async fn relay(mut client: TcpStream, peer: String, bytes: Arc<AtomicU64>) -> std::io::Result<()> {
-    let mut peer = TcpStream::connect(peer).await?;
-    client.set_nodelay(true)?;
-    peer.set_nodelay(true)?;
-    let ((from_client, to_client), (from_peer, to_peer)) = (client.split(), peer.split());
-    tokio::select! {
-        biased; // either direction ends the connection
-        ended = forward(from_client, to_peer, &bytes) => ended,
-        ended = forward(from_peer, to_client, &bytes) => ended,
-    }
-}
-
-async fn forward(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-    bytes: &AtomicU64,
-) -> std::io::Result<()> {
-    let mut buffer = vec![0; 256 << 10];
-    while let count @ 1.. = from.read(&mut buffer).await? {
-        bytes.fetch_add(count as u64, Ordering::Relaxed);
-        to.write_all(&buffer[..count]).await?;
-    }
-    Ok(())
+async fn sync(home: &Path, relays: &[Proxy; 2]) -> anyhow::Result<Cost> {
+    let home = std::path::absolute(home)?;
+    let mut command = Command::new(program("shoal")?);
+    command.args([
+        "sync",
+        "shoal://data",
+        "shoal://data",
+        "--from-profile=from",
+        "--to-profile=to",
+    ]);
+    command.env("XDG_CONFIG_HOME", &home).env("XDG_CACHE_HOME", &home);
+    let run = client::measure(&mut command, "shoal sync").await?;
+    let [source_bytes, destination_bytes] = relays.each_ref().map(Proxy::take_traffic);
+    Ok(Cost { seconds: run.elapsed_s, peak_bytes: run.peak_bytes, source_bytes, destination_bytes })
 }

@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, symlink};
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::stream::StreamExt;
 use reqwest::Method;
 use serde_json::Value;
+use testnet_fakes::proxy::Proxy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Child;
-use tokio::sync::watch;
 
 use super::client::{CommandOutput, end, shoal, start};
 use super::context::{Ctx, TestCluster};
 use super::scale::scaled;
 use super::vectors::write;
+use super::wait::pause;
 use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 
@@ -59,8 +60,8 @@ async fn round_trip(cluster: &mut TestCluster) -> anyhow::Result<()> {
     for (line, after) in [(up, 1 << 20), (down, 4 << 10)] {
         let line =
             format!("{line} --endpoint {} --endpoint {}", cluster.url("a1")?, cluster.url("a2")?);
-        let proxy = Proxy::bind(cluster).await?;
-        proxy.run(&files, &line, after, |_| cluster.net().kill("a0")).await?.0.expect(0)?;
+        let client = ProxiedClient::new(cluster).await?;
+        client.run(&files, &line, after, |_| cluster.net().kill("a0")).await?.0.expect(0)?;
         cluster.net().restart("a0").await?;
     }
     json(cluster, "cp -r backup/tree backup/copy").await?;
@@ -104,15 +105,15 @@ async fn resume(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     let (path, content) = (files.join("large/disk"), Content { seed: 7777, size });
     write(&path, content)?;
     overwrite(&path, size / 2)?;
-    let proxy = Proxy::bind(cluster).await?;
+    let client = ProxiedClient::new(cluster).await?;
     let line = "sync large shoal://backup/large";
     let (killed, _) =
-        proxy.run(&files, line, size / 10 * 8, |child| Ok(child.start_kill()?)).await?;
+        client.run(&files, line, size / 10 * 8, |child| Ok(child.start_kill()?)).await?;
     ensure!(killed.status.is_none(), "the client ended before it was killed");
     // The file changes between the runs, in a part that was already sent.
     write(&path, content)?;
     let line = "upload large/disk --to backup/large/disk";
-    let (resumed, sent) = proxy.run(&files, line, 0, |_| Ok(())).await?;
+    let (resumed, sent) = client.run(&files, line, 0, |_| Ok(())).await?;
     ctx.http.check(&cluster.url("a1")?, resumed.expect(0)?.cid()?, content).await?;
     ctx.note(format!("the resumed upload sent {sent} of {size} bytes"));
     ensure!(sent <= size / 10 * 3, "the resumed upload sent {sent} of {size} bytes");
@@ -123,7 +124,7 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     let files = cluster.files()?;
     json(cluster, "upload tree/-rf --to backup/good").await?;
     let before = json(cluster, "versions backup/good").await?;
-    let proxy = Proxy::bind(cluster).await?;
+    let client = ProxiedClient::new(cluster).await?;
     for line in [
         "upload large/disk --to backup/good",
         "upload large/disk --to backup/good --replicas 3",
@@ -132,7 +133,7 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
         "append backup/good large/disk",
     ] {
         let rewrite = |_: &mut Child| overwrite(&files.join("large/disk"), 0);
-        let (ended, _) = proxy.run(&files, line, 1 << 20, rewrite).await?;
+        let (ended, _) = client.run(&files, line, 1 << 20, rewrite).await?;
         ended.expect(4).context(line)?.expect_one_line(&["changed while it was read"])?;
     }
     let url = format!("{}/api/v1/objects/backup/good", cluster.url("a0")?);
@@ -146,19 +147,20 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A TCP proxy in front of `a0` that counts the bytes a client sends.
-struct Proxy {
-    listener: TcpListener,
-    peer_url: String,
+/// Runs the client through a proxy to `a0`.
+struct ProxiedClient {
+    proxy: Proxy,
+    token: String,
 }
 
-impl Proxy {
-    async fn bind(cluster: &TestCluster) -> anyhow::Result<Self> {
-        Ok(Self { listener: TcpListener::bind("127.0.0.1:0").await?, peer_url: cluster.url("a0")? })
+impl ProxiedClient {
+    async fn new(cluster: &TestCluster) -> anyhow::Result<Self> {
+        let url = cluster.url("a0")?;
+        let token = tokens::of(&url).context("no token")?;
+        Ok(Self { proxy: Proxy::start(&url, None).await?, token })
     }
 
-    /// Runs a command through the proxy and calls `fault` once it has sent `after` bytes.
-    /// Returns how it ended and how many bytes it sent.
+    /// Injects `fault` once the client has sent `after` bytes. Returns its output and the bytes that it sent.
     async fn run(
         &self,
         directory: &Path,
@@ -166,49 +168,21 @@ impl Proxy {
         after: u64,
         fault: impl FnOnce(&mut Child) -> anyhow::Result<()>,
     ) -> anyhow::Result<(CommandOutput, u64)> {
-        let url = format!("http://{}", self.listener.local_addr()?);
-        let token = tokens::of(&self.peer_url).context("no token")?;
+        let Self { proxy, token } = self;
+        let url = format!("http://{}", proxy.address);
         let mut arguments: Vec<_> = line.split(' ').collect();
-        arguments.splice(1..1, ["--endpoint", &url, "--token", &token]);
+        arguments.splice(1..1, ["--endpoint", &url, "--token", token]);
+        let before = proxy.sent();
+        proxy.set_limit(before + after);
         let mut child = start("shoal", directory, &arguments)?;
-        let (counter, mut sent) = watch::channel(0);
-        let mut client = std::pin::pin!(async {
-            let is_reached = tokio::select! {
-                reached = sent.wait_for(|sent| *sent >= after) => reached.is_ok(),
-                _ = child.wait() => false,
-            };
-            ensure!(is_reached, "`{line}` ended early: {}", end(child).await?.err);
-            fault(&mut child)?;
-            end(child).await
-        });
-        let mut connections = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                biased; // the fault comes before any more bytes pass
-                ended = &mut client => return Ok((ended?, *counter.borrow())),
-                accepted = self.listener.accept() => connections.push(self.relay(accepted?.0, &counter)),
-                Some(_) = connections.next() => {}
-            }
+        while !proxy.is_at_limit() {
+            ensure!(child.try_wait()?.is_none(), "`{line}` ended early: {}", end(child).await?.err);
+            pause(Duration::from_millis(10)).await;
         }
-    }
-
-    async fn relay(&self, mut client: TcpStream, sent: &watch::Sender<u64>) -> std::io::Result<()> {
-        let mut peer = TcpStream::connect(self.peer_url.trim_start_matches("http://")).await?;
-        client.set_nodelay(true)?;
-        peer.set_nodelay(true)?;
-        let ((mut from_client, mut to_client), (mut from_peer, mut to_peer)) =
-            (client.split(), peer.split());
-        let requests = async {
-            let mut buffer = vec![0; 64 << 10];
-            while let count @ 1.. = from_client.read(&mut buffer).await? {
-                sent.send_modify(|sent| *sent += count as u64);
-                to_peer.write_all(&buffer[..count]).await?;
-            }
-            Ok(())
-        };
-        tokio::select! {
-            ended = requests => ended,
-            ended = tokio::io::copy(&mut from_peer, &mut to_client) => ended.map(drop),
-        }
+        fault(&mut child)?;
+        proxy.set_limit(u64::MAX);
+        let ended = end(child).await?;
+        (0..proxy.connections()).for_each(|number| proxy.cut(number));
+        Ok((ended, proxy.sent() - before))
     }
 }

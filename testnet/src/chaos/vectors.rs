@@ -8,8 +8,9 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use serde::Deserialize;
+use testnet_data::trees;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
@@ -112,42 +113,8 @@ pub(super) fn write(path: &Path, content: Content) -> anyhow::Result<()> {
 
 /// Returns the path and size of each file in a directory vector, in seed order.
 fn tree(vector: &Vector) -> anyhow::Result<Vec<(String, u64)>> {
-    let numbered = |count: usize, digits: usize| -> Vec<(String, u64)> {
-        (0..count).map(|number| (format!("f{number:0digits$}"), 3)).collect()
-    };
-    let named = |names: &[(&str, u64)]| -> Vec<(String, u64)> {
-        names.iter().map(|(name, size)| ((*name).to_owned(), *size)).collect()
-    };
-    let tree = match vector.name.as_str() {
-        "dir-empty" => Vec::new(),
-        "dir-one" => named(&[("a.txt", 5)]),
-        "dir-nested" => named(&[
-            ("readme.md", 100),
-            ("z/last", 1),
-            ("sub/a", 3),
-            ("sub/deeper/b+c %.bin", 70_000),
-            ("sub/deeper/big", (3 << 20) + 5),
-            ("ünï/日本.txt", 9),
-            ("A", 1),
-            ("a", 2),
-            (".hidden", 4),
-        ]),
-        "dir-flat-1000" => numbered(1000, 7),
-        "dir-hamt-6000" => numbered(6000, 13),
-        "dir-hamt-nested" => {
-            let below = numbered(6000, 13).into_iter();
-            let mut tree: Vec<_> =
-                below.map(|(name, size)| (format!("big/{name}"), size)).collect();
-            tree.push(("small/x".to_owned(), 1));
-            tree
-        }
-        "dir-edge-flat" | "dir-edge-hamt" => {
-            let mut tree = numbered(vector.entries - 1, vector.name_len - 1);
-            tree.push((format!("z{}", "y".repeat(vector.last_name_len - 1)), 3));
-            tree
-        }
-        other => bail!("the directory {other} is not known"),
-    };
+    let tree = trees::tree(&vector.name, vector.entries, vector.name_len, vector.last_name_len);
+    let tree = tree.context("the directory is not known")?;
     ensure!(tree.len() == vector.entries, "{} entries instead of {}", tree.len(), vector.entries);
     Ok(tree)
 }

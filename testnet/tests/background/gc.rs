@@ -14,9 +14,10 @@ use protocol_blocks::repair::ScrubSettings;
 use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::{
     Actor, BucketName, Content, ContentType, ControlOp, DisplayName, ObjectKey, Op, Outcome,
-    Precondition, Tags, UserName, upload_in,
+    Precondition, UserName, upload_in,
 };
 use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
+use testnet_data::ops;
 
 use super::{block, holds, put, start_store, store_settings};
 
@@ -82,15 +83,8 @@ impl Peer {
         put(self.store(), number, upload).await;
         let (root, bytes) = block(number);
         let (size, content_type) = (bytes.len() as u64, ContentType::default());
-        let op = Op::Put {
-            bucket: bucket(),
-            key: key(number),
-            content: Content { root, size, content_type, upload },
-            tags: Tags::default(),
-            public: false,
-            precondition: Precondition::default(),
-            create_bucket: true,
-        };
+        let op =
+            ops::put_creating(bucket(), key(number), Content { root, size, content_type, upload });
         self.propose(op).await;
     }
 

@@ -50,12 +50,7 @@ async fn store(node: &Node<SimEnv>) -> (Cid, Vec<u8>) {
 }
 
 async fn read(node: &Node<SimEnv>, root: Root) -> Result<Vec<u8>, Fault> {
-    let mut download = node.download(root, ByteRange::default()).await?;
-    let mut read = Vec::new();
-    while let Some(piece) = download.next().await {
-        read.extend_from_slice(&piece?);
-    }
-    Ok(read)
+    super::helpers::read(node, root, ByteRange::default()).await.map(Vec::from)
 }
 
 /// Returns a peer's block requests, bytes read from its store, and cache hits.

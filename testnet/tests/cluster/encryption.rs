@@ -15,7 +15,7 @@ use shoal_testnet::sim::scenario::holdings::{holders, is_intact};
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
 
-use super::helpers::{on_cluster, wait_until};
+use super::helpers::{on_cluster, read, wait_until};
 
 const SMALL: &str = "a small secret. ";
 const LARGE: &str = "a large secret. ";
@@ -56,12 +56,8 @@ async fn assert_readable(cluster: &Cluster, stored: &[(Cid, Bytes)]) {
     for host in cluster.hosts() {
         let node = host.node().expect("the peer is running");
         for (root, bytes) in stored {
-            let opened = node.download(Root::Bare(*root), ByteRange::default()).await;
-            let (mut download, mut read) = (opened.expect("the root exists"), Vec::new());
-            while let Some(piece) = download.next().await {
-                read.extend(piece.expect("every block exists"));
-            }
-            assert!(read == *bytes, "n{} returns the wrong bytes for {root}", host.number);
+            let found = read(&node, Root::Bare(*root), ByteRange::default()).await.unwrap();
+            assert!(found == *bytes, "n{} returns the wrong bytes for {root}", host.number);
         }
     }
 }

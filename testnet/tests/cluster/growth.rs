@@ -20,12 +20,7 @@ const OBJECTS: usize = 100;
 const OBJECT_BYTES: usize = 4_000;
 
 async fn read(node: &Node<SimEnv>, root: Cid) -> Result<usize, Fault> {
-    let mut download = node.download(Root::Bare(root), ByteRange::default()).await?;
-    let mut read = 0;
-    while let Some(piece) = download.next().await {
-        read += piece?.len();
-    }
-    Ok(read)
+    Ok(super::helpers::read(node, Root::Bare(root), ByteRange::default()).await?.len())
 }
 
 #[test]

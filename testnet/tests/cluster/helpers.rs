@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::{Node, UploadOptions};
+use node_peer::objects::{Change, Description};
+use node_peer::{Node, Root, UploadOptions};
 use node_runtime::env::Env as _;
 use node_services::peers::Placements;
+use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Fault};
+use protocol_metadata::metadata::{ObjectName, Precondition};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
@@ -83,4 +86,47 @@ pub(super) async fn store(node: &Node<SimEnv>, len: usize) -> Cid {
     let (request, options) = (new_request(node.env()), UploadOptions::default());
     let stored = node.pin_content(actor(), request, stream::iter(pieces), options).await;
     stored.expect("the upload succeeds").root.cid
+}
+
+pub(super) fn change(node: &Node<SimEnv>, name: ObjectName) -> Change {
+    let (request, precondition) = (new_request(node.env()), Precondition::default());
+    Change { actor: actor(), request, name, precondition }
+}
+
+pub(super) async fn read(
+    node: &Node<SimEnv>,
+    root: Root,
+    range: ByteRange,
+) -> Result<Bytes, Fault> {
+    let (mut download, mut bytes) = (Box::pin(node.download(root, range)).await?, Vec::new());
+    while let Some(piece) = download.next().await {
+        bytes.extend_from_slice(&piece?);
+    }
+    Ok(bytes.into())
+}
+
+pub(super) fn running(cluster: &Cluster) -> Vec<Node<SimEnv>> {
+    cluster.hosts().iter().filter_map(|host| host.node()).collect()
+}
+
+pub(super) fn node(cluster: &Cluster, number: usize) -> Node<SimEnv> {
+    cluster.hosts()[number].node().expect("the peer is running")
+}
+
+/// Stores an object, and returns its root.
+pub(super) async fn put_object(
+    node: &Node<SimEnv>,
+    name: ObjectName,
+    bytes: Bytes,
+    public: bool,
+) -> Cid {
+    let description = Description { public, ..Description::default() };
+    let body = stream::iter([Ok(bytes)]);
+    let put = node.put_object(change(node, name), description, body, UploadOptions::default());
+    Box::pin(put).await.expect("the upload succeeds").root
+}
+
+/// Like [`on_cluster`], with the plan that the seed gives.
+pub(super) fn on_any_plan(seed: u64, peers: usize, test: impl AsyncFnOnce(&Arc<Cluster>)) {
+    on_cluster(seed, peers, |_| {}, test);
 }

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use node_peer::objects::{Change, Description};
-use node_peer::{Node, Root, UploadOptions};
+use node_peer::{Node, Root};
 use protocol_base::topology::ReplicaCount;
-use protocol_base::{Cid, Codec, Fault, Kind};
-use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Op, Precondition};
+use protocol_base::{Cid, Codec, Kind};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName};
 use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::scenario::requests::actor;
+use testnet_data::ops;
 
-use super::helpers::{on_cluster, wait_until};
+use super::helpers::{on_cluster, put_object, wait_until};
 
 /// As many versions as a failed read searches.
 const COPIES: usize = 50_000;
@@ -25,23 +24,11 @@ fn name(key: &str) -> ObjectName {
 }
 
 async fn put(node: &Node<SimEnv>, key: &'static str) -> Cid {
-    let (request, precondition) = (new_request(node.env()), Precondition::default());
-    let change = Change { actor: actor(), request, name: name(key), precondition };
-    let body = stream::iter([Ok::<_, Fault>(Bytes::from(key))]);
-    let written = node.put_object(change, Description::default(), body, UploadOptions::default());
-    Box::pin(written).await.expect("the upload succeeds").root
+    put_object(node, name(key), key.into(), false).await
 }
 
 async fn copy(node: &Node<SimEnv>, number: usize) {
-    let op = Op::Copy {
-        from: name("first"),
-        version: None,
-        to: name(&number.to_string()),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-        tags: None,
-        content_type: None,
-    };
+    let op = ops::copy(name("first"), name(&number.to_string()));
     node.meta().propose(op, actor(), Duration::from_secs(60)).await.expect("the copy succeeds");
 }
 

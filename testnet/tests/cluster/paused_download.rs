@@ -9,21 +9,16 @@ use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Kind};
 use shoal_testnet::sim::SimEnv;
 
-use super::helpers::{on_cluster, store};
+use super::helpers::{on_any_plan, store};
 
 /// The object size, which exceeds a download's read-ahead.
 const OBJECT_BYTES: usize = 24 << 20;
 
 /// Runs a test against a node of a cluster of three.
 fn on_node(seed: u64, test: impl AsyncFnOnce(Node<SimEnv>)) {
-    on_cluster(
-        seed,
-        3,
-        |_| {},
-        async |cluster| {
-            test(cluster.hosts()[0].node().expect("the peer is running")).await;
-        },
-    );
+    on_any_plan(seed, 3, async |cluster| {
+        test(cluster.hosts()[0].node().expect("the peer is running")).await;
+    });
 }
 
 #[test]

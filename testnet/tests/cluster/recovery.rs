@@ -16,7 +16,7 @@ use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{self, CrashKind, Oracle, SimEnv};
 
-use super::helpers::{is_voter, on_cluster, store, wait_until};
+use super::helpers::{is_voter, on_cluster, read, store, wait_until};
 
 const SEEDS: u64 = 6;
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -47,11 +47,7 @@ async fn assert_readable(node: &Node<SimEnv>, roots: &[Cid]) {
             move |state| query::pins_of(state, &root, 1)
         });
         assert_eq!(pins.await.expect("there is a quorum").len(), 1, "{root} is pinned");
-        let opened = node.download(Root::Bare(*root), ByteRange::default()).await;
-        let mut download = opened.expect("the root exists");
-        while let Some(piece) = download.next().await {
-            piece.expect("every block exists");
-        }
+        read(node, Root::Bare(*root), ByteRange::default()).await.expect("every block exists");
     }
 }
 

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream;
-use node_peer::objects::{Change, Description};
+use node_peer::Root;
 use node_peer::search::{ContentResults, ContentScope, ContentSearch, Scope};
-use node_peer::{Root, UploadOptions};
 use node_runtime::env::{Env as _, GuestProtocol, Net as _};
 use node_services::index::{ContentIndex, Index, Page};
 use protocol_base::dag::ByteRange;
@@ -16,16 +14,17 @@ use protocol_federation::catalog::{ClusterStatus, OverlayRequest, OverlayRespons
 use protocol_federation::search::{ContentRequest, ContentResponse, ContentSummaryBuilder, Query};
 use protocol_federation::text::Tools;
 use protocol_metadata::metadata::{
-    BucketName, BucketSetting, ObjectKey, ObjectName, Op, Precondition, SettingOp,
+    BucketName, BucketSetting, ObjectKey, ObjectName, Op, SettingOp,
 };
 use shoal_testnet::sim::scenario::catalogs::form_clusters;
 use shoal_testnet::sim::scenario::host::Host;
-use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{self, CrashKind, World};
+use testnet_data::ops;
 use testnet_sim::FakeExtractor;
 use tokio::sync::mpsc;
 
-use super::helpers::{join, wait_until};
+use super::helpers::{join, put_object, wait_until};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Virtual time for every peer to index a change.
@@ -77,20 +76,9 @@ impl Overlay {
     async fn put(&self, key: &str, text: &str, public: bool) {
         let name = object_name(key);
         let bytes = Bytes::from(text.to_owned());
-        let stored = self.publishers[0].call(TIMEOUT, async move |node| {
-            let request = new_request(node.env());
-            let change =
-                Change { actor: actor(), request, name, precondition: Precondition::default() };
-            let description = Description { public, ..Description::default() };
-            node.put_object(
-                change,
-                description,
-                stream::iter([Ok(bytes)]),
-                UploadOptions::default(),
-            )
-            .await
-        });
-        stored.await.unwrap().unwrap();
+        let stored = self.publishers[0]
+            .call(TIMEOUT, async move |node| put_object(&node, name, bytes, public).await);
+        stored.await.unwrap();
     }
 
     async fn propose(&self, op: Op) {
@@ -106,17 +94,7 @@ impl Overlay {
 
     async fn set_public(&self, key: &str, is_public: bool) {
         let ObjectName { bucket, key } = object_name(key);
-        let precondition = Precondition::default();
-        let public = Some(is_public);
-        self.propose(Op::SetObject {
-            bucket,
-            key,
-            tags: None,
-            content_type: None,
-            public,
-            precondition,
-        })
-        .await;
+        self.propose(ops::set_public(bucket, key, is_public)).await;
     }
 
     async fn search(&self, query: &str, contents: ContentScope) -> ContentResults {

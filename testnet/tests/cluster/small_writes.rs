@@ -4,21 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::stream;
-use node_peer::objects::{Change, Description};
-use node_peer::{Node, UploadOptions};
+use node_peer::Node;
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
-use protocol_metadata::metadata::{
-    BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, Source, query,
-};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Op, Outcome, Source, query};
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{DiskProfile, SimEnv};
+use testnet_data::ops;
 
-use super::helpers::{is_leader, on_cluster};
+use super::helpers::{is_leader, on_cluster, put_object};
 
 /// The longest time for which the leader holds back a commit notice.
 const NOTICE_DELAY: Duration = Duration::from_millis(10);
@@ -47,10 +43,7 @@ fn name(number: u32) -> ObjectName {
 }
 
 async fn put(node: &Node<SimEnv>, number: u32) {
-    let (request, precondition) = (new_request(node.env()), Precondition::default());
-    let change = Change { actor: actor(), request, name: name(number), precondition };
-    let body = stream::iter([Ok(Bytes::from(number.to_string()))]);
-    node.put_object(change, Description::default(), body, UploadOptions::default()).await.unwrap();
+    put_object(node, name(number), number.to_string().into(), false).await;
 }
 
 async fn has(node: &Node<SimEnv>, freshness: Freshness, number: u32) -> bool {
@@ -105,15 +98,7 @@ fn reading_back_a_copy_needs_no_read_index() {
         let meta = follower.meta();
         let before = meta.metrics().read_indexes.get();
         for number in 1..=WRITES {
-            let op = Op::Copy {
-                from: name(0),
-                version: None,
-                to: name(number),
-                from_precondition: Precondition::default(),
-                to_precondition: Precondition::default(),
-                tags: None,
-                content_type: None,
-            };
+            let op = ops::copy(name(0), name(number));
             let outcome = meta.propose(op, actor(), Duration::from_secs(5)).await.unwrap();
             let Outcome::Written(written) = outcome else { unreachable!("{outcome:?}") };
             assert!(has(&follower, Freshness::Since(written.version), number).await);

@@ -13,7 +13,7 @@ use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{CrashKind, DiskProfile, SimEnv};
 
-use super::helpers::{is_leader, is_voter, on_cluster, store, wait_until};
+use super::helpers::{is_leader, is_voter, on_any_plan, on_cluster, store, wait_until};
 
 /// The simulated time within which a write must succeed.
 const TAKEOVER_MAX: Duration = Duration::from_secs(15);
@@ -178,27 +178,22 @@ fn a_stuck_follower_is_not_ready_and_causes_no_election() {
 
 #[test]
 fn a_single_peer_reads_whenever_its_disk_fills_during_a_write() {
-    on_cluster(
-        1,
-        1,
-        |_| {},
-        async |cluster| {
-            let clock = cluster.world.clock();
-            let host = &cluster.hosts()[0];
-            // The disk fills before the log write, or between that write and applying it.
-            for micros in [0, 100, 500, 2_000] {
-                let fill_later = async {
-                    clock.sleep(Duration::from_micros(micros)).await;
-                    fill(host);
-                };
-                join(join_all((0..4).map(|_| commit(host))), fill_later).await;
-                let refusal = commit(host).await.expect_err("the disk is full");
-                assert!(refusal.detail.contains("disk is full"), "{refusal}");
-                read(host).await.expect("reads continue");
-                assert!(node(host).meta().check_disk_progress().is_ok());
-                repair(host);
-                commit(host).await.expect("writes resume");
-            }
-        },
-    );
+    on_any_plan(1, 1, async |cluster| {
+        let clock = cluster.world.clock();
+        let host = &cluster.hosts()[0];
+        // The disk fills before the log write, or between that write and applying it.
+        for micros in [0, 100, 500, 2_000] {
+            let fill_later = async {
+                clock.sleep(Duration::from_micros(micros)).await;
+                fill(host);
+            };
+            join(join_all((0..4).map(|_| commit(host))), fill_later).await;
+            let refusal = commit(host).await.expect_err("the disk is full");
+            assert!(refusal.detail.contains("disk is full"), "{refusal}");
+            read(host).await.expect("reads continue");
+            assert!(node(host).meta().check_disk_progress().is_ok());
+            repair(host);
+            commit(host).await.expect("writes resume");
+        }
+    });
 }

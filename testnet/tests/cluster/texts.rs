@@ -18,7 +18,7 @@ use shoal_testnet::sim::scenario::texts::documents::{self, bucket, name, set_ind
 use shoal_testnet::sim::scenario::{holdings, operator, storage, texts};
 use shoal_testnet::sim::{self, CrashKind, FakeExtractor, Oracle, SimEnv};
 
-use super::helpers::{join, wait_until};
+use super::helpers::{join, node, wait_until};
 
 const BUCKET: &str = "documents";
 
@@ -58,10 +58,6 @@ fn on_peers(peers: usize, test: impl AsyncFnOnce(&Cluster)) {
 fn equip(cluster: &Cluster, host: &Arc<Host>) {
     host.machine.set_extractor(FakeExtractor::new(&cluster.world, Tools::NONE));
     cluster.world.spawn(documents::follow(Arc::clone(host), cluster.world.clock()));
-}
-
-fn node(cluster: &Cluster, number: usize) -> Node<SimEnv> {
-    cluster.hosts()[number].node().expect("the peer is running")
 }
 
 fn parsers(cluster: &Cluster) -> Vec<FakeExtractor> {

@@ -18,7 +18,7 @@ use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{LinkProfile, SimEnv};
 
-use super::helpers::{on_cluster, store, wait_until};
+use super::helpers::{on_any_plan, on_cluster, store, wait_until};
 
 /// More than the upload and download windows.
 const OBJECT_BYTES: usize = 40 << 20;
@@ -80,27 +80,22 @@ fn a_large_object_crosses_slow_links_without_a_timeout() {
 
 #[test]
 fn cancelled_transfers_build_no_queue_ahead_of_a_small_request() {
-    on_cluster(
-        1,
-        2,
-        |_| {},
-        async |cluster| {
-            let nodes = slow_down(cluster).await;
-            let (rpc, clock) = (&nodes[0].objects().rpc, cluster.world.clock());
-            let peer = cluster.hosts()[1].machine.peer();
-            let call = |request| rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT);
-            let bytes = Bytes::from(vec![7; 1 << 20]);
-            let cid = Cid::of(Codec::Raw, &bytes);
-            // Each block occupies the link for over eight seconds.
-            for _ in 0..12 {
-                let (owner, bytes) = (OwnerId::REPAIR, bytes.clone());
-                let put = pin!(call(Request::PutBlock { cid, owner, root: false, bytes }));
-                drop(select(put, pin!(clock.sleep(Duration::from_secs(1)))).await);
-            }
-            let started = clock.nanos();
-            call(Request::HasBlocks { cids: vec![cid] }).await.expect("the peer responds");
-            let waited = Duration::from_nanos(clock.nanos() - started);
-            assert!(waited < Duration::from_secs(15), "a small request waited {waited:?}");
-        },
-    );
+    on_any_plan(1, 2, async |cluster| {
+        let nodes = slow_down(cluster).await;
+        let (rpc, clock) = (&nodes[0].objects().rpc, cluster.world.clock());
+        let peer = cluster.hosts()[1].machine.peer();
+        let call = |request| rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT);
+        let bytes = Bytes::from(vec![7; 1 << 20]);
+        let cid = Cid::of(Codec::Raw, &bytes);
+        // Each block occupies the link for over eight seconds.
+        for _ in 0..12 {
+            let (owner, bytes) = (OwnerId::REPAIR, bytes.clone());
+            let put = pin!(call(Request::PutBlock { cid, owner, root: false, bytes }));
+            drop(select(put, pin!(clock.sleep(Duration::from_secs(1)))).await);
+        }
+        let started = clock.nanos();
+        call(Request::HasBlocks { cids: vec![cid] }).await.expect("the peer responds");
+        let waited = Duration::from_nanos(clock.nanos() - started);
+        assert!(waited < Duration::from_secs(15), "a small request waited {waited:?}");
+    });
 }

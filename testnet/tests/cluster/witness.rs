@@ -19,7 +19,7 @@ use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
 use shoal_testnet::sim::{CrashKind, DiskProfile, SimEnv};
 
-use super::helpers::{is_voter, join, on_cluster, store, wait_until};
+use super::helpers::{is_voter, join, node, on_cluster, store, wait_until};
 
 /// Simulated time for failure detection, an election or the repair of a few blocks.
 const SETTLE: Duration = Duration::from_secs(30);
@@ -42,10 +42,6 @@ fn on_pair(test: impl AsyncFnOnce(&Arc<Cluster>)) {
         allow(&node(cluster, 0), true).await;
         Box::pin(test(cluster)).await;
     });
-}
-
-fn node(cluster: &Cluster, number: usize) -> Node<SimEnv> {
-    cluster.hosts()[number].node().expect("the peer is running")
 }
 
 async fn allow(node: &Node<SimEnv>, allowed: bool) {

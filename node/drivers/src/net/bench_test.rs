@@ -13,7 +13,6 @@ use tokio::sync::mpsc;
 
 use super::RealNet;
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
-use super::test_proxy::Proxy;
 use super::transport::TransportOptions;
 
 const FRAMES: usize = 2048;
@@ -86,8 +85,8 @@ async fn measure_control_latency(
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
     if let Some(bytes_per_second) = link {
-        a.address = Proxy::to(&a, bytes_per_second).await.address;
-        b.address = Proxy::to(&b, bytes_per_second).await.address;
+        a.address = a.proxy(bytes_per_second).await.1;
+        b.address = b.proxy(bytes_per_second).await.1;
     }
     a.connect_as_member(&mut b).await;
     let wanted = if plan().connections_max < 4 { 1 } else { 2 };

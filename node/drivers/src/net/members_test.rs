@@ -14,7 +14,6 @@ use protocol_base::wire::{Class, protocol_name};
 
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::test_peer::{PeerOptions, TestPeer, cluster, frame, within_deadline};
-use super::test_proxy::Proxy;
 use super::transport::{self, TransportOptions};
 
 /// Runs `work` while polling the connection.
@@ -203,10 +202,10 @@ async fn the_session_survives_the_loss_of_either_connection() {
             TestPeer::start(PeerOptions { key: keys[0].clone(), ..PeerOptions::default() }).await,
             TestPeer::start(PeerOptions { key: keys[1].clone(), ..PeerOptions::default() }).await,
         ];
-        let proxy = Proxy::to(&b, 1e9).await;
+        let (proxy, address) = b.proxy(1e9).await;
         a.admit(b.id, true);
         b.admit(a.id, true);
-        a.net.dial(b.id, vec![proxy.address.clone()]);
+        a.net.dial(b.id, vec![address]);
         a.expect(NetEvent::Connected(b.id)).await;
         b.expect(NetEvent::Connected(a.id)).await;
         both_have_two(&a, &b).await;
@@ -223,7 +222,12 @@ async fn the_session_survives_the_loss_of_either_connection() {
                 b.expect(NetEvent::Interrupted { peer: a.id, class }).await;
             }
             frames_pass(&mut a, &mut b, &format!("after cut {round}")).await;
-            proxy.reaches(3 + round).await;
+            within_deadline("another connection", async {
+                while proxy.connections() < 3 + round {
+                    tokio::task::yield_now().await;
+                }
+            })
+            .await;
             both_have_two(&a, &b).await;
             frames_pass(&mut a, &mut b, &format!("recovered {round}")).await;
         }

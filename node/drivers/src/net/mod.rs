@@ -52,8 +52,6 @@ mod provider_queries_test;
 mod real_test;
 #[cfg(test)]
 mod test_peer;
-#[cfg(test)]
-mod test_proxy;
 
 pub use gossip::{GossipParams, gossip_params};
 pub use metrics::NetMetrics;

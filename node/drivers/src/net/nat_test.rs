@@ -10,7 +10,6 @@ use protocol_base::wire::Class;
 
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
-use super::test_proxy::Proxy;
 use super::transport::{self, TransportOptions};
 
 #[derive(NetworkBehaviour)]
@@ -123,10 +122,10 @@ async fn a_silent_connection_is_closed_and_redialled() {
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
     let mut a = TestPeer::start(plan()).await;
     let mut b = TestPeer::start(plan()).await;
-    let proxy = Proxy::to(&b, 1e9).await;
+    let (proxy, address) = b.proxy(1e9).await;
     a.admit(b.id, true);
     b.admit(a.id, true);
-    a.net.dial(b.id, vec![proxy.address.clone()]);
+    a.net.dial(b.id, vec![address]);
     a.expect(NetEvent::Connected(b.id)).await;
     b.expect(NetEvent::Connected(a.id)).await;
     // A stream that is still opening would end the session before any ping fails.

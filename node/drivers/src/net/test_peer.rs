@@ -12,6 +12,7 @@ use libp2p::swarm::SwarmEvent;
 use node_runtime::env::{Inbound, Membership, Net, NetEvent};
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{ClusterId, PeerId};
+use testnet_fakes::proxy::Proxy;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -84,6 +85,15 @@ pub(super) struct TestPeer {
 }
 
 impl TestPeer {
+    /// Starts a proxy to this peer, and returns it with its multiaddress.
+    pub(super) async fn proxy(&self, bytes_per_second: f64) -> (Proxy, String) {
+        let parts: Vec<_> = self.address.split('/').collect();
+        let target = format!("{}:{}", parts[2], parts[4]);
+        let proxy = Proxy::start(&target, Some(bytes_per_second)).await.unwrap();
+        let address = format!("/ip4/127.0.0.1/tcp/{}", proxy.address.port());
+        (proxy, address)
+    }
+
     pub(super) async fn start(plan: PeerOptions) -> Self {
         let settings = NetSettings {
             key: plan.key,

@@ -3,13 +3,10 @@
 use bytes::Bytes;
 use protocol_base::{Cid, Codec, OwnerId, Prng};
 
+use super::store_test::{A, B, TestStore};
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Store, StoreError, StoreSettings, segment, start};
+use super::{StoreError, StoreSettings, segment, start};
 
-type TestStore = Store<TestEnv<MemoryDisk>>;
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 const BLOCK_BYTES: u32 = 70_000;
 
 async fn restart(env: &TestEnv<MemoryDisk>) -> TestStore {

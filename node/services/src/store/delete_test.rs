@@ -9,13 +9,9 @@ use protocol_base::placement::Partition;
 use protocol_base::{Cid, Codec, OwnerId};
 use protocol_blocks::repair::{Bucket, Summary};
 
+use super::store_test::{A, B, TestStore};
 use super::testing::{MemoryDisk, TestEnv};
-use super::{DeletionGuard, InventoryQuery, Store, StoreSettings, start};
-
-type TestStore = Store<TestEnv<MemoryDisk>>;
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
+use super::{DeletionGuard, InventoryQuery, StoreSettings, start};
 
 async fn store() -> TestStore {
     let env = TestEnv::new(MemoryDisk::new(10 << 20));

@@ -8,14 +8,12 @@ use protocol_base::fault_injection::Bugs;
 use protocol_base::placement::Partition;
 use protocol_base::{Cid, Codec, OwnerId, Prng};
 
+use super::store_test::{A, B, TestStore};
 use super::testing::{MemoryDisk, TestEnv};
-use super::{DeletionGuard, InventoryQuery, Store, StoreError, StoreSettings, SummaryCache, start};
+use super::{DeletionGuard, InventoryQuery, StoreError, StoreSettings, SummaryCache, start};
 
-type TestStore = Store<TestEnv<MemoryDisk>>;
 type Block = (Cid, Bytes);
 
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 const MIB: u64 = 1 << 20;
 
 /// The size of a record of [`block`].

@@ -7,13 +7,10 @@ use protocol_base::record::{SEALED_HEADER_BYTES, StoredHeader};
 use protocol_base::sealing::{Cipher, DataKey};
 use protocol_base::{Cid, Codec, OwnerId, Prng};
 
+use super::store_test::{A, B, TestStore};
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Store, StoreError, StoreSettings, segment, start};
+use super::{StoreError, StoreSettings, segment, start};
 
-type TestStore = Store<TestEnv<MemoryDisk>>;
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 const BLOCK_BYTES: usize = 140_000;
 const RECORD_BYTES: usize = SEALED_HEADER_BYTES + BLOCK_BYTES;
 

@@ -8,15 +8,13 @@ use bytes::Bytes;
 use node_runtime::env::{DiskError, Map, MapReader};
 use protocol_base::index::{self, BlockLocation};
 use protocol_base::placement::Partition;
-use protocol_base::{Cid, Codec, OwnerId};
+use protocol_base::{Cid, Codec};
 use protocol_blocks::repair::{Row, RowKey};
 use protocol_metadata::metadata::Source;
 
+use super::store_test::{A, B};
 use super::testing::{MemoryDisk, TestEnv};
 use super::{InventoryQuery, Store, StoreSettings, inventory, start};
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 
 async fn store() -> Store<TestEnv<MemoryDisk>> {
     let env = TestEnv::new(MemoryDisk::new(10 << 20));

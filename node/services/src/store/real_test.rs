@@ -7,16 +7,14 @@ use bytes::Bytes;
 use node_drivers::disk::RealDisk;
 use node_runtime::env::{Batch, Database, Disk, DiskError, DiskFile, Durability, Map, MapReader};
 use protocol_base::cid::Codec;
-use protocol_base::{Cid, OwnerId, Prng};
+use protocol_base::{Cid, Prng};
 use tempfile::TempDir;
 
+use super::store_test::{A, B};
 use super::testing::TestEnv;
 use super::{Store, StoreError, StoreSettings, start};
 
 type RealStore = Store<TestEnv<RealDisk>>;
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 
 struct Fixture {
     dir: TempDir,

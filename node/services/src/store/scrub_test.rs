@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use protocol_base::{Cid, Codec, OwnerId};
 
+use super::store_test::A;
 use super::testing::{MemoryDisk, TestEnv};
 use super::{IndexedBlock, Store, StoreSettings, start};
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
 
 async fn store(env: &TestEnv<MemoryDisk>) -> Store<TestEnv<MemoryDisk>> {
     let mut settings = StoreSettings::with_capacity(1 << 20);

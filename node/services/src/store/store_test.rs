@@ -41,6 +41,13 @@ impl Fixture {
         self.env.kill().await;
         self.start().await
     }
+
+    /// Restarts the store after a power cut that loses all unsynced data.
+    async fn cut_power(&self) -> TestStore {
+        self.env.kill().await;
+        self.disk.crash_losing_all();
+        self.start().await
+    }
 }
 
 pub(super) fn block(seed: u64, length: usize) -> (Cid, Bytes) {
@@ -55,6 +62,16 @@ pub(super) async fn put(
     owner: OwnerId,
 ) -> Result<(), StoreError> {
     store.put(block.0, block.1.clone(), owner, false).await.map(|_| ())
+}
+
+/// Starts a store, and puts blocks for owner `A`.
+async fn holding(blocks: &[(Cid, Bytes)]) -> (Fixture, TestStore) {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
+    for block in blocks {
+        put(&store, block, A).await.unwrap();
+    }
+    (fixture, store)
 }
 
 /// Puts blocks of 4,000 bytes until there is no room, and returns them.
@@ -79,8 +96,7 @@ pub(super) async fn assert_all_intact(store: &TestStore, blocks: &[(Cid, Bytes)]
 
 #[tokio::test(start_paused = true)]
 async fn full_store_serves_reads_and_accepts_puts_after_a_release() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let blocks = fill(&store).await;
     assert_eq!(blocks.len(), (1 << 20) / 4080);
     assert_all_intact(&store, &blocks).await;
@@ -99,8 +115,7 @@ async fn full_store_serves_reads_and_accepts_puts_after_a_release() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_device_refuses_puts_and_loses_nothing() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let kept = block(1, 4000);
     put(&store, &kept, A).await.unwrap();
     // Another process fills the device between the store's space check and its write.
@@ -114,16 +129,13 @@ async fn a_full_device_refuses_puts_and_loses_nothing() {
     assert_eq!(fixture.disk.list().await.unwrap(), [(FIRST.to_owned(), 4080)]);
     fixture.disk.set_device_bytes(10 << 20);
     put(&store, &refused, A).await.unwrap();
-    fixture.env.kill().await;
-    fixture.disk.crash_losing_all();
-    let store = fixture.start().await;
+    let store = fixture.cut_power().await;
     assert_all_intact(&store, &[kept, refused]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_sync_stops_the_store() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     fixture.disk.fail_syncs();
     let failed = |result: Result<(), StoreError>| {
         matches!(result, Err(StoreError::Disk(DiskError::Failed { .. })))
@@ -138,12 +150,8 @@ async fn failed_sync_stops_the_store() {
 #[tokio::test(start_paused = true)]
 async fn corrupt_block_is_never_served_and_can_be_rewritten() {
     for at in [5, 20, 70, 79, 80, 4079] {
-        let fixture = Fixture::new();
-        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000)];
-        for block in &blocks {
-            put(&store, block, A).await.unwrap();
-        }
+        let (fixture, store) = holding(&blocks).await;
         fixture.disk.corrupt(FIRST, |bytes| bytes[at] ^= 1);
         let (cid, _) = blocks[0];
         assert!(matches!(store.get(cid).await, Err(StoreError::Corrupt { .. })), "byte {at}");
@@ -154,17 +162,14 @@ async fn corrupt_block_is_never_served_and_can_be_rewritten() {
         put(&store, &blocks[0], B).await.unwrap();
         assert_all_intact(&store, &blocks).await;
         // The crash loses the index updates, so recovery replays both records.
-        fixture.env.kill().await;
-        fixture.disk.crash_losing_all();
-        let store = fixture.start().await;
+        let store = fixture.cut_power().await;
         assert_all_intact(&store, &blocks).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let damaged = block(1, 4000);
     let unknown = block(2, 4000);
     put(&store, &damaged, A).await.unwrap();
@@ -185,8 +190,7 @@ async fn a_repair_replaces_a_corrupt_copy_and_adds_no_reference() {
 
 #[tokio::test(start_paused = true)]
 async fn draining_store_accepts_only_repairs() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let held = block(1, 4000);
     let new = block(2, 4000);
     put(&store, &held, A).await.unwrap();
@@ -205,20 +209,14 @@ async fn draining_store_accepts_only_repairs() {
 
 #[tokio::test(start_paused = true)]
 async fn replayed_repair_adds_no_reference() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 4000)];
-    for block in &blocks {
-        put(&store, block, A).await.unwrap();
-    }
+    let (fixture, store) = holding(&blocks).await;
     // The claim syncs the references so far. The crash loses the later index updates.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
     fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
     put(&store, &blocks[0], OwnerId::REPAIR).await.unwrap();
-    fixture.env.kill().await;
-    fixture.disk.crash_losing_all();
-    let store = fixture.start().await;
+    let store = fixture.cut_power().await;
     assert_all_intact(&store, &blocks).await;
     assert_eq!(store.release(A).await.unwrap().0, 1);
     assert_eq!(store.get(blocks[0].0).await.unwrap(), None);
@@ -226,20 +224,14 @@ async fn replayed_repair_adds_no_reference() {
 
 #[tokio::test(start_paused = true)]
 async fn rewritten_block_survives_losing_the_corruption_mark() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 4000)];
-    for block in &blocks {
-        put(&store, block, A).await.unwrap();
-    }
+    let (fixture, store) = holding(&blocks).await;
     // The claim syncs the index with the original locations.
     store.claim(vec![blocks[1].0], B, false).await.unwrap();
     fixture.disk.corrupt(FIRST, |bytes| bytes[100] ^= 1);
     assert!(store.get(blocks[0].0).await.is_err());
     put(&store, &blocks[0], A).await.unwrap();
-    fixture.env.kill().await;
-    fixture.disk.crash_losing_all();
-    let store = fixture.start().await;
+    let store = fixture.cut_power().await;
     assert_all_intact(&store, &blocks).await;
     assert_eq!(store.usage().blocks, 2);
 }
@@ -247,8 +239,7 @@ async fn rewritten_block_survives_losing_the_corruption_mark() {
 #[tokio::test(start_paused = true)]
 async fn crash_during_compaction_neither_loses_nor_revives_blocks() {
     for moment in 0..150 {
-        let fixture = Fixture::new();
-        let store = fixture.start().await;
+        let (fixture, store) = holding(&[]).await;
         let kept: Vec<_> = (0..3).map(|seed| block(seed, 2000)).collect();
         // `B` keeps three blocks, which lie between blocks that only `A` references.
         for (number, block_kept) in kept.iter().enumerate() {
@@ -260,9 +251,7 @@ async fn crash_during_compaction_neither_loses_nor_revives_blocks() {
         for _ in 0..moment {
             tokio::task::yield_now().await;
         }
-        fixture.env.kill().await;
-        fixture.disk.crash_losing_all();
-        let store = fixture.start().await;
+        let store = fixture.cut_power().await;
         assert_all_intact(&store, &kept).await;
         assert_eq!(store.usage().blocks, 3, "moment {moment}");
         assert_eq!(store.release(B).await.unwrap(), (3, 6000), "moment {moment}");
@@ -272,8 +261,7 @@ async fn crash_during_compaction_neither_loses_nor_revives_blocks() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_store_reclaims_space() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let kept: Vec<_> = (0..2).map(|seed| block(seed, 3000)).collect();
     // Less than half of a mostly empty segment becomes garbage.
     for block in &kept {
@@ -335,8 +323,7 @@ async fn freeing_many_small_blocks_flushes_the_index() {
 
 #[tokio::test(start_paused = true)]
 async fn mark_corrupt_verifies_the_block_first() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (_fixture, store) = holding(&[]).await;
     let (cid, bytes) = block(1, 4000);
     put(&store, &(cid, bytes), A).await.unwrap();
     store.mark_corrupt(cid).await;
@@ -350,12 +337,8 @@ async fn mark_corrupt_verifies_the_block_first() {
 
 #[tokio::test(start_paused = true)]
 async fn recovery_truncates_a_torn_tail() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
     let blocks = [block(1, 4000), block(2, 3000)];
-    for block in &blocks {
-        put(&store, block, A).await.unwrap();
-    }
+    let (fixture, store) = holding(&blocks).await;
     fixture.env.kill().await;
     // Append a valid header with an incomplete block, then garbage.
     fixture.disk.corrupt(FIRST, |bytes| {
@@ -372,12 +355,8 @@ async fn recovery_truncates_a_torn_tail() {
 #[tokio::test(start_paused = true)]
 async fn corruption_in_the_tail_loses_only_that_block() {
     for at in [10, 100] {
-        let fixture = Fixture::new();
-        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000), block(3, 4000)];
-        for block in &blocks {
-            put(&store, block, A).await.unwrap();
-        }
+        let (fixture, store) = holding(&blocks).await;
         fixture.env.kill().await;
         fixture.disk.crash_losing_all();
         fixture.disk.corrupt(FIRST, |bytes| bytes[4080 + at] ^= 1);
@@ -391,12 +370,8 @@ async fn corruption_in_the_tail_loses_only_that_block() {
 #[tokio::test(start_paused = true)]
 async fn blocks_of_a_missing_or_truncated_segment_count_as_missing() {
     for is_gone in [true, false] {
-        let fixture = Fixture::new();
-        let store = fixture.start().await;
         let blocks = [block(1, 4000), block(2, 4000), block(3, 4000)];
-        for block in &blocks {
-            put(&store, block, A).await.unwrap();
-        }
+        let (fixture, store) = holding(&blocks).await;
         store.stop().await;
         let file = RefCell::new(Vec::new());
         fixture.disk.corrupt(FIRST, |bytes| file.borrow_mut().clone_from(bytes));
@@ -435,8 +410,7 @@ async fn blocks_of_a_missing_or_truncated_segment_count_as_missing() {
 
 #[tokio::test(start_paused = true)]
 async fn rebuilds_a_lost_index_from_the_segments() {
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
+    let (fixture, store) = holding(&[]).await;
     let blocks: Vec<_> = (0..20).map(|seed| block(seed, 4000)).collect();
     for block in &blocks {
         store.put(block.0, block.1.clone(), A, true).await.unwrap();
@@ -458,12 +432,8 @@ async fn an_interrupted_rebuild_still_protects_every_block() {
     use node_runtime::env::{Batch, Disk, Durability, Map};
     use protocol_base::index::{Segment, reference_keys, segment_key};
 
-    let fixture = Fixture::new();
-    let store = fixture.start().await;
     let blocks: Vec<_> = (0..3).map(|seed| block(seed, 4000)).collect();
-    for block in &blocks {
-        put(&store, block, A).await.unwrap();
-    }
+    let (fixture, store) = holding(&blocks).await;
     store.stop().await;
     fixture.disk.lose_index();
     // An interrupted rebuild has recorded the segment and added the placeholder owner to its first
@@ -536,8 +506,7 @@ async fn a_put_retried_after_a_process_kill_survives_power_loss() {
     let block = block(1, 4000);
     // The disk yields at every call, so this kills the process at each step of the put in turn.
     for steps in 0..40 {
-        let fixture = Fixture::new();
-        let store = fixture.start().await;
+        let (fixture, store) = holding(&[]).await;
         assert!(futures::FutureExt::now_or_never(put(&store, &block, A)).is_none());
         for _ in 0..steps {
             tokio::task::yield_now().await;

@@ -1,5 +1,5 @@
-//! Test fixtures for the store: a minimal `Env`, and an in-memory disk that loses unsynced data in
-//! a crash.
+//! Test fixtures for the store: a minimal `Env`, and a handle to the simulator's storage model
+//! that injects the faults that a test chooses.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,6 +17,8 @@ use protocol_base::sealing::Cipher;
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use protocol_federation::catalog::ProviderKey;
+use testnet_fakes::file::FileContent;
+use testnet_fakes::maps::{Maps, limit_page};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -160,24 +162,12 @@ impl Net for NoNet {
     }
 }
 
-type Entries = BTreeMap<(Map, Bytes), Bytes>;
-
-#[derive(Default)]
-struct FileState {
-    durable: Vec<u8>,
-    now: Vec<u8>,
-    /// What was written since the last sync.
-    unsynced: Vec<(u64, Vec<u8>)>,
-}
-
 #[derive(Default)]
 struct DiskState {
-    durable: Entries,
-    now: Entries,
-    /// In write order. A crash preserves that order within each database, but not across them.
-    unsynced: Vec<(Database, Batch)>,
+    blocks: Maps,
+    metadata: Maps,
     files: BTreeMap<String, u64>,
-    contents: BTreeMap<u64, FileState>,
+    contents: BTreeMap<u64, FileContent>,
     device_bytes: u64,
     sync_fails: bool,
     settled: usize,
@@ -265,7 +255,7 @@ impl MemoryDisk {
         let prefix = self.key("");
         let files = state.files.iter().filter_map(|(key, id)| {
             let name = key.strip_prefix(&prefix).filter(|name| !name.contains('/'))?;
-            Some((name.to_owned(), state.contents[id].now.len() as u64))
+            Some((name.to_owned(), state.contents[id].len()))
         });
         files.collect()
     }
@@ -282,39 +272,29 @@ impl MemoryDisk {
     /// Simulates a power cut that keeps a random part of the unsynced data.
     pub(crate) fn crash(&self, prng: &mut Prng) {
         let state = &mut *self.lock();
-        let unsynced = std::mem::take(&mut state.unsynced);
         for database in Database::ALL {
-            let of_database = unsynced.iter().filter(|(of, _)| *of == database);
-            let kept = prng.index(of_database.clone().count() + 1).unwrap();
-            for (_, batch) in of_database.take(kept) {
-                apply(&mut state.durable, batch);
-            }
+            state.maps(database).cut_power_keeping(|batches| prng.index(batches + 1).unwrap());
         }
-        state.now = state.durable.clone();
         for file in state.contents.values_mut() {
-            for (offset, bytes) in std::mem::take(&mut file.unsynced) {
+            file.cut_power_keeping(|length| {
                 let kept = match prng.below(3) {
                     0 => 0,
-                    1 => prng.index(bytes.len()).unwrap_or(0),
-                    _ => bytes.len(),
+                    1 => prng.index(length).unwrap_or(0),
+                    _ => length,
                 };
                 // The end of a write can reach the disk before its start.
                 let skipped = if prng.chance(1, 4) { prng.index(kept + 1).unwrap() } else { 0 };
-                put_at(&mut file.durable, offset + skipped as u64, &bytes[skipped..kept]);
-            }
-            file.now = file.durable.clone();
+                skipped..kept
+            });
         }
     }
 
     /// Simulates a power cut that loses all unsynced data.
     pub(crate) fn crash_losing_all(&self) {
         let state = &mut *self.lock();
-        state.unsynced.clear();
-        state.now = state.durable.clone();
-        for file in state.contents.values_mut() {
-            file.unsynced.clear();
-            file.now = file.durable.clone();
-        }
+        state.blocks.cut_power_keeping(|_| 0);
+        state.metadata.cut_power_keeping(|_| 0);
+        state.contents.values_mut().for_each(|file| file.cut_power_keeping(|_| 0..0));
     }
 
     pub(crate) fn set_device_bytes(&self, bytes: u64) {
@@ -334,26 +314,33 @@ impl MemoryDisk {
     /// Erases all maps and keeps the files.
     pub(crate) fn lose_index(&self) {
         let state = &mut *self.lock();
-        state.durable.clear();
-        state.now.clear();
-        state.unsynced.clear();
+        state.blocks = Maps::default();
+        state.metadata = Maps::default();
     }
 
     /// Modifies a file directly, to simulate corruption.
     pub(crate) fn corrupt(&self, name: &str, change: impl Fn(&mut Vec<u8>)) {
         let state = &mut *self.lock();
         let id = state.files[name];
-        let file = state.contents.get_mut(&id).unwrap();
-        change(&mut file.durable);
-        change(&mut file.now);
+        state.file(id).alter(change);
     }
 }
 
 impl DiskState {
     fn free_bytes(&self) -> u64 {
-        let files: usize = self.files.values().map(|id| self.contents[id].now.len()).sum();
-        let entries: usize = self.now.iter().map(|((_, key), value)| key.len() + value.len()).sum();
-        self.device_bytes.saturating_sub((files + entries) as u64)
+        let files: u64 = self.files.values().map(|id| self.contents[id].len()).sum();
+        self.device_bytes.saturating_sub(files + self.blocks.bytes() + self.metadata.bytes())
+    }
+
+    fn maps(&mut self, database: Database) -> &mut Maps {
+        match database {
+            Database::Blocks => &mut self.blocks,
+            Database::Metadata => &mut self.metadata,
+        }
+    }
+
+    fn file(&mut self, id: u64) -> &mut FileContent {
+        self.contents.get_mut(&id).unwrap()
     }
 }
 
@@ -369,13 +356,13 @@ impl Disk for MemoryDisk {
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
         tokio::task::yield_now().await;
-        Ok(self.lock().now.get(&(map, key)).cloned())
+        self.lock().maps(map.database()).get(map, &key)
     }
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
         tokio::task::yield_now().await;
-        let state = self.lock();
-        Ok(keys.into_iter().map(|key| state.now.get(&(map, key)).cloned()).collect())
+        let mut state = self.lock();
+        keys.iter().map(|key| state.maps(map.database()).get(map, key)).collect()
     }
 
     async fn scan(
@@ -386,12 +373,7 @@ impl Disk for MemoryDisk {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         tokio::task::yield_now().await;
-        let state = self.lock();
-        let entries = state.now.range((map, from)..);
-        let inside = entries.take_while(|((of, key), _)| {
-            *of == map && until.as_ref().is_none_or(|until| key < until)
-        });
-        Ok(inside.take(limit).map(|((_, key), value)| (key.clone(), value.clone())).collect())
+        self.lock().maps(map.database()).scan(map, &from, until.as_deref(), limit)
     }
 
     async fn query<T: Send + 'static>(
@@ -400,14 +382,12 @@ impl Disk for MemoryDisk {
         query: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         let frozen = self.freeze(database).await?;
-        query(&frozen)
+        query(&*frozen.0)
     }
 
     async fn freeze(&self, database: Database) -> Result<MemoryView, DiskError> {
         tokio::task::yield_now().await;
-        let mut entries = self.lock().now.clone();
-        entries.retain(|(map, _), _| map.database() == database);
-        Ok(MemoryView(Arc::new(entries)))
+        Ok(MemoryView(Arc::new(self.lock().maps(database).snapshot())))
     }
 
     async fn write(&self, batch: Batch, durability: Durability) -> Result<(), DiskError> {
@@ -419,13 +399,8 @@ impl Disk for MemoryDisk {
         {
             return Err(DiskError::Full);
         }
-        apply(&mut state.now, &batch);
-        state.unsynced.push((database, batch));
-        if durability == Durability::Synced {
-            for (_, batch) in state.unsynced.extract_if(.., |(of, _)| *of == database) {
-                apply(&mut state.durable, &batch);
-            }
-        }
+        state.maps(database).submit(vec![batch]);
+        state.maps(database).finish(durability == Durability::Synced);
         Ok(())
     }
 
@@ -455,7 +430,7 @@ impl Disk for MemoryDisk {
             None if create => {
                 let id = state.contents.len() as u64;
                 state.files.insert(name.to_owned(), id);
-                state.contents.insert(id, FileState::default());
+                state.contents.insert(id, FileContent::default());
                 id
             }
             None => return Err(DiskError::Missing { name: name.to_owned() }),
@@ -486,26 +461,7 @@ impl Disk for MemoryDisk {
 
 /// A snapshot of one database.
 #[derive(Clone)]
-pub(crate) struct MemoryView(Arc<Entries>);
-
-impl MapReader for MemoryView {
-    fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        Ok(self.0.get(&(map, Bytes::copy_from_slice(key))).cloned())
-    }
-
-    fn scan(
-        &self,
-        map: Map,
-        from: &[u8],
-        until: Option<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let entries = self.0.range((map, Bytes::copy_from_slice(from))..);
-        let inside = entries
-            .take_while(|((of, key), _)| *of == map && until.is_none_or(|until| &key[..] < until));
-        Ok(inside.take(limit).map(|((_, key), value)| (key.clone(), value.clone())).collect())
-    }
-}
+pub(crate) struct MemoryView(Arc<Maps>);
 
 impl DiskSnapshot for MemoryView {
     async fn scan(
@@ -516,15 +472,7 @@ impl DiskSnapshot for MemoryView {
         limit: usize,
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
-        let mut page = MapReader::scan(self, map, &from, until.as_deref(), limit)?;
-        let mut size = 0;
-        let fits = page.iter().take_while(|(key, value)| {
-            let has_room = size < bytes;
-            size += key.len() + value.len();
-            has_room
-        });
-        page.truncate(fits.count());
-        Ok(page)
+        Ok(limit_page(self.0.entries(map, &from, until.as_deref(), limit), bytes))
     }
 }
 
@@ -533,15 +481,13 @@ impl DiskFile for MemoryFile {
         tokio::task::yield_now().await;
         let is_over_quota = self.disk.own_volume()?.is_over_quota;
         let state = &mut *self.disk.lock();
-        let mut at = offset;
+        let mut at = usize::try_from(offset).unwrap();
         for part in parts {
             let full = is_over_quota || state.free_bytes() < part.len() as u64;
-            let file = state.contents.get_mut(&self.id).unwrap();
             // Running out of space leaves a partial write.
             let part = if full { part.slice(..part.len() / 2) } else { part };
-            put_at(&mut file.now, at, &part);
-            at += part.len() as u64;
-            file.unsynced.push((at - part.len() as u64, part.to_vec()));
+            state.file(self.id).write(at, part.clone());
+            at += part.len();
             if full {
                 return Err(DiskError::Full);
             }
@@ -553,24 +499,19 @@ impl DiskFile for MemoryFile {
         tokio::task::yield_now().await;
         self.disk.own_volume()?;
         let state = self.disk.lock();
-        let bytes = &state.contents[&self.id].now;
-        let from = usize::try_from(offset).unwrap().min(bytes.len());
-        let until = from.saturating_add(len).min(bytes.len());
-        let is_hit =
-            |range: &Range<u64>| self.id == 0 && offset < range.end && range.start < until as u64;
+        let file = &state.contents[&self.id];
+        let bytes = file.read(offset, len);
+        let until = offset.min(file.len()) + bytes.len() as u64;
+        let is_hit = |range: &Range<u64>| self.id == 0 && offset < range.end && range.start < until;
         match state.misread.as_ref().filter(|(_, range)| is_hit(range)) {
             Some((Misread::Error, _)) => Err(DiskError::Corrupt { detail: "I/O error".into() }),
-            Some((Misread::Zeros, _)) => Ok(vec![0; until - from].into()),
-            None => Ok(Bytes::copy_from_slice(&bytes[from..until])),
+            Some((Misread::Zeros, _)) => Ok(vec![0; bytes.len()].into()),
+            None => Ok(bytes),
         }
     }
 
     async fn punch_hole(&self, range: Range<u64>) -> Result<bool, DiskError> {
-        let state = &mut *self.disk.lock();
-        let file = state.contents.get_mut(&self.id).unwrap();
-        for bytes in [&mut file.now, &mut file.durable] {
-            (0..).zip(bytes).filter(|(at, _)| range.contains(at)).for_each(|(_, byte)| *byte = 0);
-        }
+        self.disk.lock().file(self.id).zero(range);
         Ok(true)
     }
 
@@ -581,51 +522,21 @@ impl DiskFile for MemoryFile {
         if state.sync_fails || sync_fails {
             return Err(DiskError::Failed { detail: "sync: input/output error".into() });
         }
-        let file = state.contents.get_mut(&self.id).unwrap();
-        file.durable = file.now.clone();
-        file.unsynced.clear();
+        let file = state.file(self.id);
+        file.sync(file.position());
         Ok(())
     }
 
     async fn len(&self) -> Result<u64, DiskError> {
-        Ok(self.disk.lock().contents[&self.id].now.len() as u64)
+        Ok(self.disk.lock().contents[&self.id].len())
     }
 
     async fn truncate(&self, len: u64) -> Result<(), DiskError> {
         self.disk.own_volume()?;
         let state = &mut *self.disk.lock();
-        let file = state.contents.get_mut(&self.id).unwrap();
-        file.now.resize(usize::try_from(len).unwrap(), 0);
-        file.durable = file.now.clone();
-        file.unsynced.clear();
+        let file = state.file(self.id);
+        file.truncate(usize::try_from(len).unwrap());
+        file.sync(file.position());
         Ok(())
     }
-}
-
-fn apply(entries: &mut Entries, batch: &Batch) {
-    for change in &batch.changes {
-        match change {
-            Change::Put { map, key, value } => {
-                entries.insert((*map, key.clone()), value.clone());
-            }
-            Change::Delete { map, key } => {
-                entries.remove(&(*map, key.clone()));
-            }
-            Change::DeleteRange { map, from, until } => {
-                entries.retain(|(of, key), _| of != map || key < from || key >= until);
-            }
-        }
-    }
-}
-
-fn put_at(file: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
-    if bytes.is_empty() {
-        return;
-    }
-    let from = usize::try_from(offset).unwrap();
-    let until = from + bytes.len();
-    if file.len() < until {
-        file.resize(until, 0);
-    }
-    file[from..until].copy_from_slice(bytes);
 }

@@ -6,11 +6,9 @@ use protocol_base::index::{BlockLocation, block_key};
 use protocol_base::record::RecordHeader;
 use protocol_base::{Cid, Codec, OwnerId};
 
+use super::store_test::{A, B};
 use super::testing::{MemoryDisk, TestEnv};
 use super::{Store, StoreError, StoreSettings, segment, start};
-
-const A: OwnerId = OwnerId::from_bytes([0xA; 16]);
-const B: OwnerId = OwnerId::from_bytes([0xB; 16]);
 
 /// Large enough for a segment, and for its hash to count as a computation.
 const RECORD_BYTES: usize = 100_000;

@@ -1,14 +1,10 @@
 //! Links and locks last as long as what they belong to.
 
 use reqwest::RequestBuilder;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Drive;
-use crate::api::daemon::{Daemon, Expect};
-
-async fn share(daemon: &Daemon, body: Value) -> String {
-    daemon.admin("POST /api/v1/shares").json(&body).expect(201).await.text("path")
-}
+use crate::api::daemon::{Daemon, Expect, share};
 
 async fn succeed(request: RequestBuilder) {
     request.send().await.unwrap().error_for_status().unwrap();

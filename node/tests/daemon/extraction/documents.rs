@@ -26,29 +26,7 @@ pub(super) fn scanned_page(image: &[u8]) -> String {
 }
 
 pub(super) fn pdf(pages: &[String]) -> Vec<u8> {
-    let kids: String = (0..pages.len()).map(|index| format!("{} 0 R ", 5 + 2 * index)).collect();
-    let mut objects = vec![
-        "<</Type/Catalog/Pages 2 0 R>>".to_owned(),
-        format!("<</Type/Pages/Kids[{kids}]/Count {}>>", pages.len()),
-        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>".to_owned(),
-    ];
-    for page in pages {
-        objects.push(format!("<</Length {}>>\nstream\n{page}\nendstream", page.len()));
-        let contents = objects.len();
-        objects.push(format!(
-            "<</Type/Page/Parent 2 0 R/MediaBox[0 0 {WIDTH} {HEIGHT}]\
-             /Resources<</Font<</F 3 0 R>>>>/Contents {contents} 0 R>>"
-        ));
-    }
-    let size = objects.len() + 1;
-    let mut file = "%PDF-1.4\n".to_owned();
-    let mut table = format!("xref\n0 {size}\n0000000000 65535 f \n");
-    for (index, object) in objects.iter().enumerate() {
-        table += &format!("{:010} 00000 n \n", file.len());
-        file += &format!("{} 0 obj\n{object}\nendobj\n", index + 1);
-    }
-    let start = file.len();
-    format!("{file}{table}trailer\n<</Size {size}/Root 1 0 R>>\nstartxref\n{start}\n%%EOF\n").into()
+    testnet_data::documents::pdf_of_streams(pages, WIDTH, HEIGHT)
 }
 
 /// Returns a Word file that expands to 2 GiB of white space. It repeats one compressed block,

@@ -7,7 +7,7 @@ use protocol_metadata::metadata::{Access, Op, SettingOp};
 use serde::Serialize;
 
 use super::{bucket_with, give, moved, withdraw};
-use crate::cluster::name;
+use crate::cluster::{assert_golden, name};
 
 fn line(kind: &str, value: &impl Serialize) -> String {
     format!("{kind} {}", hex(&encode("a value", value, usize::MAX).unwrap()))
@@ -36,6 +36,5 @@ fn encodings_are_unchanged() {
     lines.extend(refusals.iter().map(|refusal| line("refusal", refusal)));
     let rows = drive.cluster.state.iter().filter(|(key, _)| b"(=".contains(&key[0]));
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
-    let found = lines.join("\n") + "\n";
-    assert!(found == include_str!("golden.txt"), "the encodings are now:\n{found}");
+    assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -4,7 +4,8 @@ use protocol_base::ClusterId;
 use protocol_base::limits::FOLDER_MOVE_GAP_MS;
 use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::{Scope, ShareOp};
-use protocol_metadata::metadata::{Access, Op, Precondition, feed, query};
+use protocol_metadata::metadata::{Access, Op, feed, query};
+use testnet_data::ops;
 
 use super::{bucket_with, give, moved, withdraw};
 use crate::cluster::{name, object, root};
@@ -89,12 +90,7 @@ fn no_three_moves_by_an_editor_erase_the_owners_content() {
             let (from, to) = moves[digit % 4];
             drive.cluster.client = if digit < 4 { None } else { mounted.clone() };
             if drive.history(from).first().is_some_and(Option::is_some) {
-                drive.run(Op::Move {
-                    from: in_box(from),
-                    to: object(to),
-                    from_precondition: Precondition::default(),
-                    to_precondition: Precondition::default(),
-                });
+                drive.run(ops::rename(in_box(from), object(to)));
             }
         }
         let kept = [drive.history("a/report.pdf"), drive.history("a/x.tmp")].concat();

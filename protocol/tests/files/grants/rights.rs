@@ -2,7 +2,8 @@
 
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareRefusal, ShareSecret};
-use protocol_metadata::metadata::{Access, Label, Op, Precondition, QuotaOp, Refusal, meter};
+use protocol_metadata::metadata::{Access, Label, Op, QuotaOp, Refusal, meter};
+use testnet_data::ops;
 
 use super::{bucket_with, give};
 use crate::cluster::{create_restricted, name, object};
@@ -98,12 +99,7 @@ fn the_owner_keeps_the_history_of_what_a_recipient_moves() {
     assert_eq!(drive.destination(link), "a/c");
 
     drive.run(Op::CreateBucket { name: name("mine") });
-    let move_to = |to: &str| Op::Move {
-        from: in_box("a/c"),
-        to: object(to),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-    };
+    let move_to = |to: &str| ops::rename(in_box("a/c"), object(to));
     assert!(drive.cluster.run("ann", move_to("box/c")).is_err());
     drive.run(move_to("mine/c"));
     assert_eq!(drive.history("a/c"), contents(&["-", "2", "1"]));

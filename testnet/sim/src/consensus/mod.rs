@@ -21,6 +21,7 @@ use std::time::Duration;
 use super::lock::lock;
 use super::properties::{Property, Violation};
 use super::world::{self, World};
+use crate::rng::nanos;
 use group::Group;
 use history::History;
 use plan::Plan;
@@ -173,8 +174,4 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         duration: Duration::from_nanos(world.clock().nanos()),
         lines: world.lines(),
     }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

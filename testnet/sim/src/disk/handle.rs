@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::device::{Device, File, QueuedBatch};
 use super::encryption::{OpenedMaps, seal_batch};
-use super::maps::{Maps, batch_bytes};
+use super::maps::{Maps, batch_bytes, limit_page};
 use super::volumes::file_key;
 use crate::lock::lock;
 use crate::machine::SimProcess;
@@ -333,15 +333,8 @@ impl DiskSnapshot for SimView {
         bytes: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         self.disk.delay_read().await?;
-        let mut page = self.disk.opened(&self.maps).scan(map, &from, until.as_deref(), limit)?;
-        let mut size = 0;
-        let fits = page.iter().take_while(|(key, value)| {
-            let has_room = size < bytes;
-            size += key.len() + value.len();
-            has_room
-        });
-        page.truncate(fits.count());
-        Ok(page)
+        let page = self.disk.opened(&self.maps).scan(map, &from, until.as_deref(), limit)?;
+        Ok(limit_page(page, bytes))
     }
 }
 

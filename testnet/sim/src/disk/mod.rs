@@ -2,10 +2,8 @@
 
 mod device;
 mod encryption;
-mod file;
 mod handle;
 mod inspect;
-mod maps;
 pub(crate) mod outage;
 #[cfg(test)]
 mod tests;

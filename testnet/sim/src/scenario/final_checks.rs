@@ -22,6 +22,7 @@ use crate::oracle::Object;
 use crate::properties::durability::{self, ReadResult};
 use crate::properties::liveness::{self, RECOVERY_TIMEOUT};
 use crate::properties::{Property, Violation, gc_safety, sync_before_ack};
+use crate::rng::nanos;
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -83,10 +84,6 @@ pub(super) async fn run(cluster: &Arc<Cluster>, mut prng: Prng) {
     if let Some(detail) = garbage::find(cluster).await {
         cluster.oracle.record_violation(Property::Collected, detail);
     }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 fn report(cluster: &Cluster, violation: Violation) {

@@ -18,6 +18,7 @@ use protocol_metadata::metadata::{
     Actor, BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, RequestId, Tag, UserName,
     Written, query,
 };
+use testnet_data::ops;
 
 use super::cluster::{Cluster, Host};
 use crate::SimEnv;
@@ -224,15 +225,7 @@ impl Client {
         self.run_write(async move |node| {
             let operation = Operation::Write { root: None, condition: Condition::Anyhow };
             let number = oracle.begin(&to, operation);
-            let op = Op::Copy {
-                from: object_name(&from),
-                version: None,
-                to: object_name(&to),
-                from_precondition: Precondition::default(),
-                to_precondition: Precondition::default(),
-                tags: None,
-                content_type: None,
-            };
+            let op = ops::copy(object_name(&from), object_name(&to));
             let outcome = node.meta().propose(op, actor(), COMMIT_TIMEOUT).await;
             let outcome = outcome.and_then(expect_written);
             oracle.end(number, to_response(&outcome, written));
@@ -251,12 +244,7 @@ impl Client {
             let operation = Operation::Write { root: None, condition: Condition::Anyhow };
             let (delete, write) =
                 (oracle.begin(&from, Operation::Delete), oracle.begin(&to, operation));
-            let op = Op::Move {
-                from: object_name(&from),
-                to: object_name(&to),
-                from_precondition: Precondition::default(),
-                to_precondition: Precondition::default(),
-            };
+            let op = ops::rename(object_name(&from), object_name(&to));
             let outcome = node.meta().propose(op, actor(), COMMIT_TIMEOUT).await;
             let outcome = outcome.and_then(expect_written);
             oracle.end(

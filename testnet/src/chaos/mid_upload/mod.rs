@@ -3,7 +3,6 @@
 //! The peers have slow uplinks. Each kind of client first uploads alone, so that the gateway's
 //! counters show which path its blocks take. All clients then upload together while a peer is killed.
 
-mod proxy;
 mod upload;
 
 use std::time::Duration;
@@ -167,14 +166,14 @@ impl<'a> KillTest<'a> {
         let mut uploads = Vec::new();
         for (kind, number) in ClientKind::ALL.into_iter().zip(self.finished.len()..) {
             let upload = Upload::prepare(&mut self.cluster, kind, number).await?;
-            upload.proxy.limit.set(upload.bytes() / 3);
+            upload.proxy.set_limit(upload.bytes() / 3);
             uploads.push(upload);
         }
         let fault = Box::pin(async {
             let victim = self.find_victim(&uploads).await?;
             self.cluster.net().kill(&victim)?;
             let before = self.fallback_blocks().await?;
-            uploads.iter().for_each(|upload| upload.proxy.limit.set(u64::MAX));
+            uploads.iter().for_each(|upload| upload.proxy.set_limit(u64::MAX));
             anyhow::Ok((victim, before))
         });
         let clients = try_join_all(uploads.iter().map(Upload::run));
@@ -205,7 +204,7 @@ impl<'a> KillTest<'a> {
             let before = self.metric(&name, counter).await?;
             candidates.push((name, before));
         }
-        uploads.iter().for_each(|upload| upload.proxy.limit.set(upload.bytes() * 2 / 3));
+        uploads.iter().for_each(|upload| upload.proxy.set_limit(upload.bytes() * 2 / 3));
         let mut victim = String::new();
         until(TIMEOUT, async || {
             for (name, before) in &candidates {

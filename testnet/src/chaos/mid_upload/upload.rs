@@ -7,8 +7,8 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use reqwest::Method;
+use testnet_fakes::proxy::Proxy;
 
-use super::proxy::Proxy;
 use super::{BUCKET, GATEWAY, MIB};
 use crate::chaos::client::shoal;
 use crate::chaos::context::TestCluster;
@@ -84,7 +84,7 @@ impl Upload {
         let files = kind.file_sizes().into_iter().zip(u32::try_from(10 * number)?..);
         Ok(Self {
             kind,
-            proxy: Proxy::bind(target).await?,
+            proxy: Proxy::start(target, None).await?,
             contents: files.map(|(size, seed)| Content { seed, size }).collect(),
             dir: cluster.files()?,
             token: state.admin_token.context("the cluster has no token")?,
@@ -99,8 +99,8 @@ impl Upload {
 
     pub(super) async fn run(&self) -> anyhow::Result<()> {
         let kind = self.kind;
-        self.proxy.serve(Box::pin(self.send_files())).await.with_context(|| format!("{kind:?}"))?;
-        let sent = self.proxy.sent.get();
+        Box::pin(self.send_files()).await.with_context(|| format!("{kind:?}"))?;
+        let sent = self.proxy.sent();
         let size = self.bytes();
         ensure!(
             (size..size + OVERHEAD_BYTES_MAX).contains(&sent),
@@ -173,7 +173,7 @@ impl Upload {
     }
 
     async fn s3(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Response> {
-        let host = self.proxy.address.as_str();
+        let host = &*self.proxy.address.to_string();
         let headers = [
             ("host", host),
             ("x-amz-content-sha256", UNSIGNED_PAYLOAD),

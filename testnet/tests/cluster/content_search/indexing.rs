@@ -2,18 +2,14 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
-use futures::stream;
-use node_peer::objects::s3;
 use node_peer::search::TextStatus;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_federation::text::{SkipReason, Tools};
-use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
-use protocol_metadata::metadata::{ObjectName, Op, Precondition};
+use protocol_metadata::metadata::ObjectName;
 use shoal_testnet::sim::FakeExtractor;
 use shoal_testnet::sim::scenario::cluster::DEVICE_BYTES;
-use shoal_testnet::sim::scenario::requests::actor;
+use testnet_data::ops;
 
 use super::{name, on_library, paths};
 
@@ -62,15 +58,7 @@ fn copies_and_renames_on_several_pages_are_indexed_from_the_cache() {
     on_library(2, async |library| {
         library.put("docs/a", "walrus").await;
         library.settle().await;
-        let copy = |number: &usize| Op::Copy {
-            from: name("docs/a"),
-            version: None,
-            to: name(&format!("other/{number}")),
-            from_precondition: Precondition::default(),
-            to_precondition: Precondition::default(),
-            tags: None,
-            content_type: None,
-        };
+        let copy = |number: &usize| ops::copy(name("docs/a"), name(&format!("other/{number}")));
         for numbers in Vec::from_iter(0..=LIST_ROWS_MAX).chunks(25) {
             join_all(numbers.iter().map(|number| library.commit(copy(number)))).await;
         }
@@ -128,21 +116,7 @@ fn only_the_current_version_has_a_text_and_a_request_waits_for_it() {
 fn an_object_with_a_customer_key_is_never_read() {
     on_library(6, async |library| {
         let node = library.node();
-        let body = stream::iter([Ok(Bytes::from_static(b"walrus"))]);
-        let staged = Box::pin(s3::stage(node.objects(), body)).await.unwrap();
-        let mut object = NewObject::default();
-        object.attributes.headers.insert(Attributes::SEALED_KEY.to_owned(), "key".to_owned());
-        let put = PutObject {
-            name: name("docs/a"),
-            root: staged.root(),
-            size: 6,
-            upload: staged.owner(),
-            object,
-            condition: Condition::default(),
-            origin: Origin::Body,
-        };
-        let op = Op::S3(S3Op::Put(Box::new(put)));
-        Box::pin(s3::commit(node.objects(), actor(), op, Some(staged))).await.unwrap().unwrap();
+        library.put_sealed("docs/a", "walrus").await;
         library.settle().await;
         let text = node.text(&name("docs/a"), &library.version("docs/a").await).await;
         assert_eq!(text.unwrap(), Err(TextStatus::Skipped(SkipReason::CustomerKey)));
@@ -155,14 +129,7 @@ fn a_full_disk_pauses_indexing_but_not_unpublishing() {
     on_library(7, async |library| {
         let set_public = |is_public| {
             let ObjectName { bucket, key } = name("docs/a");
-            Op::SetObject {
-                bucket,
-                key,
-                tags: None,
-                content_type: None,
-                public: Some(is_public),
-                precondition: Precondition::default(),
-            }
+            ops::set_public(bucket, key, is_public)
         };
         library.put("docs/a", "walrus").await;
         library.commit(set_public(true)).await;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::objects::{Change, Description};
+use node_peer::objects::{Change, Description, s3};
 use node_peer::search::{ContentResults, ContentScope, ContentSearch, Scope, TextStatus};
 use node_peer::{Node, UploadOptions};
 use node_services::index::{ContentIndex, Index, Page, Visible};
@@ -19,6 +19,7 @@ use node_services::meta::Freshness;
 use node_services::peers::Placements;
 use protocol_federation::search::Query;
 use protocol_federation::text::Tools;
+use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
 use protocol_metadata::metadata::{
     BucketName, BucketSetting, ObjectKey, ObjectName, ObjectVersion, Op, Precondition, SettingOp,
     query,
@@ -28,8 +29,9 @@ use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
 use shoal_testnet::sim::{self, CrashKind, FakeExtractor, Oracle, SimEnv};
+use testnet_data::ops;
 
-use super::helpers::wait_until;
+use super::helpers::{put_object, wait_until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_PAGE: Page = Page { after: 0, limit: 100 };
@@ -122,17 +124,27 @@ impl Library {
     }
 
     async fn put(&self, path: &str, text: &str) {
+        put_object(&self.node(), name(path), text.to_owned().into(), false).await;
+    }
+
+    /// Stores an object that is marked as encrypted with a customer's key.
+    async fn put_sealed(&self, path: &str, text: &str) {
         let node = self.node();
-        let request = new_request(node.env());
-        let change = Change {
-            actor: actor(),
-            request,
-            name: name(path),
-            precondition: Precondition::default(),
-        };
         let body = stream::iter([Ok(Bytes::from(text.to_owned()))]);
-        let put = node.put_object(change, Description::default(), body, UploadOptions::default());
-        Box::pin(put).await.expect("the upload succeeds");
+        let staged = Box::pin(s3::stage(node.objects(), body)).await.unwrap();
+        let mut object = NewObject::default();
+        object.attributes.headers.insert(Attributes::SEALED_KEY.to_owned(), "key".to_owned());
+        let put = PutObject {
+            name: name(path),
+            root: staged.root(),
+            size: text.len() as u64,
+            upload: staged.owner(),
+            object,
+            condition: Condition::default(),
+            origin: Origin::Body,
+        };
+        let op = Op::S3(S3Op::Put(Box::new(put)));
+        Box::pin(s3::commit(node.objects(), actor(), op, Some(staged))).await.unwrap().unwrap();
     }
 
     async fn delete(&self, path: &str) {
@@ -141,12 +153,7 @@ impl Library {
     }
 
     async fn rename(&self, from: &str, to: &str) {
-        let op = Op::Move {
-            from: name(from),
-            to: name(to),
-            from_precondition: Precondition::default(),
-            to_precondition: Precondition::default(),
-        };
+        let op = ops::rename(name(from), name(to));
         self.commit(op).await;
     }
 

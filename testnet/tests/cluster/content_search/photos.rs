@@ -2,15 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use futures::stream;
-use node_peer::objects::s3;
 use node_services::index::TimelineFilter;
-use protocol_metadata::metadata::Op;
-use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
-use shoal_testnet::sim::scenario::requests::actor;
 
-use super::{Library, name, on_library, replace_indexes};
+use super::{Library, on_library, replace_indexes};
 
 /// Returns a TIFF file that has only a date.
 fn photo(taken: &str) -> String {
@@ -75,22 +69,7 @@ fn timelines_match_a_model_under_changes_crashes_and_lost_indexes() {
 fn a_photo_with_a_customer_key_is_not_listed() {
     on_library(2, async |library| {
         let taken = "2024-07-14T18:03:22";
-        let node = library.node();
-        let body = stream::iter([Ok(Bytes::from(photo(taken)))]);
-        let staged = Box::pin(s3::stage(node.objects(), body)).await.unwrap();
-        let mut object = NewObject::default();
-        object.attributes.headers.insert(Attributes::SEALED_KEY.to_owned(), "key".to_owned());
-        let put = PutObject {
-            name: name("other/sealed.tif"),
-            root: staged.root(),
-            size: photo(taken).len() as u64,
-            upload: staged.owner(),
-            object,
-            condition: Condition::default(),
-            origin: Origin::Body,
-        };
-        let op = Op::S3(S3Op::Put(Box::new(put)));
-        Box::pin(s3::commit(node.objects(), actor(), op, Some(staged))).await.unwrap().unwrap();
+        library.put_sealed("other/sealed.tif", &photo(taken)).await;
         library.put("other/plain.tif", &photo(taken)).await;
         expect_timeline(library, &[("other/plain.tif".to_owned(), taken.to_owned())].into()).await;
     });

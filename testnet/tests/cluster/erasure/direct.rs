@@ -17,6 +17,7 @@ use shoal_testnet::sim::LinkProfile;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings::{check_settled, holders};
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use testnet_data::ops;
 
 use super::{
     BUCKET, File, ONE_LEAF, THREE_LEAVES, TIMEOUT, assert_readable, body, change, class,
@@ -141,8 +142,7 @@ fn an_explicit_replica_count_is_written_as_replicas() {
 fn put_op(root: Cid, size: usize, upload: OwnerId) -> Op {
     let ObjectName { bucket, key } = name(BUCKET, "new");
     let content = Content { root, size: size as u64, content_type: Default::default(), upload };
-    let (tags, precondition) = Default::default();
-    Op::Put { bucket, key, content, tags, public: false, precondition, create_bucket: false }
+    ops::put(bucket, key, content)
 }
 
 #[test]

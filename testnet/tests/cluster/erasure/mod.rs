@@ -27,7 +27,7 @@ use shoal_testnet::sim::scenario::requests::{actor, new_request};
 use shoal_testnet::sim::scenario::{garbage, holdings};
 use shoal_testnet::sim::{CrashKind, SimEnv};
 
-use super::helpers::{is_leader, on_cluster, wait_until};
+use super::helpers::{change, is_leader, on_cluster, put_object, read, running, wait_until};
 
 const BUCKET: &str = "coded";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -73,10 +73,6 @@ fn name(bucket: &str, key: &str) -> ObjectName {
     ObjectName { bucket: BucketName::new(bucket).unwrap(), key: ObjectKey::new(key).unwrap() }
 }
 
-fn running(cluster: &Cluster) -> Vec<Node<SimEnv>> {
-    cluster.hosts().iter().filter_map(|host| host.node()).collect()
-}
-
 fn gateway(cluster: &Cluster) -> Node<SimEnv> {
     running(cluster).swap_remove(0)
 }
@@ -92,16 +88,8 @@ fn body(bytes: &Bytes) -> impl Stream<Item = Result<Bytes, Fault>> + Send + Unpi
     stream::iter([Ok(bytes.clone())])
 }
 
-fn change(node: &Node<SimEnv>, name: ObjectName) -> Change {
-    let (request, precondition) = (new_request(node.env()), Precondition::default());
-    Change { actor: actor(), request, name, precondition }
-}
-
 async fn put_as(cluster: &Cluster, name: ObjectName, bytes: Bytes, public: bool) -> File {
-    let (node, description) = (gateway(cluster), Description { public, ..Description::default() });
-    let put =
-        node.put_object(change(&node, name), description, body(&bytes), UploadOptions::default());
-    File { root: Box::pin(put).await.expect("the upload succeeds").root, bytes }
+    File { root: put_object(&gateway(cluster), name, bytes.clone(), public).await, bytes }
 }
 
 /// Stores `len` random bytes in [`BUCKET`].
@@ -147,14 +135,6 @@ async fn settle(cluster: &Cluster) {
     }
     assert_eq!(last, None);
     assert_eq!(cluster.world.failures(), [""; 0]);
-}
-
-async fn read(node: &Node<SimEnv>, root: Root, range: ByteRange) -> Result<Bytes, Fault> {
-    let (mut download, mut bytes) = (Box::pin(node.download(root, range)).await?, Vec::new());
-    while let Some(piece) = download.next().await {
-        bytes.extend_from_slice(&piece?);
-    }
-    Ok(bytes.into())
 }
 
 /// Reads each file whole by name and by bare CID, and its middle third.

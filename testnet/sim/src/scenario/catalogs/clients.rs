@@ -9,7 +9,8 @@ use futures::stream;
 use node_peer::objects::{Change, Description};
 use node_peer::{Node, UploadOptions};
 use protocol_base::Prng;
-use protocol_metadata::metadata::{ObjectName, Op, Precondition};
+use protocol_metadata::metadata::{ObjectName, Precondition};
+use testnet_data::ops;
 
 use super::super::cluster::{Cluster, Host};
 use super::super::requests::{actor, new_request, object_name};
@@ -66,14 +67,7 @@ pub(super) async fn run_client(
 /// Publishes or withdraws an object. Returns whether the request was acknowledged.
 pub async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
     let ObjectName { bucket, key } = object_name(&key(number));
-    let op = Op::SetObject {
-        bucket,
-        key,
-        tags: None,
-        content_type: None,
-        public: Some(is_public),
-        precondition: Precondition::default(),
-    };
+    let op = ops::set_public(bucket, key, is_public);
     let request = async move |node: Node<SimEnv>| node.meta().propose(op, actor(), TIMEOUT).await;
     matches!(host.call(TIMEOUT, request).await, Some(Ok(_)))
 }

@@ -15,6 +15,7 @@ use protocol_metadata::metadata::{
     BucketName, BucketSetting, ListQuery, ObjectKey, ObjectName, Op, Precondition, SettingOp,
     Source, query,
 };
+use testnet_data::ops;
 
 use crate::scenario::cluster::Host;
 use crate::scenario::requests::{actor, new_request};
@@ -43,12 +44,7 @@ pub fn set_indexed(name: &str, is_on: bool) -> Op {
 }
 
 pub fn rename(from: ObjectName, to: ObjectName) -> Op {
-    Op::Move {
-        from,
-        to,
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-    }
+    ops::rename(from, to)
 }
 
 pub fn delete(name: ObjectName) -> Op {

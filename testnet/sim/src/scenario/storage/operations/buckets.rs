@@ -6,6 +6,7 @@ use protocol_metadata::metadata::s3::{
     S3Op,
 };
 use protocol_metadata::metadata::{Access, AccessOp, Actor, BucketName, Grant, Label, Op, QuotaOp};
+use testnet_data::ops;
 
 use crate::properties::Property;
 use crate::scenario::storage::client::{Client, SPARE_BUCKET, bucket};
@@ -67,13 +68,7 @@ pub(super) async fn set_object_lock(mut client: Client) -> Result<(), Fault> {
 
 pub(super) async fn set_history_limit(mut client: Client) -> Result<(), Fault> {
     let (name, keep) = (client.bucket()?, client.pick([None, Some(1), Some(3)])?);
-    let op = Op::SetBucket {
-        name: name.clone(),
-        owner: None,
-        keep_versions: Some(keep),
-        quota_bytes: None,
-        quota_objects: None,
-    };
+    let op = ops::keep_versions(name.clone(), keep);
     client.send(&name, Access::Manage, op).await
 }
 

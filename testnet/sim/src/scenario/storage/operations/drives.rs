@@ -6,8 +6,9 @@ use bytes::Bytes;
 use protocol_base::Fault;
 use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::{
-    Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition, Tags,
+    Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition,
 };
+use testnet_data::ops;
 
 use crate::scenario::storage::client::Client;
 
@@ -84,20 +85,16 @@ pub(super) async fn write(
     bytes: Bytes,
 ) -> Result<(), Fault> {
     let staged = client.stage(bytes).await?;
-    let op = Op::Put {
-        bucket: name.bucket.clone(),
-        key: name.key.clone(),
-        content: Content {
+    let op = ops::put(
+        name.bucket.clone(),
+        name.key.clone(),
+        Content {
             root: staged.root(),
             size: staged.size(),
             content_type: ContentType::default(),
             upload: staged.owner(),
         },
-        tags: Tags::default(),
-        public: false,
-        precondition: Precondition::default(),
-        create_bucket: false,
-    };
+    );
     client.commit(actor.clone(), op, Some(staged)).await.map(drop)
 }
 
@@ -107,12 +104,7 @@ pub(super) async fn rename(
     from: &ObjectName,
     to: &ObjectName,
 ) -> Result<(), Fault> {
-    let op = Op::Move {
-        from: from.clone(),
-        to: to.clone(),
-        from_precondition: Precondition::default(),
-        to_precondition: Precondition::default(),
-    };
+    let op = ops::rename(from.clone(), to.clone());
     client.commit(actor.clone(), op, None).await.map(drop)
 }
 

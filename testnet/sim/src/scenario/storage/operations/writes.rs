@@ -12,6 +12,7 @@ use node_peer::objects::{
 use protocol_base::{Cid, Fault, OwnerId};
 use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
 use protocol_metadata::metadata::{Access, Actor, Content, ObjectName, Op, Precondition, Tags};
+use testnet_data::ops;
 
 use super::versions::retention;
 use crate::properties::Property;
@@ -210,8 +211,7 @@ pub(super) async fn leased_put(mut client: Client) -> Result<(), Fault> {
 
 pub(super) async fn rename(mut client: Client) -> Result<(), Fault> {
     let ((from, _), to) = (client.version()?, client.name()?);
-    let (from_precondition, to_precondition) = Default::default();
-    let op = Op::Move { from, to: to.clone(), from_precondition, to_precondition };
+    let op = ops::rename(from, to.clone());
     client.send(&to.bucket, Access::Write, op).await
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use node_runtime::env::{Batch, Change, DiskError, Map};
+use node_runtime::env::{Batch, Change, DiskError, Map, MapReader};
 
 use crate::rng::SharedRng;
 
@@ -16,7 +16,7 @@ type Undo = Vec<(Map, Bytes, Option<Bytes>)>;
 
 /// All maps of one database.
 #[derive(Debug, Default)]
-pub(super) struct Maps {
+pub struct Maps {
     maps: BTreeMap<Map, BTreeMap<Bytes, Bytes>>,
     bytes: u64,
     /// Keys whose values fail the database's checksum.
@@ -29,7 +29,7 @@ pub(super) struct Maps {
 
 impl Maps {
     /// Returns the bytes of all keys and values.
-    pub(super) const fn bytes(&self) -> u64 {
+    pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
@@ -37,7 +37,7 @@ impl Maps {
     ///
     /// # Errors
     /// [`DiskError::Corrupt`] when the value is corrupt.
-    pub(super) fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+    pub fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         if self.corrupt_keys.contains(&(map, Bytes::copy_from_slice(key))) {
             let detail = format!("a value of map {} is rotten", map.name());
             return Err(DiskError::Corrupt { detail });
@@ -46,7 +46,7 @@ impl Maps {
     }
 
     /// Returns the value that a key has after a power cut that loses all unsynced batches.
-    pub(super) fn durable(&self, map: Map, key: &[u8]) -> Option<Bytes> {
+    pub fn durable(&self, map: Map, key: &[u8]) -> Option<Bytes> {
         match self.unsynced.iter().flatten().find(|undo| undo.0 == map && undo.1 == key) {
             Some((_, _, old)) => old.clone(),
             None => self.maps.get(&map)?.get(key).cloned(),
@@ -54,7 +54,7 @@ impl Maps {
     }
 
     /// Corrupts a random small block. Returns whether an intact block was hit.
-    pub(super) fn corrupt(&mut self, rng: &SharedRng) -> bool {
+    pub fn corrupt(&mut self, rng: &SharedRng) -> bool {
         let entries = self.maps.entry(Map::Small).or_default();
         let at = usize::try_from(rng.below(entries.len() as u64)).unwrap_or(0);
         let key = entries.keys().nth(at).cloned();
@@ -62,7 +62,7 @@ impl Maps {
     }
 
     /// Returns at most `limit` entries with `from <= key < until`.
-    pub(super) fn entries(
+    pub fn entries(
         &self,
         map: Map,
         from: &[u8],
@@ -79,18 +79,18 @@ impl Maps {
     }
 
     /// Returns a copy of what is visible now.
-    pub(super) fn snapshot(&self) -> Self {
+    pub fn snapshot(&self) -> Self {
         let corrupt_keys = self.corrupt_keys.clone();
         Self { maps: self.maps.clone(), bytes: self.bytes, corrupt_keys, ..Self::default() }
     }
 
     /// Starts writing `batches` to the log.
-    pub(super) fn submit(&mut self, batches: Vec<Batch>) {
+    pub fn submit(&mut self, batches: Vec<Batch>) {
         self.in_flight.extend(batches);
     }
 
     /// Makes all submitted batches visible. With `synced`, all visible batches also become durable.
-    pub(super) fn finish(&mut self, synced: bool) {
+    pub fn finish(&mut self, synced: bool) {
         for batch in std::mem::take(&mut self.in_flight) {
             let undo = self.apply(batch);
             self.unsynced.push_back(undo);
@@ -101,18 +101,22 @@ impl Maps {
     }
 
     /// Makes all submitted batches durable, as log recovery does after a process crash.
-    pub(super) fn recover(&mut self) {
+    pub fn recover(&mut self) {
         self.finish(true);
     }
 
     /// Simulates a power cut, which keeps a random prefix of the unsynced batches.
-    pub(super) fn cut_power(&mut self, rng: &SharedRng) {
-        let at_risk = self.unsynced.len() + self.in_flight.len();
-        let kept = match rng.below(4) {
+    pub fn cut_power(&mut self, rng: &SharedRng) {
+        self.cut_power_keeping(|at_risk| match rng.below(4) {
             0 => 0,
             1 => at_risk,
             _ => usize::try_from(rng.below(at_risk as u64 + 1)).unwrap_or(0),
-        };
+        });
+    }
+
+    /// Simulates a power cut. `choose` gets the number of unsynced batches, and says how many survive.
+    pub fn cut_power_keeping(&mut self, choose: impl FnOnce(usize) -> usize) {
+        let kept = choose(self.unsynced.len() + self.in_flight.len());
         let survivors = kept.saturating_sub(self.unsynced.len());
         while self.unsynced.len() > kept {
             let undo = self.unsynced.pop_back();
@@ -123,7 +127,7 @@ impl Maps {
     }
 
     /// Removes everything except `keys` in `map`.
-    pub(super) fn keep_only(&mut self, map: Map, keys: &[&'static [u8]]) {
+    pub fn keep_only(&mut self, map: Map, keys: &[&'static [u8]]) {
         let entry = |key: &&'static [u8]| Some((*key, self.maps.get(&map)?.get(*key)?.clone()));
         let kept: Vec<_> = keys.iter().filter_map(entry).collect();
         *self = Self::default();
@@ -177,12 +181,40 @@ impl Maps {
 }
 
 /// Returns an upper bound on the bytes that a batch adds.
-pub(super) fn batch_bytes(batch: &Batch) -> u64 {
+pub fn batch_bytes(batch: &Batch) -> u64 {
     let added_bytes = |change: &Change| match change {
         Change::Put { key, value, .. } => key.len() + value.len(),
         Change::Delete { .. } | Change::DeleteRange { .. } => 0,
     };
     batch.changes.iter().map(|change| added_bytes(change) as u64).sum()
+}
+
+impl MapReader for Maps {
+    fn get(&self, map: Map, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+        Self::get(self, map, key)
+    }
+
+    fn scan(
+        &self,
+        map: Map,
+        from: &[u8],
+        until: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
+        Ok(self.entries(map, from, until, limit))
+    }
+}
+
+/// Ends a page of entries with the one that brings its size to `bytes`.
+pub fn limit_page(mut page: Vec<(Bytes, Bytes)>, bytes: usize) -> Vec<(Bytes, Bytes)> {
+    let mut size = 0;
+    let fits = page.iter().take_while(|(key, value)| {
+        let has_room = size < bytes;
+        size += key.len() + value.len();
+        has_room
+    });
+    page.truncate(fits.count());
+    page
 }
 
 #[cfg(test)]

@@ -10,36 +10,36 @@ use super::lock::lock;
 
 /// A [`Prng`] behind a shared reference.
 #[derive(Debug)]
-pub(crate) struct SharedRng(Mutex<Prng>);
+pub struct SharedRng(Mutex<Prng>);
 
 impl SharedRng {
-    pub(crate) fn new(prng: Prng) -> Self {
+    pub fn new(prng: Prng) -> Self {
         Self(Mutex::new(prng))
     }
 
     /// Returns a number in `0..bound`.
-    pub(crate) fn below(&self, bound: u64) -> u64 {
+    pub fn below(&self, bound: u64) -> u64 {
         lock(&self.0).below(bound)
     }
 
     /// Returns true with a probability of `parts` per million.
-    pub(crate) fn chance_ppm(&self, parts: u64) -> bool {
+    pub fn chance_ppm(&self, parts: u64) -> bool {
         parts > 0 && lock(&self.0).chance(parts, 1_000_000)
     }
 
     /// Returns a duration in `min..=max`.
-    pub(crate) fn between(&self, min: Duration, max: Duration) -> Duration {
+    pub fn between(&self, min: Duration, max: Duration) -> Duration {
         let span = nanos(max).saturating_sub(nanos(min));
         min + Duration::from_nanos(self.below(span.saturating_add(1)))
     }
 
     /// Returns an independent generator.
-    pub(crate) fn fork(&self) -> Prng {
+    pub fn fork(&self) -> Prng {
         lock(&self.0).fork()
     }
 }
 
 /// Returns a duration in nanoseconds, saturating.
-pub(crate) fn nanos(duration: Duration) -> u64 {
+pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

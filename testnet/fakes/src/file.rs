@@ -6,6 +6,8 @@
 //! A failed sync writes only some of the pages and marks the others clean. Cached reads return them
 //! until the next power cut, and no later sync writes them.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use crate::rng::SharedRng;
@@ -23,34 +25,35 @@ struct PendingWrite {
 
 /// The content of a file.
 #[derive(Debug, Default)]
-pub(super) struct FileContent {
+pub struct FileContent {
     visible: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<PendingWrite>,
     /// Sequence number of the next write.
     next: u64,
     /// Whether a sync has failed since the last power cut.
-    pub(super) has_failed_sync: bool,
+    pub has_failed_sync: bool,
 }
 
 impl FileContent {
     /// Returns the length that a reader sees.
-    pub(super) fn len(&self) -> u64 {
+    #[expect(clippy::len_without_is_empty, reason = "it mirrors `DiskFile`")]
+    pub fn len(&self) -> u64 {
         self.visible.len() as u64
     }
 
     /// Returns the bytes that any power cut keeps.
-    pub(super) fn durable(&self) -> &[u8] {
+    pub fn durable(&self) -> &[u8] {
         &self.durable
     }
 
     /// Returns the bytes by which a write of `len` bytes at `offset` would extend the file.
-    pub(super) fn growth(&self, offset: u64, len: u64) -> u64 {
+    pub fn growth(&self, offset: u64, len: u64) -> u64 {
         offset.saturating_add(len).saturating_sub(self.len())
     }
 
     /// Writes `bytes` at `offset`. They are visible at once but not durable.
-    pub(super) fn write(&mut self, offset: usize, bytes: Bytes) {
+    pub fn write(&mut self, offset: usize, bytes: Bytes) {
         if bytes.is_empty() {
             return;
         }
@@ -60,14 +63,14 @@ impl FileContent {
     }
 
     /// Returns at most `len` bytes from `offset` on.
-    pub(super) fn read(&self, offset: u64, len: usize) -> Bytes {
+    pub fn read(&self, offset: u64, len: usize) -> Bytes {
         let from = usize::try_from(offset).unwrap_or(usize::MAX).min(self.visible.len());
         let until = from.saturating_add(len).min(self.visible.len());
         Bytes::copy_from_slice(self.visible.get(from..until).unwrap_or_default())
     }
 
     /// Like [`Self::read`], but omits what a failed sync left only in the page cache.
-    pub(super) fn read_uncached(&self, offset: u64, len: usize) -> Bytes {
+    pub fn read_uncached(&self, offset: u64, len: usize) -> Bytes {
         if !self.has_failed_sync {
             return self.read(offset, len);
         }
@@ -80,12 +83,12 @@ impl FileContent {
     }
 
     /// Returns a position that covers all writes so far, for [`Self::sync`].
-    pub(super) const fn position(&self) -> u64 {
+    pub const fn position(&self) -> u64 {
         self.next
     }
 
     /// Makes the writes before `position` durable.
-    pub(super) fn sync(&mut self, position: u64) {
+    pub fn sync(&mut self, position: u64) {
         let covered = self.pending.partition_point(|write| write.number < position);
         for write in self.pending.drain(..covered) {
             put(&mut self.durable, write.offset, &write.bytes);
@@ -93,7 +96,7 @@ impl FileContent {
     }
 
     /// Persists a random number of each unsynced write's pages, and marks the others clean.
-    pub(super) fn fail_sync(&mut self, rng: &SharedRng) {
+    pub fn fail_sync(&mut self, rng: &SharedRng) {
         self.has_failed_sync = true;
         for write in std::mem::take(&mut self.pending) {
             let pages = rng.below(write.bytes.len().div_ceil(PAGE_BYTES) as u64);
@@ -103,7 +106,7 @@ impl FileContent {
     }
 
     /// Truncates the file durably. Unsynced writes below `len` stay unsynced.
-    pub(super) fn truncate(&mut self, len: usize) {
+    pub fn truncate(&mut self, len: usize) {
         self.visible.truncate(len);
         self.visible.resize(len, 0);
         self.durable.truncate(len);
@@ -114,7 +117,7 @@ impl FileContent {
     }
 
     /// Durably replaces a range with zeros.
-    pub(super) fn zero(&mut self, range: std::ops::Range<u64>) {
+    pub fn zero(&mut self, range: Range<u64>) {
         for content in [&mut self.visible, &mut self.durable] {
             let clamp = |at: u64| usize::try_from(at).unwrap_or(usize::MAX).min(content.len());
             let inside = clamp(range.start)..clamp(range.end);
@@ -123,7 +126,7 @@ impl FileContent {
     }
 
     /// Simulates a power cut.
-    pub(super) fn cut_power(&mut self, rng: &SharedRng) {
+    pub fn cut_power(&mut self, rng: &SharedRng) {
         let pending = std::mem::take(&mut self.pending);
         let count = pending.len() as u64;
         // Choose which unsynced writes survive: none, all, a prefix or a random subset.
@@ -140,6 +143,24 @@ impl FileContent {
         }
         self.visible.clone_from(&self.durable);
         self.has_failed_sync = false;
+    }
+
+    /// Simulates a power cut. `choose` gets the length of each unsynced write, and says which part survives.
+    pub fn cut_power_keeping(&mut self, mut choose: impl FnMut(usize) -> Range<usize>) {
+        for write in std::mem::take(&mut self.pending) {
+            let kept = choose(write.bytes.len());
+            if !kept.is_empty() {
+                put(&mut self.durable, write.offset + kept.start, &write.bytes[kept]);
+            }
+        }
+        self.visible.clone_from(&self.durable);
+        self.has_failed_sync = false;
+    }
+
+    /// Changes the stored bytes behind the back of the file's user.
+    pub fn alter(&mut self, change: impl Fn(&mut Vec<u8>)) {
+        change(&mut self.durable);
+        change(&mut self.visible);
     }
 
     /// Makes a write durable. If `torn` is set, only a prefix may survive.
@@ -160,7 +181,7 @@ impl FileContent {
     }
 
     /// Flips one durable bit. Returns its byte offset, or `None` if there are no durable bytes.
-    pub(super) fn corrupt(&mut self, rng: &SharedRng) -> Option<u64> {
+    pub fn corrupt(&mut self, rng: &SharedRng) -> Option<u64> {
         let at = rng.below(self.durable.len() as u64);
         let bit = 1 << rng.below(8);
         let index = usize::try_from(at).ok()?;

@@ -1,9 +1,0 @@
-//! Mutex locking for the simulator. It runs on one thread, so a mutex is never contended. A guard
-//! must not be held across an await.
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// Locks `mutex` and ignores poisoning, so that only the original panic is reported.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
