@@ -40,9 +40,6 @@ pub struct Http {
 
 impl Http {
     /// Creates a client.
-    ///
-    /// # Errors
-    /// The underlying HTTP client cannot be initialised.
     pub fn new() -> anyhow::Result<Self> {
         let client = reqwest::Client::builder()
             .connect_timeout(Duration::from_secs(2))
@@ -53,9 +50,6 @@ impl Http {
     }
 
     /// Uploads content through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
     pub async fn upload(&self, url: &str, content: Content) -> Result<Stored, HttpError> {
         self.upload_as(url, content.size, reqwest::Body::wrap_stream(content.stream())).await
     }
@@ -88,27 +82,18 @@ impl Http {
     }
 
     /// Stores one block through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
     pub async fn put_block(&self, url: &str, cid: &str, bytes: Bytes) -> Result<(), HttpError> {
         let request = self.request(Method::PUT, &format!("{url}/api/v1/blocks/{cid}")).body(bytes);
         self.text(request).await.map(|_| ())
     }
 
     /// Unpins content through the peer at `url`.
-    ///
-    /// # Errors
-    /// [`HttpError`] if the request fails.
     pub async fn delete(&self, url: &str, cid: &str) -> Result<(), HttpError> {
         let url = format!("{url}/api/v1/content/{cid}");
         self.text(self.request(Method::DELETE, &url)).await.map(|_| ())
     }
 
     /// Returns the body of a `GET`.
-    ///
-    /// # Errors
-    /// [`HttpError`]
     pub async fn get(&self, url: &str) -> Result<String, HttpError> {
         self.text(self.request(Method::GET, url)).await
     }
@@ -158,9 +143,6 @@ impl Http {
     }
 
     /// Like [`Self::check`], for an optional inclusive byte range.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
     pub async fn check_range(
         &self,
         url: &str,
@@ -190,11 +172,18 @@ impl Http {
     }
 
     /// Reads a counter or gauge from the `/metrics` route of the peer at `url`.
-    ///
-    /// # Errors
-    /// The peer does not respond or has no such metric.
     pub async fn metric(&self, url: &str, name: &str) -> anyhow::Result<u64> {
         metric_in(&self.get(&format!("{url}/metrics")).await?, name)
+    }
+
+    /// Reads a JSON resource below `/api/v1/` from the peer at `url`.
+    #[cfg(feature = "fault-tests")]
+    pub(crate) async fn resource<T: serde::de::DeserializeOwned>(
+        &self,
+        url: &str,
+        path: &str,
+    ) -> anyhow::Result<T> {
+        Ok(serde_json::from_str(&self.get(&format!("{url}/api/v1/{path}")).await?)?)
     }
 }
 

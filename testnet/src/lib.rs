@@ -1,4 +1,5 @@
 //! Local clusters of real daemons, the simulator, fault tests and benchmarks.
+#![allow(clippy::missing_errors_doc, reason = "callers only report most of these errors")]
 
 #[cfg(feature = "benchmarks")]
 pub mod bench;

@@ -176,10 +176,6 @@ fn peers(text: &str) -> Result<usize, String> {
 /// Runs the scenario and prints a line for each seed and each violation.
 ///
 /// Returns true if there was no violation or, with an injected bug, if a violation detected it.
-///
-/// # Errors
-/// When the arguments do not apply to the scenario, `out` cannot be written, or the Tokio runtime
-/// cannot be created.
 pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
     if args.log {
         show_logs();

@@ -39,9 +39,6 @@ struct Row {
 }
 
 /// Prints the results for every size. Returns whether all targets are met.
-///
-/// # Errors
-/// When `out` cannot be written.
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     writeln!(
         out,

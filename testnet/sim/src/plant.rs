@@ -77,9 +77,6 @@ pub struct SimCommand {
 
 impl SimCommand {
     /// Runs the scenario like [`command::main`].
-    ///
-    /// # Errors
-    /// As [`command::main`].
     pub fn run(&self, out: &mut impl Write) -> io::Result<bool> {
         let args = &self.args;
         let Some(named) = self.named else { return command::main(args, out) };

@@ -204,9 +204,6 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
 /// Runs `body` in a new world on the current thread, in virtual time, and returns its result.
 ///
 /// Tasks that are still running when `body` ends are dropped.
-///
-/// # Errors
-/// When the Tokio runtime cannot be created.
 pub fn run<T>(seed: u64, verbose: bool, body: impl AsyncFnOnce(World) -> T) -> std::io::Result<T> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;

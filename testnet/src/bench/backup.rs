@@ -26,7 +26,7 @@ use tokio::process::Command;
 
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::harness::{free_ports, program, tokens};
 use crate::http::Http;
 use crate::process::peak_bytes;
@@ -84,7 +84,7 @@ pub(super) async fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Backu
         ["--data-dir=data", "--listen=/ip4/127.0.0.1/tcp/0", "--log=error", "--http", &address];
     let mut daemon = command(dir.path(), "shoald", &flags)?.spawn()?;
     let (http, url) = (Http::new()?, format!("http://{address}"));
-    until(TIMEOUT, async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
+    eventually(async || Ok(http.get(&format!("{url}/readyz")).await.map(drop)?)).await?;
     let client = save(dir.path(), &url, TOKEN).await?;
     let daemon_peak_bytes = daemon.id().and_then(peak_bytes).context("the daemon exited")?;
     daemon.kill().await?;

@@ -90,7 +90,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Car> {
 
 /// Starts a cluster of one peer and returns it with the peer's URL.
 async fn start(directory: &Path) -> anyhow::Result<(Testnet, String)> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
+    let options = UpOptions::peers(1).replicas(1);
     let net = Testnet::up(directory, &options).await?;
     let url = net.state().node("a0")?.http.clone();
     Ok((net, url))

@@ -2,52 +2,28 @@
 
 mod names;
 
+use std::fmt::Display;
 use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use self::names::Bench;
-use super::backup::{self, Backup};
-use super::cache::{self, Rates};
-use super::car::{self, Car};
-use super::catalogs::{self, Catalogs};
-use super::compare::{self, CompareArgs, Comparison};
-use super::compress::{self, Compress};
-use super::contents::{self, ContentFigures, ContentsArgs};
-use super::encrypt::{self, Encrypt};
-use super::erasure::{self, Erasure, ErasurePart};
-use super::export::{self, Export};
-use super::folders::{self, Folders};
-use super::growth::{self, Growth, GrowthArgs};
-use super::idle::{self, Idle, IdleArgs};
-use super::links::{self, Links, LinksArgs};
-use super::meta::baseline::{self, CommitRates};
-use super::meta::{self, Metadata};
-use super::mirror::{self, Mirror};
-use super::moves::{self, Moves};
-use super::multipart::{self, Multipart};
-use super::paired;
-use super::parsers::{self, Parsers};
-use super::permissions::{self, Permissions};
-use super::policy::{self, PolicyCost};
-use super::raft_commands::{self, RaftCommands};
-use super::repair::{self, Repair};
-use super::repair_rate::{self, RepairRate};
-use super::report::Table;
+use super::compare::CompareArgs;
+use super::contents::ContentsArgs;
+use super::growth::GrowthArgs;
+use super::idle::IdleArgs;
+use super::links::LinksArgs;
+use super::meta::baseline::{self};
 use super::scratch::Scratch;
-use super::search::{self, Searches};
-use super::slow::{self, Slow};
-use super::spread::{self, Spread};
-use super::stuck_disk::{self, StuckDisk};
-use super::survival::{self, Survival};
-use super::sync_watch::{self, SyncWatch};
-use super::throughput::{self, Throughput};
-use super::wan::{self, Wan};
-use super::webdav::{self, WebDav};
-use super::witness::{self, Witness};
-use super::zip::{self, Zip};
+use super::{
+    backup, cache, car, catalogs, compare, compress, contents, encrypt, erasure, export, folders,
+    growth, idle, links, meta, mirror, moves, multipart, paired, parsers, permissions, policy,
+    raft_commands, repair, repair_rate, search, slow, spread, stuck_disk, survival, sync_watch,
+    throughput, wan, webdav, witness, zip,
+};
 use crate::harness::{cables, use_daemon};
 
 /// Measure real daemons and the real client.
@@ -125,82 +101,25 @@ pub fn needs_cables(args: &BenchArgs) -> bool {
         .any(|bench| args.wants(bench))
 }
 
-/// The `--json` output.
-#[derive(Debug, Default, Serialize)]
-struct Results {
-    cores: usize,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    throughput: Option<Throughput>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    survival: Option<Survival>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    spread: Option<Spread>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    links: Option<Links>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    repair: Option<Repair>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    repair_rate: Option<RepairRate>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    erasure: Option<Erasure>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    moves: Option<Moves>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    slow: Option<Slow>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stuck_disk: Option<StuckDisk>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    wan: Option<Wan>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    metadata: Option<Metadata>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    commit_rates: Option<CommitRates>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    commands: Option<RaftCommands>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    backup: Option<Backup>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    idle: Option<Idle>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    car: Option<Car>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    export: Option<Export>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mirror: Option<Mirror>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    zip: Option<Zip>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    parsers: Option<Parsers>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cache: Option<Rates>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    search: Option<Searches>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    contents: Option<ContentFigures>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    catalogs: Option<Catalogs>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    permissions: Option<Permissions>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    policy: Option<PolicyCost>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    webdav: Option<WebDav>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    folders: Option<Folders>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    watch: Option<SyncWatch>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    multipart: Option<Multipart>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    compress: Option<Compress>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    encrypt: Option<Encrypt>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    growth: Option<Growth>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    compare: Option<Comparison>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    witness: Option<Witness>,
+/// Prints each benchmark's tables, or collects its results for `--json`.
+struct Output<'a, W> {
+    out: &'a mut W,
+    json: Option<Value>,
+}
+
+impl<W: Write> Output<'_, W> {
+    fn add(
+        &mut self,
+        name: &str,
+        results: &impl Serialize,
+        tables: &[impl Display],
+    ) -> anyhow::Result<()> {
+        match &mut self.json {
+            Some(json) => json[name] = serde_json::to_value(results)?,
+            None => tables.iter().try_for_each(|table| write!(self.out, "\n{table}"))?,
+        }
+        Ok(())
+    }
 }
 
 /// Runs the selected benchmarks and returns whether all their checks passed.
@@ -223,238 +142,191 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     }
     let scratch = Scratch::make(args.dir.as_deref())?;
     let cores = std::thread::available_parallelism()?.get();
-    let mut results = Results { cores, ..Results::default() };
     if !args.json {
         writeln!(out, "{cores} cores; files and daemons in {}", scratch.path().display())?;
     }
+    let mut output = Output { out, json: args.json.then(|| json!({ "cores": cores })) };
+    let mut holds = true;
     if wants(Bench::Throughput) {
         let size = args.size.unwrap_or(throughput::SIZE_DEFAULT);
         let measured = throughput::run(&scratch, size, args.repeat).await?;
-        show(args, out, &measured.tables())?;
-        results.throughput = Some(measured);
+        output.add("throughput", &measured, &measured.tables())?;
     }
     if wants(Bench::Survival) {
         let size = args.size.unwrap_or(survival::SIZE_DEFAULT);
         let measured = survival::run(&scratch, size).await?;
-        show(args, out, &measured.tables())?;
-        results.survival = Some(measured);
+        holds &= measured.holds();
+        output.add("survival", &measured, &measured.tables())?;
     }
     if wants(Bench::Spread) {
         let measured = spread::run(&scratch, args.size.unwrap_or(spread::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.spread = Some(measured);
+        holds &= measured.holds();
+        output.add("spread", &measured, &measured.tables())?;
     }
     if args.name.or(args.only) == Some(Bench::Links) {
         let size = args.size.unwrap_or(links::SIZE_DEFAULT);
         let measured =
             Box::pin(links::run(&scratch, &args.links, size, &args.compare.flags)).await?;
-        if !args.json {
-            write!(out, "\n{measured}")?;
-        }
-        results.links = Some(measured);
+        holds &= measured.holds();
+        output.add("links", &measured, &[&measured])?;
     }
     if wants(Bench::Repair) {
         let measured = repair::run(&scratch, args.size.unwrap_or(repair::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.repair = Some(measured);
+        holds &= measured.holds();
+        output.add("repair", &measured, &measured.tables())?;
     }
     if wants(Bench::RepairRate) {
         let size = args.size.unwrap_or(repair::SIZE_DEFAULT);
         let measured = repair_rate::run(&scratch, args.small_blocks, size).await?;
-        show(args, out, &measured.tables())?;
-        results.repair_rate = Some(measured);
+        output.add("repair_rate", &measured, &measured.tables())?;
     }
     if wants(Bench::Erasure) {
         let size = args.size.unwrap_or(erasure::SIZE_DEFAULT);
         let measured =
             Box::pin(erasure::run(&scratch, &args.erasure_parts, size, args.repeat)).await?;
-        show(args, out, &measured.tables())?;
-        results.erasure = Some(measured);
+        output.add("erasure", &measured, &measured.tables())?;
     }
     if wants(Bench::Moves) {
         let measured = moves::run(&scratch, args.size.unwrap_or(moves::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.moves = Some(measured);
+        holds &= measured.holds();
+        output.add("moves", &measured, &measured.tables())?;
     }
     // Without virtual links, skip the benchmarks that need them, unless one was requested by name.
     let is_left_out = args.name.or(args.only).is_none() && !cables::has_entered();
     if wants(Bench::Slow) && !is_left_out {
         let measured = slow::run(&scratch, args.size.unwrap_or(slow::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.slow = Some(measured);
+        holds &= measured.holds();
+        output.add("slow", &measured, &measured.tables())?;
     }
     if args.name.or(args.only) == Some(Bench::StuckDisk) {
         let measured = Box::pin(stuck_disk::run(&scratch)).await?;
-        show(args, out, &[measured.table()])?;
-        results.stuck_disk = Some(measured);
+        holds &= measured.holds();
+        output.add("stuck_disk", &measured, &[measured.table()])?;
     }
     if wants(Bench::Wan) && !is_left_out {
         let measured = wan::run(&scratch, args.size.unwrap_or(wan::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.wan = Some(measured);
+        holds &= measured.holds();
+        output.add("wan", &measured, &measured.tables())?;
     }
     if wants(Bench::Meta)
         && let Some(daemon) = &args.meta_baseline
     {
         let measured = Box::pin(baseline::run(&scratch, daemon, args.repeat)).await?;
-        show(args, out, &[measured.table()])?;
-        results.commit_rates = Some(measured);
+        output.add("commit_rates", &measured, &[measured.table()])?;
     } else if wants(Bench::Meta) {
         let measured = meta::run(&scratch, args.objects, args.repeat).await?;
-        show(args, out, &measured.tables())?;
-        results.metadata = Some(measured);
+        output.add("metadata", &measured, &measured.tables())?;
     }
     if wants(Bench::Commands) {
         let measured = raft_commands::run()?;
-        show(args, out, &[measured.table()])?;
-        results.commands = Some(measured);
+        output.add("commands", &measured, &[measured.table()])?;
     }
     if args.name.or(args.only) == Some(Bench::Idle) {
         let measured = idle::run(&scratch, args.idle).await?;
-        show(args, out, &measured.tables())?;
-        results.idle = Some(measured);
+        output.add("idle", &measured, &measured.tables())?;
     }
     if wants(Bench::Backup) {
         let measured = backup::run(&scratch, args.objects).await?;
-        show(args, out, &measured.tables())?;
-        results.backup = Some(measured);
+        output.add("backup", &measured, &measured.tables())?;
     }
     if wants(Bench::Zip) {
         let measured = zip::run(&scratch, args.size.unwrap_or(zip::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.zip = Some(measured);
+        holds &= measured.holds();
+        output.add("zip", &measured, &measured.tables())?;
     }
     if wants(Bench::Parsers) {
         let measured = Box::pin(parsers::run(&scratch)).await?;
-        show(args, out, &[measured.table()])?;
-        results.parsers = Some(measured);
+        output.add("parsers", &measured, &[measured.table()])?;
     }
     if wants(Bench::Mirror) {
         let size = args.size.unwrap_or(mirror::SIZE_DEFAULT);
         let measured = Box::pin(mirror::run(&scratch, size)).await?;
-        show(args, out, &measured.tables())?;
-        results.mirror = Some(measured);
+        holds &= measured.holds();
+        output.add("mirror", &measured, &measured.tables())?;
     }
     if wants(Bench::Car) {
         let measured = car::run(&scratch, args.size.unwrap_or(car::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.car = Some(measured);
+        holds &= measured.holds();
+        output.add("car", &measured, &measured.tables())?;
     }
     if wants(Bench::Export) {
         let measured = export::run(&scratch, args.size.unwrap_or(export::SIZE_DEFAULT)).await?;
-        show(args, out, &measured.tables())?;
-        results.export = Some(measured);
+        holds &= measured.holds();
+        output.add("export", &measured, &measured.tables())?;
     }
     if wants(Bench::Permissions) {
         let measured = permissions::run(&scratch).await?;
-        show(args, out, &measured.tables())?;
-        results.permissions = Some(measured);
+        output.add("permissions", &measured, &measured.tables())?;
     }
     if wants(Bench::Policy) {
         let measured = Box::pin(policy::run(&scratch)).await?;
-        show(args, out, &[measured.table()])?;
-        results.policy = Some(measured);
+        output.add("policy", &measured, &[measured.table()])?;
     }
     if wants(Bench::Webdav) {
         let measured = Box::pin(webdav::run(&scratch)).await?;
-        show(args, out, &[measured.table()])?;
-        results.webdav = Some(measured);
+        output.add("webdav", &measured, &[measured.table()])?;
     }
     if wants(Bench::Witness) {
         let measured = Box::pin(witness::run(&scratch)).await?;
-        show(args, out, &measured.tables())?;
-        results.witness = Some(measured);
+        holds &= measured.holds();
+        output.add("witness", &measured, &measured.tables())?;
     }
     if wants(Bench::Folders) {
         let measured = Box::pin(folders::run(&scratch, args.files)).await?;
-        show(args, out, &measured.tables())?;
-        results.folders = Some(measured);
+        output.add("folders", &measured, &measured.tables())?;
     }
     if wants(Bench::Watch) {
         let measured = Box::pin(sync_watch::run(&scratch, args.files)).await?;
-        show(args, out, &[measured.table()])?;
-        results.watch = Some(measured);
+        holds &= measured.holds();
+        output.add("watch", &measured, &[measured.table()])?;
     }
     if wants(Bench::Multipart) {
         let size = args.size.unwrap_or(multipart::SIZE_DEFAULT);
         let measured = Box::pin(multipart::run(&scratch, size, &args.compare.flags)).await?;
-        show(args, out, &measured.tables())?;
-        results.multipart = Some(measured);
+        output.add("multipart", &measured, &measured.tables())?;
     }
     if wants(Bench::Compress) {
         let size = args.size.unwrap_or(paired::SIZE_DEFAULT);
         let measured = Box::pin(compress::run(&scratch, size, args.repeat)).await?;
-        show(args, out, &[measured.table()])?;
-        results.compress = Some(measured);
+        output.add("compress", &measured, &[measured.table()])?;
     }
     if wants(Bench::Encrypt) {
         let size = args.size.unwrap_or(paired::SIZE_DEFAULT);
         let measured = Box::pin(encrypt::run(&scratch, size, args.repeat)).await?;
-        show(args, out, &[measured.table()])?;
-        results.encrypt = Some(measured);
+        output.add("encrypt", &measured, &[measured.table()])?;
     }
     if args.name.or(args.only) == Some(Bench::Growth) {
         let measured = Box::pin(growth::run(&scratch, &args.growth, &args.compare.flags)).await?;
-        show(args, out, &[measured.table()])?;
-        results.growth = Some(measured);
+        holds &= measured.holds();
+        output.add("growth", &measured, &[measured.table()])?;
     }
     if args.name.or(args.only) == Some(Bench::Contents) {
         let measured =
             Box::pin(contents::run(&scratch, &args.contents, &args.compare.flags)).await?;
-        show(args, out, &[measured.table()])?;
-        results.contents = Some(measured);
+        output.add("contents", &measured, &[measured.table()])?;
     }
     if wants(Bench::Cache) {
         let measured = cache::run();
-        show(args, out, &measured.tables())?;
-        results.cache = Some(measured);
+        holds &= measured.holds();
+        output.add("cache", &measured, &measured.tables())?;
     }
     if wants(Bench::Search) {
         let measured = search::run(&scratch, args.names.unwrap_or(search::OBJECTS_DEFAULT))?;
-        show(args, out, &measured.tables())?;
-        results.search = Some(measured);
+        output.add("search", &measured, &measured.tables())?;
     }
     if wants(Bench::Catalogs) && !is_left_out {
         let names = args.names.unwrap_or(catalogs::NAMES_DEFAULT);
         let measured = catalogs::run(&scratch, names).await?;
-        show(args, out, &measured.tables())?;
-        results.catalogs = Some(measured);
+        output.add("catalogs", &measured, &measured.tables())?;
     }
     // Last, because it takes over SIGINT and SIGTERM for the rest of the process.
     if wants(Bench::Compare) {
         let measured = Box::pin(compare::run(&scratch, &args.compare, args.repeat)).await?;
-        if !args.json {
-            write!(out, "\n{measured}")?;
-        }
-        results.compare = Some(measured);
+        holds &= measured.holds();
+        output.add("compare", &measured, &[&measured])?;
     }
-    if args.json {
-        writeln!(out, "{}", serde_json::to_string_pretty(&results)?)?;
+    if let Some(json) = output.json {
+        writeln!(out, "{json:#}")?;
     }
-    Ok(results.survival.is_none_or(|survival| survival.holds())
-        && results.spread.is_none_or(|spread| spread.holds())
-        && results.links.is_none_or(|links| links.holds())
-        && results.repair.is_none_or(|repair| repair.holds())
-        && results.slow.is_none_or(|slow| slow.holds())
-        && results.stuck_disk.is_none_or(|stuck_disk| stuck_disk.holds())
-        && results.wan.is_none_or(|wan| wan.holds())
-        && results.mirror.is_none_or(|mirror| mirror.holds())
-        && results.watch.is_none_or(|watch| watch.holds())
-        && results.car.is_none_or(|car| car.holds())
-        && results.export.is_none_or(|export| export.holds())
-        && results.zip.is_none_or(|zip| zip.holds())
-        && results.witness.is_none_or(|witness| witness.holds())
-        && results.cache.is_none_or(|cache| cache.holds())
-        && results.growth.is_none_or(|growth| growth.holds())
-        && results.compare.is_none_or(|compare| compare.holds())
-        && results.moves.is_none_or(|moves| moves.holds()))
-}
-
-fn show(args: &BenchArgs, out: &mut impl Write, tables: &[Table]) -> anyhow::Result<()> {
-    if !args.json {
-        for table in tables {
-            write!(out, "\n{table}")?;
-        }
-    }
-    Ok(())
+    Ok(holds)
 }

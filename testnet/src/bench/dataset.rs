@@ -8,9 +8,8 @@ use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{Cluster, RepairStatus};
 
-use crate::chaos::wait::{TIMEOUT, until};
-use crate::content::Content;
-use crate::harness::Testnet;
+pub(crate) use crate::chaos::dataset::{StoredObject, copies, each, sum, urls};
+use crate::chaos::wait::{eventually, eventually_within, until};
 use crate::http::Http;
 
 pub(crate) const REPLICAS: u8 = 3;
@@ -22,9 +21,6 @@ const CONCURRENCY: usize = 8;
 const SMALL_BYTES: u64 = 64 << 10;
 const SMALL_CONCURRENCY: usize = 64;
 
-/// A root CID and its content.
-pub(crate) type StoredObject = (String, Content);
-
 /// Stores `count` objects of `size` bytes, with consecutive seeds, through these peers in turn.
 pub(crate) async fn fill(
     http: &Http,
@@ -32,16 +28,8 @@ pub(crate) async fn fill(
     (seed, count): (u32, u32),
     size: u64,
 ) -> anyhow::Result<Vec<StoredObject>> {
-    let uploads = (seed..seed + count).zip(urls.iter().cycle());
-    stream::iter(uploads)
-        .map(async |(seed, url)| {
-            let content = Content { seed, size };
-            let stored = http.upload(url, content).await;
-            anyhow::Ok((stored.with_context(|| format!("object {seed}"))?.cid, content))
-        })
-        .buffer_unordered(if size < SMALL_BYTES { SMALL_CONCURRENCY } else { CONCURRENCY })
-        .try_collect()
-        .await
+    let concurrency = if size < SMALL_BYTES { SMALL_CONCURRENCY } else { CONCURRENCY };
+    crate::chaos::dataset::store(http, urls, seed..seed + count, &[size], concurrency).await
 }
 
 /// Verifies every object through these peers in turn, and returns the errors.
@@ -57,31 +45,11 @@ pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[StoredObjec
         .await
 }
 
-/// Returns the value of a metric on each peer, in order.
-pub(crate) async fn each(http: &Http, urls: &[String], metric: &str) -> anyhow::Result<Vec<u64>> {
-    let mut found = Vec::new();
-    for url in urls {
-        found.push(http.metric(url, metric).await?);
-    }
-    Ok(found)
-}
-
-/// Returns the sum of a metric over these peers.
-pub(crate) async fn sum(http: &Http, urls: &[String], metric: &str) -> anyhow::Result<u64> {
-    Ok(each(http, urls, metric).await?.iter().sum())
-}
-
-/// Returns the total number of replicas on these peers.
-pub(crate) async fn copies(http: &Http, urls: &[String]) -> anyhow::Result<u64> {
-    sum(http, urls, "shoal_store_blocks").await
-}
-
 /// Returns the combined repair status of these peers.
 pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<RepairStatus> {
     let mut together = RepairStatus::default();
     for url in urls {
-        let body = http.get(&format!("{url}/api/v1/repair?own=true")).await?;
-        together = together.and(&serde_json::from_str(&body)?);
+        together = together.and(&http.resource(&url, "repair?own=true").await?);
     }
     Ok(together)
 }
@@ -108,14 +76,13 @@ pub(crate) async fn settled(
     timeout: Duration,
 ) -> anyhow::Result<()> {
     let wanted = u64::from(REPLICAS) * objects;
-    until(timeout, async || {
+    eventually_within(timeout, async || {
         ensure_replicated(http, urls, wanted).await?;
         let held = copies(http, urls).await?;
         ensure!(held == wanted, "{held} copies instead of {wanted}");
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 /// Waits until the last peer in `urls` holds its share and no surplus replicas remain.
@@ -141,9 +108,8 @@ pub(crate) async fn joined(
 pub(super) async fn wait_for_voters(http: &Http, urls: &[String]) -> anyhow::Result<()> {
     let wanted = [7, 5, 3].into_iter().find(|voters| *voters <= urls.len()).unwrap_or(1);
     for url in urls {
-        until(TIMEOUT, async || {
-            let body = http.get(&format!("{url}/api/v1/cluster")).await?;
-            let cluster: Cluster = serde_json::from_str(&body)?;
+        eventually(async || {
+            let cluster: Cluster = http.resource(&url, "cluster").await?;
             let voters = cluster.peers.iter().filter(|peer| peer.raft == "voter").count();
             ensure!(voters >= wanted, "{url} reports {voters} of {wanted} voters");
             Ok(())
@@ -151,10 +117,4 @@ pub(super) async fn wait_for_voters(http: &Http, urls: &[String]) -> anyhow::Res
         .await?;
     }
     Ok(())
-}
-
-/// Returns the URLs of all running nodes.
-pub(crate) fn urls(net: &Testnet) -> Vec<String> {
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    nodes.filter(|node| net.is_running(node)).map(|node| node.http.clone()).collect()
 }

@@ -71,7 +71,7 @@ pub(super) async fn run(parent: &Scratch, size: u64) -> anyhow::Result<Export> {
     }
 
     let flags = vec!["--blocks-dir".to_owned(), disk.clone()];
-    let options = UpOptions { nodes: vec![1], replicas: 1, flags, ..UpOptions::default() };
+    let options = UpOptions { flags, ..UpOptions::peers(1).replicas(1) };
     let net = Testnet::up(&dir.join("net"), &options).await?;
     let url = net.state().node("a0")?.http.clone();
     let sync = ["sync", &tree, "shoal://files", "--preserve"];

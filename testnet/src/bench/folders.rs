@@ -88,7 +88,7 @@ pub(super) async fn run(scratch: &Scratch, files: u32) -> anyhow::Result<Folders
         fs::create_dir_all(path.parent().context("the file has no directory")?)?;
         fs::write(path, Content { seed: number, size: FILE_BYTES }.slice(0, FILE_BYTES))?;
     }
-    let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
+    let options = UpOptions::peers(PEERS);
     let net = Testnet::up(&dir.path().join("net"), &options).await?;
     let measured = Box::pin(measure(&dataset::urls(&net), dir.path(), files)).await;
     net.down()?;

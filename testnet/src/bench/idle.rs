@@ -140,7 +140,7 @@ impl Idle {
 }
 
 pub(super) async fn run(scratch: &Scratch, args: IdleArgs) -> anyhow::Result<Idle> {
-    let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
+    let options = UpOptions::peers(PEERS);
     let small = Testnet::up(&scratch.path().join("idle-small"), &options).await?;
     let measured = async {
         let large = Testnet::up(&scratch.path().join("idle-large"), &options).await?;

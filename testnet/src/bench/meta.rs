@@ -86,12 +86,10 @@ pub(super) async fn run(
     objects: u64,
     repetitions: u32,
 ) -> anyhow::Result<Metadata> {
-    let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(scratch, &mut net, objects, repetitions).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
-    measured
+    let options = UpOptions::peers(PEERS);
+    scratch
+        .with_network(&options, async |net| measure(scratch, net, objects, repetitions).await)
+        .await
 }
 
 async fn measure(
@@ -147,8 +145,7 @@ struct Load {
 
 /// Returns the total CPU time of all daemons, in seconds.
 fn cpu_s(net: &Testnet) -> f64 {
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    nodes.filter_map(|node| process::cpu_s(node.pid)).sum()
+    net.nodes().filter_map(|node| process::cpu_s(node.pid)).sum()
 }
 
 async fn large(net: &mut Testnet, writer: &Writer, objects: u64) -> anyhow::Result<Large> {

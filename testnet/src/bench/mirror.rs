@@ -16,7 +16,7 @@ use super::client;
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::content::Content;
-use crate::harness::{Testnet, UpOptions, program};
+use crate::harness::{UpOptions, program};
 
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
@@ -70,14 +70,12 @@ impl Mirror {
 
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Mirror> {
     let options = UpOptions { clusters: 2, nodes: vec![1, 1], replicas: 1, ..UpOptions::default() };
-    let net = Testnet::up(&scratch.path().join("mirror"), &options).await?;
-    let measured = async {
-        let (source, destination) = (net.state().node("a0")?, net.state().node("b0")?);
-        measure(scratch, size, &source.http, &destination.http).await
-    }
-    .await;
-    net.down()?;
-    measured
+    scratch
+        .with_network(&options, async |net| {
+            let (source, destination) = (net.state().node("a0")?, net.state().node("b0")?);
+            measure(scratch, size, &source.http, &destination.http).await
+        })
+        .await
 }
 
 async fn measure(

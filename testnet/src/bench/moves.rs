@@ -12,6 +12,7 @@ use anyhow::{Context, ensure};
 use protocol_api::Peer;
 use reqwest::Method;
 use serde::Serialize;
+use testnet_fakes::lock::lock;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
@@ -19,7 +20,7 @@ use super::dataset::{self, REPLICAS, StoredObject};
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
@@ -82,14 +83,13 @@ struct Move {
 
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Moves> {
     let blocks = u32::try_from(size.div_ceil(BLOCK_BYTES))?;
-    let flags = ["--away", SETTLE, "--capacity", CAPACITY].map(str::to_owned).to_vec();
-    let options =
-        UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(&mut net, blocks, &options.flags).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
-    measured
+    let options = UpOptions::peers(PEERS).replicas(REPLICAS).flags(&[
+        "--away",
+        SETTLE,
+        "--capacity",
+        CAPACITY,
+    ]);
+    scratch.with_network(&options, async |net| measure(net, blocks, &options.flags).await).await
 }
 
 async fn measure(net: &mut Testnet, blocks: u32, flags: &[String]) -> anyhow::Result<Moves> {
@@ -144,7 +144,7 @@ async fn join(
     let urls = dataset::urls(net);
     // Replicas of new writes are always in flight, so wait for an approximate count first. Then
     // pause the writer and wait for the exact one.
-    until(TIMEOUT, async || {
+    eventually(async || {
         let (held, objects) = (dataset::copies(http, &urls).await?, clients.objects());
         let newcomer = dataset::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
         let wanted = objects * u64::from(REPLICAS);
@@ -178,7 +178,7 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let (before, written) = (made(http, net).await?, clients.written());
     let least = http.metric(&own.http, "shoal_store_blocks").await? * BLOCK_BYTES;
     let begun = Instant::now();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let response = http.request(Method::POST, &path).send().await?.error_for_status()?;
         let seen: Peer = serde_json::from_str(&response.text().await?)?;
         ensure!(seen.drained, "the peer is not drained yet");
@@ -286,8 +286,7 @@ impl Clients {
 
 impl Writer {
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<StoredObject>> {
-        // The data stays valid even if another thread panicked.
-        self.written.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        lock(&self.written)
     }
 
     async fn run(self: Arc<Self>, mut seed: u32) {

@@ -74,11 +74,8 @@ pub(super) async fn run(
     let size = usize::try_from(size)?;
     let size_max = PARTS_MAX * PART_BYTES;
     ensure!(size <= size_max, "multipart takes a --size of at most {size_max}");
-    let options = UpOptions { nodes: vec![PEERS], flags: flags.to_vec(), ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = Box::pin(measure(&mut net, size)).await;
-    net.down()?;
-    measured
+    let options = UpOptions { flags: flags.to_vec(), ..UpOptions::peers(PEERS) };
+    scratch.with_network(&options, async |net| measure(net, size).await).await
 }
 
 async fn measure(net: &mut Testnet, size: usize) -> anyhow::Result<Multipart> {

@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::report::{Table, median};
 use super::scratch::Scratch;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::eventually;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
@@ -65,7 +65,7 @@ pub(super) async fn run<const N: usize>(
     rounds: u32,
 ) -> anyhow::Result<[Effect; N]> {
     let up = async |side: &str, flags: Vec<String>| {
-        let options = UpOptions { nodes: vec![3], replicas: 3, flags, ..UpOptions::default() };
+        let options = UpOptions { flags, ..UpOptions::peers(3).replicas(3) };
         let name = format!("{side}-{}", flag.trim_start_matches('-'));
         Testnet::up(&scratch.path().join(name), &options).await
     };
@@ -165,7 +165,7 @@ async fn sample(
         ensure!(blocks.iter().all(|count| *count == blocks[0]), "the peers hold {blocks:?} blocks");
         Ok(())
     };
-    until(TIMEOUT, is_replicated).await?;
+    eventually(is_replicated).await?;
     let begin = Instant::now();
     let gets = objects.iter().enumerate().map(async |(number, object)| {
         let mut response =

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::report::{Table, median};
 use super::scratch::Scratch;
 use crate::chaos::wait::Stopwatch;
-use crate::harness::{Testnet, UpOptions};
+use crate::harness::UpOptions;
 use crate::http::Http;
 
 const OBJECTS: u32 = 100;
@@ -58,15 +58,13 @@ enum Expected {
 
 /// Measures on a single peer, where no round trip to a leader hides the cost.
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<Permissions> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = async {
-        let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-        measure(&format!("{}/api/v1", nodes.first().context("no peer")?.http)).await
-    }
-    .await;
-    net.down()?;
-    measured
+    let options = UpOptions::peers(1).replicas(1);
+    scratch
+        .with_network(&options, async |net| {
+            let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
+            measure(&format!("{}/api/v1", nodes.first().context("no peer")?.http)).await
+        })
+        .await
 }
 
 async fn measure(api: &str) -> anyhow::Result<Permissions> {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::report::{Table, median};
 use super::s3::{self, Credentials, Object, Payloads, Request, Target};
 use super::scratch::Scratch;
-use crate::harness::{Testnet, UpOptions};
+use crate::harness::UpOptions;
 use crate::http::Http;
 
 const OBJECTS: usize = 100;
@@ -36,17 +36,15 @@ pub(super) struct PolicyCost {
 
 /// Measures on a single peer, where no round trip to a leader hides the cost.
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<PolicyCost> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("policy"), &options).await?;
-    let measured = async {
-        let (credentials, endpoints) = s3::enable(&mut net).await?;
-        let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-        let api = format!("{}/api/v1", nodes.first().context("no peer")?.http);
-        measure(&api, Target { credentials, endpoints, payloads: Payloads::new() }).await
-    }
-    .await;
-    net.down()?;
-    measured
+    let options = UpOptions::peers(1).replicas(1);
+    scratch
+        .with_network(&options, async |net| {
+            let (credentials, endpoints) = s3::enable(net).await?;
+            let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
+            let api = format!("{}/api/v1", nodes.first().context("no peer")?.http);
+            measure(&api, Target { credentials, endpoints, payloads: Payloads::new() }).await
+        })
+        .await
 }
 
 /// Returns a policy in which only the last statement applies to the reader's requests.

@@ -5,12 +5,13 @@
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use protocol_base::Prng;
 use serde::Serialize;
+use testnet_fakes::lock::lock;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 
@@ -113,8 +114,7 @@ impl Readers {
 
 impl Shared {
     fn record(&self) -> std::sync::MutexGuard<'_, Record> {
-        // The data stays valid even if another thread panicked.
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.record)
     }
 
     async fn run(self: Arc<Self>, number: u64) {

@@ -15,7 +15,7 @@ use super::raw;
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
@@ -111,12 +111,10 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Repair> 
     let mut losses = Vec::new();
     for lost in [LossCase::Alone, LossCase::One, LossCase::SecondMidway, LossCase::TwoAtOnce] {
         let flags = ["--away".to_owned(), format!("{}s", OFFLINE_TIMEOUT.as_secs())].to_vec();
-        let options =
-            UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
-        let net = Testnet::up(&scratch.path().join("net"), &options).await?;
-        let measured = lose(&net, lost, blocks, raw.loopback).await;
-        // Stop the daemons even if the measurement failed.
-        net.down()?;
+        let options = UpOptions { flags, ..UpOptions::peers(PEERS).replicas(REPLICAS) };
+        let measured = scratch
+            .with_network(&options, async |net| lose(net, lost, blocks, raw.loopback).await)
+            .await;
         losses.push(measured.with_context(|| format!("lost: {}", lost.label()))?);
     }
     Ok(Repair {
@@ -167,10 +165,9 @@ async fn lose(net: &Testnet, lost: LossCase, blocks: u32, loopback: f64) -> anyh
     let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
     let kept = dataset::fill(&http, &all, (1, blocks), BLOCK_BYTES).await?;
-    until(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
+    eventually(async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
     print_progress(format!("{wanted} replicas stored; losing peers: {}", lost.label()));
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    let nodes = nodes.filter(|node| !lost.names().contains(&node.name.as_str()));
+    let nodes = net.nodes().filter(|node| !lost.names().contains(&node.name.as_str()));
     let (left, pids): (Vec<String>, Vec<u32>) =
         nodes.map(|node| (node.http.clone(), node.pid)).unzip();
 
@@ -249,7 +246,7 @@ async fn lose_all(
             ensure!(now >= half, "{now} replicas; waiting for the halfway mark of {half}");
             Ok(())
         };
-        until(TIMEOUT, is_half).await?;
+        eventually(is_half).await?;
         others.iter().try_for_each(|name| net.kill(name))?;
         last = Instant::now();
     }

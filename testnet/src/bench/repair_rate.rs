@@ -12,7 +12,7 @@ use super::dataset::{self, REPLICAS};
 use super::raw;
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{Stopwatch, pause, until};
+use crate::chaos::wait::{Stopwatch, eventually, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
@@ -56,9 +56,6 @@ struct Sample {
 }
 
 /// Measures `small_blocks` blocks of 4 KiB, then `size` bytes in blocks of 1 MiB.
-///
-/// # Errors
-/// Fails if a daemon fails, repair does not finish, or an object is unreadable afterwards.
 pub(super) async fn run(
     scratch: &Scratch,
     small_blocks: u32,
@@ -68,12 +65,10 @@ pub(super) async fn run(
     let raw = raw::measure(scratch.path(), size.min(RAW_BYTES_MAX)).await?;
     let mut runs = Vec::new();
     for (blocks, block_bytes) in [(small_blocks, SMALL_BYTES), (large_blocks, LARGE_BYTES)] {
-        let flags = ["--away", "2s"].map(ToOwned::to_owned).to_vec();
-        let options =
-            UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
-        let net = Testnet::up(&scratch.path().join("net"), &options).await?;
-        let measured = measure(&net, blocks, block_bytes).await;
-        net.down()?;
+        let options = UpOptions::peers(PEERS).replicas(REPLICAS).flags(&["--away", "2s"]);
+        let measured = scratch
+            .with_network(&options, async |net| measure(net, blocks, block_bytes).await)
+            .await;
         runs.push(measured.with_context(|| format!("blocks of {block_bytes} bytes"))?);
     }
     Ok(RepairRate { disk_mb_per_s: raw.disk / 1e6, runs })
@@ -84,9 +79,8 @@ async fn measure(net: &Testnet, blocks: u32, block_bytes: u64) -> anyhow::Result
     let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
     let objects = dataset::fill(&http, &all, (1, blocks), block_bytes).await?;
-    until(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    let survivors = nodes.filter(|node| node.name != LOST_PEER);
+    eventually(async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
+    let survivors = net.nodes().filter(|node| node.name != LOST_PEER);
     let (urls, pids): (Vec<String>, Vec<u32>) =
         survivors.map(|node| (node.http.clone(), node.pid)).unzip();
     net.kill(LOST_PEER)?;

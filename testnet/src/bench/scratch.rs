@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 
 use crate::content::Content;
+use crate::harness::{Testnet, UpOptions};
 
 const PIECE_BYTES: u64 = 1 << 20;
 
@@ -46,6 +47,18 @@ impl Scratch {
         }
         file.sync_all()?;
         Ok(path)
+    }
+
+    /// Runs `work` on a new network, and stops the daemons even if it fails.
+    pub(crate) async fn with_network<T>(
+        &self,
+        options: &UpOptions,
+        work: impl AsyncFnOnce(&mut Testnet) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let mut net = Testnet::up(&self.path().join("net"), options).await?;
+        let outcome = Box::pin(work(&mut net)).await;
+        net.down()?;
+        outcome
     }
 }
 

@@ -15,7 +15,7 @@ use super::dataset::{self, REPLICAS, StoredObject};
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
@@ -89,19 +89,9 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Slow> {
     ensure!(cables::has_entered(), "slowing a peer requires a network namespace");
     let flags = ["--cache", "0"].map(str::to_owned).to_vec();
     let lined = Some(u8::try_from(PEERS - 1)?);
-    let options = UpOptions {
-        nodes: vec![PEERS],
-        replicas: REPLICAS,
-        flags,
-        cables: true,
-        lined,
-        ..UpOptions::default()
-    };
-    let net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(&net, size).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
-    measured
+    let options =
+        UpOptions { flags, cables: true, lined, ..UpOptions::peers(PEERS).replicas(REPLICAS) };
+    scratch.with_network(&options, async |net| measure(net, size).await).await
 }
 
 async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
@@ -114,7 +104,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     let blocks = short.len() as u64 + long.len() as u64 * LONG_BLOCKS;
     let is_stored =
         async || dataset::ensure_replicated(&http, &urls, u64::from(REPLICAS) * blocks).await;
-    until(TIMEOUT, is_stored).await.context("stored")?;
+    eventually(is_stored).await.context("stored")?;
 
     let asked = net.state().node(GATEWAY)?.clone();
     let slow = net.state().node(SLOW)?.clone();
@@ -160,7 +150,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
 /// Forces elections by pausing the leader, until the slow peer's role matches `leads`.
 async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
     let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let id = net.cluster_at(net.state().node(GATEWAY)?).await?.leader;
         let leader = nodes.iter().find(|node| Some(&node.peer_id) == id.as_ref());
         let leader = &leader.context("the cluster has no leader")?.name;
@@ -174,7 +164,6 @@ async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
         bail!("the leader was {leader}")
     })
     .await
-    .map(drop)
 }
 
 /// Returns the single-block objects that `holder` stores and `other` does not.

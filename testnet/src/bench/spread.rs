@@ -53,10 +53,8 @@ struct Sent {
 }
 
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Spread> {
-    let options = UpOptions { nodes: vec![5], replicas: REPLICAS, ..UpOptions::default() };
-    let net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(&net, size).await;
-    net.down()?;
+    let options = UpOptions::peers(5).replicas(REPLICAS);
+    let measured = scratch.with_network(&options, async |net| measure(net, size).await).await;
     let (long, short) = measured?;
     Ok(Spread { size_bytes: size, long, short, holds: long.ratio <= SENT_MAX })
 }

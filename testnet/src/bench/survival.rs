@@ -61,7 +61,7 @@ struct Survived {
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Survival> {
     let content = Content { seed: 2, size };
     let source = scratch.write("source", content)?;
-    let options = UpOptions { nodes: vec![5], replicas: 3, ..UpOptions::default() };
+    let options = UpOptions::peers(5).replicas(3);
     let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let mut found = Survival { size_bytes: size, ..Survival::default() };
     let survived = async {

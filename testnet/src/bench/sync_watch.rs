@@ -12,7 +12,7 @@ use super::dataset;
 use super::report::{Table, median, p99, progress};
 use super::scratch::Scratch;
 use crate::chaos::sync_watch::client::Client;
-use crate::chaos::wait::{Stopwatch, TIMEOUT, pause, until};
+use crate::chaos::wait::{Stopwatch, TIMEOUT, eventually, pause};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
@@ -95,7 +95,7 @@ impl SyncWatch {
 
 pub(super) async fn run(scratch: &Scratch, files: u32) -> anyhow::Result<SyncWatch> {
     let dir = tempfile::tempdir_in(scratch.path())?;
-    let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
+    let options = UpOptions::peers(PEERS);
     let first = Testnet::up(&dir.path().join("first"), &options).await?;
     let measured = async {
         let second = Testnet::up(&dir.path().join("second"), &options).await?;
@@ -149,7 +149,7 @@ async fn measure(
         let object = format!("{url}/api/v1/objects/files/live/{number}?meta");
         let since_write = Stopwatch::start();
         client.write(&format!("in/live/{number}"), content(files + number))?;
-        until(TIMEOUT, async || Ok(http.get(&object).await.map(drop)?)).await?;
+        eventually(async || Ok(http.get(&object).await.map(drop)?)).await?;
         anyhow::Ok(since_write.elapsed())
     };
     let latencies = try_join_all((0..CHANGES).map(change)).await?;

@@ -132,11 +132,7 @@ pub(super) async fn run(
 /// Uploads and downloads once, on a new cluster.
 async fn measure(scratch: &Scratch, setup: Setup, content: Content) -> anyhow::Result<[Sample; 2]> {
     let source = scratch.write("source", content)?;
-    let options = UpOptions {
-        nodes: vec![setup.peers.into()],
-        replicas: setup.replicas,
-        ..UpOptions::default()
-    };
+    let options = UpOptions::peers(setup.peers.into()).replicas(setup.replicas);
     let net = Testnet::up(&scratch.path().join("net"), &options).await?;
     let target = scratch.path().join("target");
     let both = async {

@@ -35,17 +35,10 @@ pub(super) struct Wan {
 }
 
 /// Sends the same number of bytes over TCP, as an upload and as a download.
-///
-/// # Errors
-/// A daemon or the client failed, or a wrong byte came back.
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Wan> {
     let flags = ["--timeouts", "wan"].map(str::to_owned).to_vec();
-    let options =
-        UpOptions { nodes: vec![1], replicas: 1, cables: true, flags, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(&mut net, scratch, size).await;
-    net.down()?;
-    measured
+    let options = UpOptions { cables: true, flags, ..UpOptions::peers(1).replicas(1) };
+    scratch.with_network(&options, async |net| measure(net, scratch, size).await).await
 }
 
 async fn measure(net: &mut Testnet, scratch: &Scratch, size: u64) -> anyhow::Result<Wan> {

@@ -40,11 +40,8 @@ pub(super) struct WebDav {
 }
 
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<WebDav> {
-    let options = UpOptions { nodes: vec![3], replicas: 3, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("webdav"), &options).await?;
-    let measured = measure(&mut net).await;
-    net.down()?;
-    measured
+    let options = UpOptions::peers(3).replicas(3);
+    scratch.with_network(&options, async |net| measure(net).await).await
 }
 
 async fn measure(net: &mut Testnet) -> anyhow::Result<WebDav> {

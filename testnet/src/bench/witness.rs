@@ -43,11 +43,8 @@ impl Witness {
 }
 
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<Witness> {
-    let options = UpOptions { nodes: vec![2], ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("witness"), &options).await?;
-    let measured = Box::pin(measure(&mut net)).await;
-    net.down()?;
-    measured
+    let options = UpOptions::peers(2);
+    scratch.with_network(&options, async |net| measure(net).await).await
 }
 
 async fn measure(net: &mut Testnet) -> anyhow::Result<Witness> {

@@ -73,7 +73,7 @@ impl Zip {
 }
 
 pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Zip> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
+    let options = UpOptions::peers(1).replicas(1);
     let net = Testnet::up(&scratch.path().join("zip"), &options).await?;
     let archive = scratch.path().join("archive.zip");
     let measured = Box::pin(measure(&net, size, &archive)).await;

@@ -15,7 +15,7 @@ use reqwest::Method;
 use super::context::{Ctx, TestCluster};
 use super::outcome::{Outcome, Response, call, send};
 use super::requests::{get, object_url, put};
-use super::wait::{Stopwatch, TIMEOUT, pause, until};
+use super::wait::{Stopwatch, TIMEOUT, eventually, pause};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::Http;
@@ -47,7 +47,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let (sent, ()) = try_join(try_join_all(writers), kill_some(&mut cluster)).await?;
     let took = watch.elapsed();
     for url in &urls {
-        until(TIMEOUT, async || verify(&ctx.http, url).await).await.context(url.clone())?;
+        eventually(async || verify(&ctx.http, url).await).await.context(url.clone())?;
     }
     retried(&ctx.http, &urls).await.context("a retried change")?;
     concurrent_duplicates(&ctx.http, &urls).await.context("two changes under one request id")?;

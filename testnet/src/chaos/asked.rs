@@ -10,10 +10,10 @@ use anyhow::{Context, ensure};
 use protocol_api::{Found, SearchState};
 use reqwest::Method;
 
-use super::catalogs::{known_cluster, put, search};
+use super::catalogs::{counts, known_cluster, put, search};
 use super::context::Ctx;
 use super::outcome::call;
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -42,7 +42,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let content = Content { seed: 3, size: 3 << 20 };
     let root = put(ctx, &a0, "open/Lighthouse Kullen.tif", content, "?public=true").await?;
 
-    until(TIMEOUT, async || {
+    eventually(async || {
         let found = search(ctx, &b0, "lighthuose").await?;
         ensure!(found.total == 1 && found.hits[0].cid == root.to_string(), "{found:?}");
         ensure!(state(&found, "a")? == SearchState::Asked, "{found:?}");
@@ -51,7 +51,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await
     .context("searching the remote cluster")?;
     // The catalog head may arrive after the summary.
-    until(TIMEOUT, async || {
+    eventually(async || {
         let known = known_cluster(ctx, &b0, "a").await?;
         ensure!(known.held == 0, "the catalog was copied: {known:?}");
         ensure!(known.entries == u64::from(OBJECTS) + 1, "{known:?}");
@@ -61,7 +61,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ctx.http.check(&b0, &root.to_string(), content).await.context("downloading the search hit")?;
 
     // Results merge both clusters and exclude private objects.
-    until(TIMEOUT, async || {
+    eventually(async || {
         let found = search(ctx, &b0, "buoy").await?;
         ensure!(found.total == u64::from(OBJECTS) + 1, "{} buoys", found.total);
         ensure!(found.hits.iter().any(|hit| hit.cluster == "b"), "{found:?}");
@@ -85,7 +85,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(keys.len() == OBJECTS as usize + 1, "pages show {} buoys", keys.len());
     // The local hits arrive while the other cluster is still paused.
     let mut took = Duration::ZERO;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let watch = Stopwatch::start();
         let found = search(ctx, &b0, "buoy").await?;
         took = watch.elapsed();
@@ -104,13 +104,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for name in ["a0", "a1"] {
         cluster.net().resume(name)?;
     }
-    until(TIMEOUT, async || {
-        let found = search(ctx, &b0, "buoy").await?;
-        ensure!(found.total == u64::from(OBJECTS) + 1, "{} buoys", found.total);
-        Ok(())
-    })
-    .await
-    .map(drop)
+    counts(ctx, &b0, "buoy", u64::from(OBJECTS) + 1).await
 }
 
 /// Returns the keys on one page of results.

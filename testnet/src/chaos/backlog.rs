@@ -11,14 +11,13 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::RepairStatus;
 use protocol_base::Cid;
 
-use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::dataset::{self, HELD_BLOCKS, wait_for_sum};
 use super::heal::REPAIR_TIMEOUT;
 use super::outcome::queue;
 use super::scale::{is_full, scaled};
 use super::segments::{Damage, Record, records};
-use super::wait::{Stopwatch, TIMEOUT, until};
-use crate::content::Content;
+use super::wait::{Stopwatch, TIMEOUT, eventually, until};
 use crate::harness::UpOptions;
 
 /// Jobs in a quick run and in a full run. Each object is one block in a segment.
@@ -57,7 +56,7 @@ enum Run {
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = ["--log", "info,node::store=debug"].map(ToOwned::to_owned).to_vec();
     let replicas = u8::try_from(PEERS)?;
-    let options = UpOptions { nodes: vec![PEERS], replicas, flags, ..UpOptions::default() };
+    let options = UpOptions { flags, ..UpOptions::peers(PEERS).replicas(replicas) };
     let mut cluster = ctx.start_cluster(&options).await?;
     let jobs = scaled(JOBS[0], JOBS[1]);
     store(ctx, &cluster, jobs).await?;
@@ -108,9 +107,8 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     // Let the startup anti-entropy round finish, or it would repair blocks outside the victim's
     // queue.
     for url in cluster.urls() {
-        until(TIMEOUT, async || {
-            let status = ctx.http.get(&format!("{url}/api/v1/repair?own=true")).await?;
-            let status: RepairStatus = serde_json::from_str(&status)?;
+        eventually(async || {
+            let status: RepairStatus = ctx.http.resource(&url, "repair?own=true").await?;
             let rounds = ctx.http.metric(&url, "shoal_repair_rounds_total").await?;
             let is_calm = rounds > 0 && status.blocks_missing_copies == 0 && !status.is_more;
             ensure!(is_calm, "after {rounds} comparisons {status:?}");
@@ -125,7 +123,7 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     // The time that the victim would need without help.
     let alone = Duration::from_secs(damaged.len() as u64 * BYTES / scaled(RATE[0], RATE[1]));
     let watch = Stopwatch::start();
-    shoal(&cluster.files()?, &[&url], &["scrub", "start"]).await?.expect(0)?;
+    cluster.shoal(&url, &["scrub", "start"]).await?;
     until(alone + TIMEOUT, async || {
         // Either the scrub or segment compaction detects the corruption.
         let found = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
@@ -161,12 +159,10 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
 /// Kills a thief and then the victim while jobs remain, and restarts both.
 async fn kill_both(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let victim = cluster.url(VICTIM)?;
-    let mut thief = String::new();
-    until(TIMEOUT, async || {
+    let thief = eventually(async || {
         for name in cluster.names() {
             if queue(&ctx.http, &cluster.url(&name)?).await?.taken > 0 {
-                thief = name;
-                return Ok(());
+                return Ok(name);
             }
         }
         bail!("no peer has stolen a job")
@@ -188,23 +184,11 @@ async fn kill_both(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
 /// Stores one object per job and waits until every peer holds all of them.
 async fn store(ctx: &Ctx, cluster: &TestCluster, jobs: u32) -> anyhow::Result<()> {
     let urls = cluster.urls();
-    stream::iter((0..jobs).zip(urls.iter().cycle()))
-        .map(async |(seed, url)| {
-            ctx.http.upload(url, Content { seed, size: BYTES }).await?;
-            anyhow::Ok(())
-        })
-        .buffer_unordered(CONCURRENCY)
-        .try_collect::<()>()
-        .await?;
-    // Some replicas finish after the acknowledgement, and repair adds those that failed.
-    until(REPAIR_TIMEOUT, async || {
-        for url in &urls {
-            let held = ctx.http.metric(url, "shoal_store_blocks").await?;
-            ensure!(held == u64::from(jobs), "{held} of {jobs} blocks at {url}");
-        }
-        Ok(())
-    })
-    .await?;
+    dataset::store(&ctx.http, &urls, 0..jobs, &[BYTES], CONCURRENCY).await?;
+    let jobs = u64::from(jobs);
+    for url in &urls {
+        wait_for_sum(&ctx.http, &[url], HELD_BLOCKS, jobs..=jobs, REPAIR_TIMEOUT).await?;
+    }
     Ok(())
 }
 

@@ -3,7 +3,8 @@
 use anyhow::{Context, ensure};
 
 use super::context::Ctx;
-use super::wait::{TIMEOUT, until};
+use super::dataset::{HELD_BLOCKS, wait_for_sum};
+use super::wait::TIMEOUT;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -29,20 +30,14 @@ struct ReadCounters {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--cache", CACHE].map(str::to_owned).to_vec();
-    let cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(3).flags(&["--cache", CACHE])).await?;
     let (gateway, url) = (cluster.url("a0")?, cluster.url("a1")?);
     let cid = ctx.http.upload(&gateway, OBJECT).await?.cid;
     let large = ctx.http.upload(&gateway, LARGE).await?.cid;
     // Wait for the replicas that finish after the acknowledgement. A read by CID needs the root to
     // be stored.
-    until(TIMEOUT, async || {
-        let held = ctx.http.metric(&url, "shoal_store_blocks").await?;
-        ensure!(held == OBJECT_BLOCKS + LARGE_BLOCKS, "a1 holds {held} blocks");
-        Ok(())
-    })
-    .await?;
+    let wanted = OBJECT_BLOCKS + LARGE_BLOCKS;
+    wait_for_sum(&ctx.http, &[&url], HELD_BLOCKS, wanted..=wanted, TIMEOUT).await?;
     for url in [&gateway, &url] {
         let held = ctx.http.metric(url, "shoal_cache_held_bytes").await?;
         ensure!(held == 0, "uploads left {held} bytes in the cache");

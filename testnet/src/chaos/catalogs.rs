@@ -10,7 +10,7 @@ use reqwest::Method;
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
 use super::outcome::call;
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -75,7 +75,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     counts(ctx, &others[0], "buoy", u64::from(BULK_OBJECTS)).await?;
     let withdraw = ["unpublish", "--recursive", "many/west", "open"];
-    shoal(&cluster.files()?, &[&a1], &withdraw).await?.expect(0)?;
+    cluster.shoal(&a1, &withdraw).await?;
     cluster.net().restart("b2").await?;
     for name in ["b0", "b1", "b2"] {
         let url = cluster.url(name)?;
@@ -123,27 +123,23 @@ pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<
 
 /// Waits until a query has exactly one hit, with this key.
 pub(super) async fn found_one(ctx: &Ctx, url: &str, query: &str, key: &str) -> anyhow::Result<Hit> {
-    let mut one = None;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let mut found = search(ctx, url, query).await?;
         ensure!(found.total == 1, "{query:?} finds {found:?}");
-        one = found.hits.pop().filter(|hit| hit.key == key);
-        ensure!(one.is_some(), "{query:?} finds something else");
-        Ok(())
+        let hit = found.hits.pop().filter(|hit| hit.key == key);
+        hit.with_context(|| format!("{query:?} finds something else"))
     })
-    .await?;
-    one.context("the search hit is missing")
+    .await
 }
 
 /// Waits until a query has exactly `wanted` hits.
 pub(super) async fn counts(ctx: &Ctx, url: &str, query: &str, wanted: u64) -> anyhow::Result<()> {
-    until(TIMEOUT, async || {
+    eventually(async || {
         let found = search(ctx, url, query).await?;
         ensure!(found.total == wanted, "{query:?} finds {} at {url}, not {wanted}", found.total);
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 pub(super) async fn known_cluster(
@@ -151,8 +147,7 @@ pub(super) async fn known_cluster(
     url: &str,
     name: &str,
 ) -> anyhow::Result<KnownCluster> {
-    let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-    let known: Clusters = call(request).await.done()?.document()?;
+    let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
     known
         .clusters
         .into_iter()

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use tokio::process::{Child, Command};
 
 use super::wait::within;
-use crate::harness::{program, tokens};
+use crate::harness::{clear_settings, program, tokens};
 
 /// Long enough to upload the largest test vector on a slow disk.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
@@ -53,11 +53,7 @@ impl CommandOutput {
 /// Starts a workspace binary in `dir`, with all standard streams piped.
 pub(super) fn start(name: &str, dir: &Path, arguments: &[&str]) -> anyhow::Result<Child> {
     let mut command = Command::new(program(name)?);
-    for (variable, _) in std::env::vars_os() {
-        if variable.to_string_lossy().starts_with("SHOAL_") {
-            command.env_remove(variable);
-        }
-    }
+    clear_settings(command.as_std_mut());
     // Pass the admin token in the environment, so that the arguments are what a user would type.
     if let Some(token) = arguments.iter().find_map(|argument| tokens::of(argument)) {
         command.env("SHOAL_TOKEN", token);

@@ -1,11 +1,15 @@
 //! The context passed to each scenario, and the test cluster that cleans up after itself.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::Context;
 use tempfile::TempDir;
+use testnet_fakes::lock::lock;
 
+use super::client::{CommandOutput, shoal};
+use super::views::ensure_voters;
+use super::wait::eventually;
 use crate::harness::{NodeState, Testnet, UpOptions, log_tail};
 use crate::http::Http;
 
@@ -21,17 +25,14 @@ pub(super) struct Ctx {
 }
 
 /// The output that the runner prints with a scenario's result.
-#[derive(Debug, Default)]
-struct Record {
-    notes: Vec<String>,
-    skips: Vec<String>,
-    log_tails: Vec<String>,
-    leftovers: Vec<String>,
-}
-
-fn with<T>(record: &Mutex<Record>, act: impl FnOnce(&mut Record) -> T) -> T {
-    // The data stays valid even if another thread panicked.
-    act(&mut record.lock().unwrap_or_else(PoisonError::into_inner))
+#[derive(Clone, Debug, Default)]
+pub(super) struct Record {
+    pub(super) notes: Vec<String>,
+    pub(super) skips: Vec<String>,
+    /// The log tails of all networks that have been shut down.
+    pub(super) log_tails: Vec<String>,
+    /// The errors from shutting networks down.
+    pub(super) leftovers: Vec<String>,
 }
 
 impl Ctx {
@@ -46,31 +47,12 @@ impl Ctx {
 
     /// Records that all or part of the scenario cannot run here, so it does not count as passed.
     pub(super) fn skip(&self, reason: &str) {
-        with(&self.record, |record| record.skips.push(reason.to_owned()));
-    }
-
-    /// Returns the reasons given to [`Self::skip`].
-    pub(super) fn skips(&self) -> Vec<String> {
-        with(&self.record, |record| record.skips.clone())
+        lock(&self.record).skips.push(reason.to_owned());
     }
 
     /// Adds a line to the scenario's output.
     pub(super) fn note(&self, note: impl Into<String>) {
-        with(&self.record, |record| record.notes.push(note.into()));
-    }
-
-    pub(super) fn notes(&self) -> Vec<String> {
-        with(&self.record, |record| record.notes.clone())
-    }
-
-    /// Returns the log tails of all networks that have been shut down.
-    pub(super) fn log_tails(&self) -> Vec<String> {
-        with(&self.record, |record| record.log_tails.clone())
-    }
-
-    /// Returns the errors from shutting networks down.
-    pub(super) fn leftovers(&self) -> Vec<String> {
-        with(&self.record, |record| record.leftovers.clone())
+        lock(&self.record).notes.push(note.into());
     }
 
     /// Creates a temporary directory.
@@ -118,6 +100,10 @@ impl Ctx {
 
     fn wrap(&self, net: Testnet, dir: TempDir) -> TestCluster {
         TestCluster { net: Some(net), dir, record: Arc::clone(&self.record) }
+    }
+
+    pub(super) fn record(&self) -> Record {
+        lock(&self.record).clone()
     }
 }
 
@@ -177,6 +163,25 @@ impl TestCluster {
         anyhow::ensure!(net.is_running(self.node(name)?), "node {name} died");
         Ok(())
     }
+
+    /// Returns the base URLs of the nodes that are running.
+    pub(super) fn running_urls(&self) -> Vec<String> {
+        self.net.iter().flat_map(super::dataset::urls).collect()
+    }
+
+    /// Waits until every running node reports exactly `count` voters, all of them running.
+    pub(super) async fn wait_for_voters(&mut self, count: usize) -> anyhow::Result<()> {
+        eventually(async || ensure_voters(self.net(), count).await).await
+    }
+
+    /// Runs `shoal` in [`Self::files`] against one peer, and fails unless it succeeds.
+    pub(super) async fn shoal(
+        &self,
+        url: &str,
+        arguments: &[&str],
+    ) -> anyhow::Result<CommandOutput> {
+        shoal(&self.files()?, &[url], arguments).await?.expect(0)
+    }
 }
 
 impl Drop for TestCluster {
@@ -191,9 +196,8 @@ impl Drop for TestCluster {
             })
             .collect();
         let ended = self.net.take().map_or(Ok(()), Testnet::down);
-        with(&self.record, |record| {
-            record.log_tails.extend(tails);
-            record.leftovers.extend(ended.err().map(|error| format!("{error:#}")));
-        });
+        let mut record = lock(&self.record);
+        record.log_tails.extend(tails);
+        record.leftovers.extend(ended.err().map(|error| format!("{error:#}")));
     }
 }

@@ -8,8 +8,9 @@ use tokio::io::AsyncWriteExt;
 
 use super::client::{CommandOutput, end, shoal, start};
 use super::context::{Ctx, TestCluster};
+use super::dataset::{self, StoredObject, wait_for_sum};
 use super::vectors::write;
-use super::wait::{TIMEOUT, until, within};
+use super::wait::{TIMEOUT, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -20,12 +21,6 @@ const OBJECT_BYTES: u64 = (6 << 20) + 1;
 
 /// An upload counts as in progress once the peer has stored this much.
 const IN_PROGRESS_BYTES: u64 = 4 << 20;
-
-/// An acknowledged object.
-struct StoredObject {
-    cid: String,
-    content: Content,
-}
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
@@ -49,12 +44,8 @@ async fn kill_during_upload(
     before: u64,
 ) -> anyhow::Result<()> {
     let url = cluster.url(name)?;
-    until(TIMEOUT, async || {
-        let stored = ctx.http.metric(&url, "shoal_store_block_bytes_total").await?;
-        ensure!(stored >= before + IN_PROGRESS_BYTES, "{stored} bytes were stored");
-        Ok(())
-    })
-    .await?;
+    let wanted = before + IN_PROGRESS_BYTES;
+    wait_for_sum(&ctx.http, &[&url], "shoal_store_block_bytes_total", wanted.., TIMEOUT).await?;
     cluster.net().kill(name)
 }
 
@@ -124,21 +115,7 @@ async fn upload(
     let content = Content { seed, size: OBJECT_BYTES };
     let stored = ctx.http.upload(&cluster.url(through)?, content).await;
     let cid = stored.with_context(|| format!("upload through {through}"))?.cid;
-    objects.push(StoredObject { cid, content });
-    Ok(())
-}
-
-async fn check(
-    ctx: &Ctx,
-    cluster: &TestCluster,
-    through: &str,
-    objects: &[StoredObject],
-) -> anyhow::Result<()> {
-    let url = cluster.url(through)?;
-    for object in objects {
-        let checked = ctx.http.check(&url, &object.cid, object.content).await;
-        checked.with_context(|| format!("{} through {through}", object.cid))?;
-    }
+    objects.push((cid, content));
     Ok(())
 }
 
@@ -155,9 +132,9 @@ async fn kill_after_acknowledgement(
     for through in [victim, &next] {
         upload(ctx, cluster, through, objects).await?;
         cluster.net().kill(victim)?;
-        check(ctx, cluster, &next, objects).await?;
+        dataset::read(&ctx.http, &[cluster.url(&next)?], objects).await?;
         cluster.net().restart(victim).await?;
-        check(ctx, cluster, victim, objects).await?;
+        dataset::read(&ctx.http, &[cluster.url(victim)?], objects).await?;
     }
     Ok(())
 }
@@ -175,7 +152,7 @@ async fn kill_all_peers(
     cluster.net().kill_all(&all)?;
     cluster.net().restart_all(&all).await?;
     for name in &all {
-        check(ctx, cluster, name, objects).await?;
+        dataset::read(&ctx.http, &[cluster.url(name)?], objects).await?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ const UPLOADS: usize = 110;
 const OBJECT_BYTES: u64 = 3 * CHUNK_BYTES as u64 + 7;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(1)).await?;
     let url = cluster.url("a0")?;
     let content = |number: usize| Content {
         seed: u32::try_from(number).unwrap_or_default(),

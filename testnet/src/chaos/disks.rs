@@ -12,10 +12,11 @@ use protocol_base::Cid;
 
 use super::client::{shoal, shoald};
 use super::context::{Ctx, TestCluster};
+use super::dataset;
 use super::ext4::Ext4;
 use super::segments::records;
 use super::tmpfs::Tmpfs;
-use super::wait::{TIMEOUT, until};
+use super::wait::eventually;
 use super::workload::{Clients, Workload};
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -45,8 +46,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     };
     let dirs = [failing.path(), filling.path().into(), steady.path().into(), added.path().into()];
 
-    let flags = ["--away", "5s"].map(String::from).to_vec();
-    let options = UpOptions { nodes: vec![2], replicas: 3, flags, ..UpOptions::default() };
+    let options = UpOptions::peers(2).replicas(3).flags(&["--away", "5s"]);
     let mut cluster = ctx.start_cluster(&options).await?;
     let flags = [options.flags.clone(), vec!["--blocks-dir".into(), list(&dirs[..3])]].concat();
     let name = cluster.net().add(None, &flags).await?;
@@ -111,7 +111,7 @@ async fn fail_and_fill(
     filling.fill(0)?;
     failing.fail()?;
     peer.upload_until(|states| states == [Failed, Full, Online]).await?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let left = peer.status().await?.stats.context("no statistics")?.missing_bytes;
         ensure!(left == 0, "{left} bytes are left to refill");
         Ok(())
@@ -178,7 +178,7 @@ impl Peer<'_> {
             ensure!(states == wanted, "the disks are {states:?} instead of {wanted:?}");
             Ok(())
         };
-        until(TIMEOUT, is_reached).await.map(drop)
+        eventually(is_reached).await
     }
 
     async fn wait_for_weight(&self, is_wanted: impl Fn(u64) -> bool) -> anyhow::Result<()> {
@@ -187,7 +187,7 @@ impl Peer<'_> {
             ensure!(is_wanted(weight), "the placement weight is {weight}");
             Ok(())
         };
-        until(TIMEOUT, is_reached).await.map(drop)
+        eventually(is_reached).await
     }
 
     async fn upload(&mut self) -> anyhow::Result<()> {
@@ -211,19 +211,17 @@ impl Peer<'_> {
             ensure!(is_done(&states), "not reached; the disks are {states:?}");
             Ok(())
         };
-        until(TIMEOUT, is_reached).await.map(drop)
+        eventually(is_reached).await
     }
 
     /// Checks that everything reads back, and that the peer has all that it stored.
     async fn check_all(&self) -> anyhow::Result<()> {
         let (http, url) = (&self.ctx.http, self.url()?);
         self.workload.check_all(std::slice::from_ref(&url)).await?;
-        for (cid, content) in &self.uploads {
-            http.check(&url, cid, *content).await?;
-        }
+        dataset::read(http, &[&url], &self.uploads).await?;
         let corrupt = http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
         let missing = http.metric(&url, "shoal_store_missing_bytes").await?;
         ensure!(corrupt + missing == 0, "{corrupt} corrupt blocks and {missing} missing bytes");
-        shoal(&self.cluster.files()?, &[&url], &["fsck"]).await?.expect(0).map(drop)
+        self.cluster.shoal(&url, &["fsck"]).await.map(drop)
     }
 }

@@ -8,6 +8,8 @@ use std::process::Command;
 use anyhow::ensure;
 use tempfile::TempDir;
 
+use crate::harness::output_of;
+
 /// An image and its mount point. Dropping it unmounts it.
 #[derive(Debug)]
 pub(super) struct Ext4(TempDir);
@@ -50,9 +52,7 @@ impl Ext4 {
 }
 
 fn run(command: &mut Command) -> anyhow::Result<()> {
-    let output = command.output()?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
+    output_of(command).map(drop)
 }
 
 impl Drop for Ext4 {

@@ -23,8 +23,7 @@ use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     round_trip(&mut cluster).await.context("round trip")?;
     resume(ctx, &cluster).await.context("resumed upload")?;
     failed_writes(ctx, &cluster).await.context("failed writes")

@@ -13,7 +13,7 @@ use super::context::{Ctx, TestCluster};
 use super::heal::REPAIR_TIMEOUT;
 use super::outcome::call;
 use super::segments::{Damage, records};
-use super::wait::{TIMEOUT, until};
+use super::wait::{eventually, eventually_within, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -58,10 +58,8 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
 
     for name in ["a3", "a4"] {
-        until(TIMEOUT, async || {
-            shoal(&folder, &[&url], &["cluster", "remove", name]).await?.expect(0).map(drop)
-        })
-        .await?;
+        eventually(async || shoal(&folder, &[&url], &["cluster", "remove", name]).await?.expect(0))
+            .await?;
     }
     let problems = fsck(&cluster, &url, 7).await?;
     let lost = paths(&problems, FsckState::Lost);
@@ -98,8 +96,7 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn lost_leaf(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let mut cluster = ctx.start_cluster(&options).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(1).replicas(1)).await?;
     let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     let [read, scrubbed] = [1, 2].map(|seed| Content { seed, size: 4 * MIB });
     let (path, _) = put(ctx, &url, "box/read", read).await?;
@@ -197,14 +194,12 @@ async fn expect_error(
 }
 
 async fn wait_for_health(ctx: &Ctx, url: &str, holds: fn(&Status) -> bool) -> anyhow::Result<()> {
-    until(REPAIR_TIMEOUT, async || {
-        let status: Status =
-            serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/status")).await?)?;
+    eventually_within(REPAIR_TIMEOUT, async || {
+        let status: Status = ctx.http.resource(&url, "status").await?;
         ensure!(holds(&status), "{:?}", status.health);
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 async fn expect_loss_reported(ctx: &Ctx, cluster: &TestCluster, url: &str) -> anyhow::Result<()> {

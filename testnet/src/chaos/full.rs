@@ -4,9 +4,10 @@ use anyhow::{Context, bail, ensure};
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::dataset::{HELD_BLOCKS, wait_for_sum};
 use super::tmpfs::Tmpfs;
 use super::vectors::write;
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::{Http, HttpError};
@@ -36,7 +37,7 @@ fn options(flags: &[&str]) -> UpOptions {
     // A short grace period frees deleted content promptly.
     let flags = flags.iter().chain(&["--grace", "1s"]);
     let flags = flags.map(|flag| (*flag).to_owned()).collect();
-    UpOptions { nodes: vec![1], replicas: 1, flags, ..UpOptions::default() }
+    UpOptions { flags, ..UpOptions::peers(1).replicas(1) }
 }
 
 /// Fails unless the upload is rejected with status 507 and a clear reason.
@@ -67,12 +68,7 @@ async fn cli_must_be_refused(
 
 /// Waits until the peer holds exactly `blocks` blocks.
 async fn holds(http: &Http, url: &str, blocks: u64) -> anyhow::Result<()> {
-    until(TIMEOUT, async || {
-        let found = http.metric(url, "shoal_store_blocks").await?;
-        ensure!(found == blocks, "{found} blocks are held instead of {blocks}");
-        Ok(())
-    })
-    .await?;
+    wait_for_sum(http, &[url], HELD_BLOCKS, blocks..=blocks, TIMEOUT).await?;
     Ok(())
 }
 
@@ -121,7 +117,9 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
             http.check(&url, &kept, before).await.context("a read from the full device")?;
             cluster.ensure_running("a0")?;
             device.free()?;
-            let stored = upload_with_retry(http, &url, next).await.context("into freed space")?;
+            let stored = eventually(async || Ok(http.upload(&url, next).await?.cid))
+                .await
+                .context("into freed space")?;
             http.check(&url, &stored, next).await?;
             anyhow::Ok(stored)
         };
@@ -131,15 +129,4 @@ async fn by_device(ctx: &Ctx, device: &Tmpfs) -> anyhow::Result<()> {
         http.delete(&url, cid).await?;
     }
     Ok(())
-}
-
-/// Retries an upload until it succeeds, because a peer checks free disk space only periodically.
-async fn upload_with_retry(http: &Http, url: &str, content: Content) -> anyhow::Result<String> {
-    let mut taken = None;
-    until(TIMEOUT, async || {
-        taken = Some(http.upload(url, content).await?.cid);
-        Ok(())
-    })
-    .await?;
-    taken.context("the successful upload returned no root CID")
 }

@@ -7,10 +7,10 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::RepairStatus;
 
 use super::context::{Ctx, TestCluster};
+use super::dataset::{self, read_everywhere};
 use super::scale::scaled;
 use super::views::running_names;
-use super::wait::{TIMEOUT, until};
-use crate::content::Content;
+use super::wait::{eventually, until};
 use crate::harness::UpOptions;
 
 /// The offline timeout, which is also the delay before a difference is repaired. With a shorter
@@ -33,9 +33,6 @@ const REPLICAS: u64 = 3;
 
 const CONCURRENCY: usize = 8;
 
-/// A root CID and its content.
-type StoredObject = (String, Content);
-
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     permanent_loss(ctx).await.context("permanently lost peers")?;
     brief_outage(ctx).await.context("a brief outage")
@@ -43,9 +40,16 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Loses two of five peers in turn. The second returns with an empty disk.
 async fn permanent_loss(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--away", OFFLINE_TIMEOUT].map(ToOwned::to_owned).to_vec();
-    let mut cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
-    let objects = store(ctx, &cluster, scaled(OBJECTS.0, OBJECTS.1)).await?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions::default().flags(&["--away", OFFLINE_TIMEOUT])).await?;
+    let objects = dataset::store(
+        &ctx.http,
+        &cluster.urls(),
+        0..scaled(OBJECTS.0, OBJECTS.1),
+        &SIZES,
+        CONCURRENCY,
+    )
+    .await?;
     let wanted = REPLICAS * objects.iter().map(|(_, content)| blocks_of(content.size)).sum::<u64>();
     healed(ctx, &mut cluster, wanted).await.context("stored")?;
 
@@ -61,11 +65,7 @@ async fn permanent_loss(ctx: &Ctx) -> anyhow::Result<()> {
     ));
 
     cluster.net().kill("a3")?;
-    for name in running_names(cluster.net()) {
-        read(ctx, &cluster.url(&name)?, &objects)
-            .await
-            .with_context(|| format!("through {name}"))?;
-    }
+    read_everywhere(ctx, &cluster, &objects).await?;
     healed(ctx, &mut cluster, wanted).await.context("without a4 and a3")?;
     ctx.note("all objects are readable through the three remaining peers after a second loss");
 
@@ -81,7 +81,7 @@ async fn permanent_loss(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     });
     let took = took.await.context("a3, emptied")?;
-    read(ctx, &url, &objects).await.context("through a3, emptied")?;
+    dataset::read(&ctx.http, &[&url], &objects).await.context("through a3, emptied")?;
     ctx.note(format!("a wiped peer holds {held} blocks after {:.1} s", took.as_secs_f64()));
     Ok(())
 }
@@ -89,7 +89,8 @@ async fn permanent_loss(ctx: &Ctx) -> anyhow::Result<()> {
 /// A peer that restarts within the default offline timeout causes no copying.
 async fn brief_outage(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
-    let objects = store(ctx, &cluster, OBJECTS.0 / 4).await?;
+    let objects =
+        dataset::store(&ctx.http, &cluster.urls(), 0..OBJECTS.0 / 4, &SIZES, CONCURRENCY).await?;
     let wanted = REPLICAS * objects.iter().map(|(_, content)| blocks_of(content.size)).sum::<u64>();
     let name = "a2";
     healed(ctx, &mut cluster, wanted).await.context("stored")?;
@@ -99,7 +100,7 @@ async fn brief_outage(ctx: &Ctx) -> anyhow::Result<()> {
     // Writes made just after the cluster formed may already have needed repair.
     let copied_before = repaired(ctx, &mut cluster).await?;
     cluster.net().restart(name).await?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         // Wait until every other peer has run an anti-entropy round since the restart.
         let now = round_counts(ctx, &cluster, name).await?;
         let has_rest = now.iter().zip(&rounds).all(|(now, before)| now > before);
@@ -115,31 +116,6 @@ async fn brief_outage(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(is_unmoved, "{copied} copied, {after} copies after {before}, {wanted} required");
     ctx.note("a brief outage caused no copying");
     Ok(())
-}
-
-async fn store(ctx: &Ctx, cluster: &TestCluster, count: u32) -> anyhow::Result<Vec<StoredObject>> {
-    let urls = cluster.urls();
-    let uploads = (0..count).zip(urls.iter().cycle()).zip(SIZES.iter().cycle());
-    stream::iter(uploads)
-        .map(async |((seed, url), size)| {
-            let content = Content { seed, size: *size };
-            let stored = ctx.http.upload(url, content).await;
-            anyhow::Ok((stored.with_context(|| format!("object {seed}"))?.cid, content))
-        })
-        .buffer_unordered(CONCURRENCY)
-        .try_collect()
-        .await
-}
-
-/// Verifies all objects through one peer.
-async fn read(ctx: &Ctx, url: &str, objects: &[StoredObject]) -> anyhow::Result<()> {
-    stream::iter(objects)
-        .map(async |(cid, content)| {
-            ctx.http.check(url, cid, *content).await.with_context(|| format!("object {cid}"))
-        })
-        .buffer_unordered(CONCURRENCY)
-        .try_collect()
-        .await
 }
 
 /// Returns a file's block count: its chunks, plus a root if there are several.
@@ -159,9 +135,8 @@ async fn ensure_healed(ctx: &Ctx, cluster: &mut TestCluster, wanted: u64) -> any
     let held = total(ctx, cluster).await?;
     ensure!(held >= wanted, "{held} copies instead of {wanted}");
     for name in running_names(cluster.net()) {
-        let status =
-            ctx.http.get(&format!("{}/api/v1/repair?own=true", cluster.url(&name)?)).await?;
-        let status: RepairStatus = serde_json::from_str(&status)?;
+        let status: RepairStatus =
+            ctx.http.resource(&cluster.url(&name)?, "repair?own=true").await?;
         let is_done = status.blocks_missing_copies == 0 && !status.is_more;
         ensure!(is_done, "{name} reports {status:?}");
     }
@@ -170,20 +145,12 @@ async fn ensure_healed(ctx: &Ctx, cluster: &mut TestCluster, wanted: u64) -> any
 
 /// Returns the total block count of the running peers.
 async fn total(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<u64> {
-    sum(ctx, cluster, "shoal_store_blocks").await
+    dataset::sum(&ctx.http, &cluster.running_urls(), "shoal_store_blocks").await
 }
 
 /// Returns the number of blocks that the running peers have copied for repair.
 async fn repaired(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<u64> {
-    sum(ctx, cluster, "shoal_repair_blocks_total").await
-}
-
-async fn sum(ctx: &Ctx, cluster: &mut TestCluster, metric: &str) -> anyhow::Result<u64> {
-    let mut sum = 0;
-    for name in running_names(cluster.net()) {
-        sum += ctx.http.metric(&cluster.url(&name)?, metric).await?;
-    }
-    Ok(sum)
+    dataset::sum(&ctx.http, &cluster.running_urls(), "shoal_repair_blocks_total").await
 }
 
 /// Returns the anti-entropy round count of every peer except `without`.

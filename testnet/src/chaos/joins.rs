@@ -6,8 +6,9 @@ use anyhow::{Context, ensure};
 use reqwest::Method;
 
 use super::context::{Ctx, TestCluster};
+use super::dataset::{self, HELD_BLOCKS};
 use super::outcome::call;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -28,9 +29,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 const REPLICAS: u64 = 3;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    let before = blocks(ctx, &cluster).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
+    let before = dataset::sum(&ctx.http, &cluster.urls(), HELD_BLOCKS).await?;
     let mut stored: Vec<(String, Content)> = Vec::new();
     let mut refused = 0;
     for _ in 0..JOINS {
@@ -57,8 +57,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     let wanted = before + REPLICAS * stored.len() as u64;
     // Some replicas finish after the acknowledgement.
-    until(TIMEOUT, async || {
-        let held = blocks(ctx, &cluster).await?;
+    eventually(async || {
+        let held = dataset::sum(&ctx.http, &cluster.urls(), HELD_BLOCKS).await?;
         // There are more if early blocks were also copied to peers that joined later.
         ensure!(held >= wanted, "{held} copies instead of {wanted}");
         Ok(())
@@ -84,9 +84,7 @@ async fn rejoin_after_wipe(
     cluster.net().restart(name).await?;
     ensure!(cluster.node(name)?.peer_id != former, "the wiped peer kept its ID");
     let url = cluster.url(name)?;
-    for (cid, content) in stored {
-        ctx.http.check(&url, cid, *content).await.context("through the wiped peer")?;
-    }
+    dataset::read(&ctx.http, &[&url], stored).await.context("through the wiped peer")?;
     let path = format!("{other}/api/v1/cluster/peers/{former}");
     call(ctx.http.request(Method::DELETE, &path))
         .await
@@ -94,13 +92,4 @@ async fn rejoin_after_wipe(
         .context("removing the old member")?;
     ctx.note("a wiped peer rejoined with a new ID, and its old member was removed");
     Ok(())
-}
-
-/// Returns the total block count of all peers.
-async fn blocks(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<u64> {
-    let mut held = 0;
-    for url in cluster.urls() {
-        held += ctx.http.metric(&url, "shoal_store_blocks").await?;
-    }
-    Ok(held)
 }

@@ -12,7 +12,7 @@ use super::context::{Ctx, TestCluster};
 use super::outcome::{Response, send};
 use super::scale::scaled;
 use super::views::leader;
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, TIMEOUT, eventually};
 use super::workload::Clients;
 use crate::harness::UpOptions;
 
@@ -27,7 +27,7 @@ const FAILOVER_TARGET: Duration = Duration::from_secs(3);
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
     let names = cluster.names();
-    let urls: Vec<String> = names.iter().map(|name| cluster.url(name)).collect::<Result<_, _>>()?;
+    let urls: Vec<String> = cluster.urls();
     let clients = Clients::start(&ctx.http, urls.clone(), CLIENTS);
 
     let (mut soonest, mut all_times) = (Vec::new(), Vec::new());
@@ -39,7 +39,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         let survivors = names.iter().filter(|name| **name != killed);
         let acknowledged = survivors.map(async |name| {
             let url = cluster.url(name)?;
-            until(TIMEOUT, async || clients.workload.write(&url).await).await?;
+            eventually(async || clients.workload.write(&url).await).await?;
             anyhow::Ok(watch.elapsed())
         });
         let times = try_join_all(acknowledged).await.with_context(|| format!("kill {kill}"))?;
@@ -84,7 +84,7 @@ async fn without_a_majority(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Res
         }
         cluster.net().kill_all(gone)?;
         for url in &urls {
-            until(TIMEOUT, async || ready(ctx, url).await?.expect_problem(503, "unavailable"))
+            eventually(async || ready(ctx, url).await?.expect_problem(503, "unavailable"))
                 .await
                 .with_context(|| format!("without {gone:?}"))?;
             send(ctx.http.request(Method::GET, &format!("{url}/healthz"))).await?.expect(200)?;
@@ -101,7 +101,7 @@ async fn without_a_majority(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Res
         }
         for name in &names {
             let url = cluster.url(name)?;
-            until(TIMEOUT, async || ready(ctx, &url).await?.expect(200).map(drop))
+            eventually(async || ready(ctx, &url).await?.expect(200))
                 .await
                 .with_context(|| format!("{name} after all are back"))?;
         }

@@ -10,7 +10,7 @@ use super::client::shoal;
 use super::context::{Ctx, TestCluster};
 use super::outcome::queue;
 use super::segments::{Damage, Record, records};
-use super::wait::{TIMEOUT, until};
+use super::wait::eventually;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -19,8 +19,7 @@ const OBJECTS: [Content; 2] =
     [Content { seed: 1, size: 100_000 }, Content { seed: 2, size: 100_000 }];
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let cluster = ctx.start_cluster(&options).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(1).replicas(1)).await?;
     let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     for content in OBJECTS {
         ctx.http.upload(&url, content).await?;
@@ -66,7 +65,7 @@ fn cid(content: Content) -> Cid {
 async fn damage_all(cluster: &TestCluster) -> anyhow::Result<()> {
     let data_dir = cluster.node("a0")?.data_dir.clone();
     let mut found: BTreeMap<Cid, Record> = BTreeMap::new();
-    until(TIMEOUT, async || {
+    eventually(async || {
         found = records(&data_dir)?;
         found.retain(|held, _| OBJECTS.into_iter().any(|content| cid(content) == *held));
         ensure!(found.len() == OBJECTS.len(), "{} blocks are in segments", found.len());
@@ -78,16 +77,14 @@ async fn damage_all(cluster: &TestCluster) -> anyhow::Result<()> {
 
 /// Waits until exactly `count` jobs have failed permanently and none is pending, and returns them.
 async fn letters(ctx: &Ctx, url: &str, count: usize) -> anyhow::Result<Vec<DeadLetter>> {
-    let mut letters = Vec::new();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let queue = queue(&ctx.http, url).await?;
         let waiting = queue.ready + queue.pausing + queue.running;
         ensure!(waiting == 0, "{waiting} jobs are pending");
-        letters = queue.dead_letters;
+        let letters = queue.dead_letters;
         ensure!(letters.len() == count, "failed permanently: {letters:?}");
-        Ok(())
+        Ok(letters)
     })
     .await
-    .with_context(|| format!("{count} jobs to fail permanently"))?;
-    Ok(letters)
+    .with_context(|| format!("{count} jobs to fail permanently"))
 }

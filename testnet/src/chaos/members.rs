@@ -13,7 +13,7 @@ use super::outcome::{Outcome, call};
 use super::restored;
 use super::scale::scaled;
 use super::views::{ensure_voters, leader, running_names};
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually, until};
 use super::workload::Clients;
 use crate::harness::UpOptions;
 
@@ -37,7 +37,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 /// With two of five voters lost, a live voter can be removed only after the lost ones.
 async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    cluster.wait_for_voters(5).await?;
     let names = cluster.names();
     let [asked, wanted, lost @ ..] = names.as_slice() else { bail!("five peers were started") };
     let lost: Vec<&str> = lost.iter().take(2).map(String::as_str).collect();
@@ -45,7 +45,7 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
     let (asked, wanted) = (cluster.node(asked)?.clone(), cluster.node(wanted)?.peer_id.clone());
     let path = |id: &str| format!("{}/api/v1/cluster/peers/{id}?force=true", asked.http);
     // The removal is only known to be unsafe once the lost peers are detected as offline.
-    until(TIMEOUT, async || {
+    eventually(async || {
         let seen = cluster.net().cluster_at(&asked).await?;
         let alive = seen.peers.iter().filter(|peer| peer.state == "alive").count();
         ensure!(alive == names.len() - lost.len(), "{alive} seem to be alive");
@@ -73,7 +73,7 @@ async fn too_many_leave(ctx: &Ctx) -> anyhow::Result<()> {
 /// demoted, and can then be shut down.
 async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    cluster.wait_for_voters(5).await?;
     let names = cluster.names();
     let leads = leader(cluster.net()).await?;
     let mut others = names.iter().filter(|name| **name != leads);
@@ -93,7 +93,7 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     cluster.net().kill(&drained)?;
     let bucket = format!("{asked}/api/v1/buckets/after");
-    until(TIMEOUT, async || {
+    eventually(async || {
         call(ctx.http.request(Method::PUT, &bucket).json(&serde_json::json!({}))).await.done()?;
         Ok(())
     })
@@ -104,11 +104,10 @@ async fn drained_beside_lost(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// With five voters among six peers, the leader is lost and the sixth peer is promoted.
 async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![6], ..UpOptions::default() }).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 5).await).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(6)).await?;
+    cluster.wait_for_voters(5).await?;
     let lost = leader(cluster.net()).await?;
-    let clients = Clients::start(&ctx.http, urls(&mut cluster)?, CLIENTS);
+    let clients = Clients::start(&ctx.http, cluster.running_urls(), CLIENTS);
     let url = cluster.url(&lost)?;
     // Keep clients off the peer. Other scenarios cover requests to a dying peer.
     clients.workload.exclude(&url).await;
@@ -134,21 +133,20 @@ async fn lost_voter(ctx: &Ctx) -> anyhow::Result<()> {
     // The three lost peers may hold all replicas of a block, so bring two of them back.
     let away: Vec<&str> = away.iter().map(String::as_str).collect();
     cluster.net().restart_all(&away).await?;
-    let urls = urls(&mut cluster)?;
+    let urls = cluster.running_urls();
     workload.check_all(&urls).await.context("with one peer permanently lost")
 }
 
 async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
-    let clients = Clients::start(&ctx.http, urls(&mut cluster)?, CLIENTS);
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(1)).await?;
+    let clients = Clients::start(&ctx.http, cluster.running_urls(), CLIENTS);
     let workload = &clients.workload;
     let most = scaled(MOST.0, MOST.1);
     for _ in 1..most {
         let name = cluster.net().add(None, &[]).await?;
         workload.include(cluster.url(&name)?).await;
     }
-    until(TIMEOUT, async || ensure_voters(cluster.net(), most).await).await?;
+    cluster.wait_for_voters(most).await?;
 
     // The founder and the leader can be removed like any other peer.
     while running_names(cluster.net()).len() > LEFT {
@@ -161,20 +159,14 @@ async fn grow_and_shrink(ctx: &Ctx) -> anyhow::Result<()> {
             .await
             .with_context(|| format!("without {name}"))?;
     }
-    until(TIMEOUT, async || ensure_voters(cluster.net(), LEFT).await).await?;
+    cluster.wait_for_voters(LEFT).await?;
 
-    let urls = urls(&mut cluster)?;
+    let urls = cluster.running_urls();
     let workload = clients.end().await?;
     ctx.note(format!("1 to {most} to {LEFT} peers: {}", workload.summary()));
     workload.ensure_none_wrong()?;
     workload.ensure_all_answered()?;
     workload.check_all(&urls).await.context("in the end")
-}
-
-/// Returns the URLs of the running nodes.
-fn urls(cluster: &mut TestCluster) -> anyhow::Result<Vec<String>> {
-    let names = running_names(cluster.net());
-    names.iter().map(|name| cluster.url(name)).collect()
 }
 
 /// Drains a peer while it still serves clients, then removes and stops it.
@@ -201,7 +193,7 @@ pub(super) async fn drain(
     let names = running_names(cluster.net());
     let other = names.iter().find(|other| *other != name).context("no other peer is running")?;
     let path = format!("{}/api/v1/cluster/peers/{peer}", cluster.url(other)?);
-    until(TIMEOUT, async || {
+    eventually(async || {
         let wait_ms = DRAIN_WAIT.as_millis();
         let request = ctx.http.request(Method::POST, &format!("{path}/drain?wait_ms={wait_ms}"));
         let response = call(request).await.done()?;

@@ -7,7 +7,7 @@ use reqwest::Url;
 use serde_json::Value;
 
 use super::context::Ctx;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -17,15 +17,14 @@ const DASHBOARD: &str = include_str!("../../../node/deploy/grafana/dashboard.jso
 const ROUND: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     let prometheus = Prometheus { ctx, url: cluster.net().start_prometheus().await? };
     let added = cluster.net().add(None, &[]).await?;
     let urls = cluster.urls();
 
     let queries = dashboard_queries()?;
     let mut seed = 0;
-    until(TIMEOUT, async || {
+    eventually(async || {
         pause(ROUND).await;
         for url in &urls {
             seed += 1;
@@ -125,6 +124,6 @@ impl Prometheus<'_> {
 
     async fn wait_for_alert(&self, labels: &str) -> anyhow::Result<()> {
         let query = format!("ALERTS{{{labels}}}");
-        until(TIMEOUT, async || self.expect_data(&query).await).await.map(drop)
+        eventually(async || self.expect_data(&query).await).await
     }
 }

@@ -16,7 +16,7 @@ use super::context::{Ctx, TestCluster};
 use super::heal::REPAIR_TIMEOUT;
 use super::requests::{get, put};
 use super::views::leader;
-use super::wait::{TIMEOUT, until, within};
+use super::wait::{eventually, until, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::harness::cables::{Nat, has_entered};
@@ -44,13 +44,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
     let announce = format!("/ip4/{SITE_A}/tcp/4779");
     let flags = ["--away", "10s", "--capacity", "0", "--announce", &announce].map(str::to_owned);
-    let options = UpOptions {
-        nodes: vec![1],
-        replicas: 2,
-        cables: true,
-        flags: flags.to_vec(),
-        ..UpOptions::default()
-    };
+    let options =
+        UpOptions { cables: true, flags: flags.to_vec(), ..UpOptions::peers(1).replicas(2) };
     let mut cluster = ctx.start_cluster(&options).await?;
     let net = cluster.net();
     let (a, b, c) = (net.add_site(SITE_A)?, net.add_site(SITE_B)?, net.add_site(SITE_C)?);
@@ -60,7 +55,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         net.move_to_site(&name, site, nat)?;
         net.finish_add(&name).await.with_context(|| format!("joining {name}"))?;
     }
-    until(TIMEOUT, async || {
+    eventually(async || {
         for (from, to) in [("a0", "a1"), ("a0", "a3"), ("a2", "a3"), ("a1", "a2")] {
             ensure!(!link(ctx, &cluster, from, to).await?.relayed, "{from} to {to} is relayed");
         }
@@ -70,7 +65,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ctx.note("a1 and a2 punched a hole; a1 and a3 use the relay on a0");
 
     // The links must outlast AutoNAT's result, which arrives after they are up.
-    until(TIMEOUT, async || {
+    eventually(async || {
         for name in ["a1", "a2", "a3"] {
             let log = std::fs::read_to_string(&cluster.node(name)?.log)?;
             ensure!(
@@ -121,7 +116,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         cluster.net().restart("a0").await?;
         restarts += 1;
     }
-    until(TIMEOUT, async || exchange(ctx, &cluster, "led").await).await?;
+    eventually(async || exchange(ctx, &cluster, "led").await).await?;
     ctx.note(format!("writes cross the relay with {} as leader", leader(cluster.net()).await?));
     for name in cluster.names() {
         let log = std::fs::read_to_string(&cluster.node(&name)?.log)?;
@@ -165,8 +160,7 @@ async fn ensure_relayed(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
 
 /// Returns a link that has a round-trip time, as `from` reports it.
 async fn link(ctx: &Ctx, cluster: &TestCluster, from: &str, to: &str) -> anyhow::Result<Link> {
-    let status = ctx.http.get(&format!("{}/api/v1/status", cluster.url(from)?)).await?;
-    let Status { peers, peer_id, .. } = serde_json::from_str(&status)?;
+    let Status { peers, peer_id, .. } = ctx.http.resource(&cluster.url(from)?, "status").await?;
     let own = peers.into_iter().find(|member| member.peer.peer_id == peer_id);
     let links = own.and_then(|own| own.stats).map(|stats| stats.links).unwrap_or_default();
     let other = &cluster.node(to)?.peer_id;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -11,6 +11,7 @@ use protocol_api::{SavedWebhook, WebhookList, WebhookStatus};
 use protocol_metadata::metadata::notification::WebhookSecret;
 use reqwest::Method;
 use serde_json::{Value, json};
+use testnet_fakes::lock::lock;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 use super::context::Ctx;
 use super::outcome::send;
 use super::views::leader;
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually, eventually_within};
 use crate::harness::UpOptions;
 
 const EVENTS: usize = 10_000;
@@ -29,8 +30,7 @@ const OUTAGE: Range<usize> = 2_000..7_000;
 const WRITERS: usize = 32;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     let urls = cluster.urls();
     let api = |method, path: &str| ctx.http.request(method, &format!("{}/api/v1/{path}", urls[0]));
 
@@ -53,7 +53,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     receiver.wait_for(OUTAGE.start / 2).await?;
     server.shutdown().await;
     write(ctx, &urls, OUTAGE).await.context("while the receiver is down")?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let status = status(ctx, &urls[0]).await?;
         ensure!(status.error.is_some() && status.backlog >= OUTAGE.len() as u64, "{status:?}");
         let shown = ctx.http.metric(&urls[0], "shoal_webhook_backlog_events").await?;
@@ -74,7 +74,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     receiver.wait_for(EVENTS).await?;
 
     cluster.net().restart(&killed).await?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let status = status(ctx, &killed_url).await?;
         ensure!((status.backlog, status.dropped, &status.error) == (0, 0, &None), "{status:?}");
         Ok(())
@@ -94,20 +94,18 @@ fn key(number: usize) -> String {
 async fn write(ctx: &Ctx, urls: &[String], numbers: Range<usize>) -> anyhow::Result<()> {
     let put = |number: usize| async move {
         let url = format!("{}/api/v1/objects/events/{}", urls[number % urls.len()], key(number));
-        until(TIMEOUT, async || {
+        eventually(async || {
             let response = ctx.http.request(Method::PUT, &url).body("x").send().await?;
             response.error_for_status()?.bytes().await?;
             Ok(())
         })
         .await
-        .map(drop)
     };
     stream::iter(numbers).map(put).buffer_unordered(WRITERS).try_collect().await
 }
 
 async fn status(ctx: &Ctx, url: &str) -> anyhow::Result<WebhookStatus> {
-    let text = ctx.http.get(&format!("{url}/api/v1/webhooks")).await?;
-    let mut list: WebhookList = serde_json::from_str(&text)?;
+    let mut list: WebhookList = ctx.http.resource(&url, "webhooks").await?;
     list.webhooks.pop().and_then(|webhook| webhook.status).context("the webhook is not listed")
 }
 
@@ -134,7 +132,7 @@ struct Inbox {
 
 impl Receiver {
     fn inbox(&self) -> MutexGuard<'_, Inbox> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inbox)
     }
 
     /// Serves until the result is dropped, which also closes every connection.
@@ -179,13 +177,12 @@ impl Receiver {
     }
 
     async fn wait_for(&self, count: usize) -> anyhow::Result<()> {
-        until(2 * TIMEOUT, async || {
+        eventually_within(2 * TIMEOUT, async || {
             let received = self.inbox().keys.len();
             ensure!(received >= count, "{received} of {count} events arrived");
             Ok(())
         })
         .await
-        .map(drop)
     }
 }
 

@@ -114,5 +114,5 @@ pub(super) async fn call(request: RequestBuilder) -> Outcome {
 
 /// Returns the state of a peer's work queue.
 pub(super) async fn queue(http: &Http, url: &str) -> anyhow::Result<Queue> {
-    Ok(serde_json::from_str(&http.get(&format!("{url}/api/v1/queue")).await?)?)
+    http.resource(&url, "queue").await
 }

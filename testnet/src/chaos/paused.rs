@@ -3,6 +3,7 @@
 use anyhow::Context;
 
 use super::context::Ctx;
+use super::dataset;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -24,26 +25,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     );
     read.context("through a0, at once")?;
     let stored_during = stored_during.context("an upload through a1, at once")?;
+    let objects = [(stored.cid, before), (stored_during.cid, during)];
     for name in ["a0", "a1", "a3", "a4"] {
-        let url = cluster.url(name)?;
-        ctx.http
-            .check(&url, &stored.cid, before)
-            .await
-            .with_context(|| format!("through {name}"))?;
-    }
-    for name in ["a0", "a1", "a3", "a4"] {
-        let url = cluster.url(name)?;
-        let checked = ctx.http.check(&url, &stored_during.cid, during).await;
-        checked.with_context(|| format!("stored meanwhile, through {name}"))?;
+        dataset::read(&ctx.http, &[cluster.url(name)?], &objects).await?;
     }
 
     cluster.net().resume("a2")?;
     cluster.net().wait_until_complete().await?;
     let url = cluster.url("a2")?;
-    ctx.http.check(&url, &stored.cid, before).await.context("through the resumed peer")?;
-    ctx.http
-        .check(&url, &stored_during.cid, during)
-        .await
-        .context("objects written during the pause")?;
-    Ok(())
+    dataset::read(&ctx.http, &[url], &objects).await.context("through the resumed peer")
 }

@@ -44,9 +44,7 @@ impl Client<'_> {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let cluster = ctx
-        .start_cluster(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() })
-        .await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(3).replicas(2)).await?;
     let files = cluster.files()?;
     fs::create_dir(files.join("tree"))?;
     write(&files.join("tree/large"), LARGE)?;

@@ -14,9 +14,10 @@ use reqwest::Method;
 use super::catalogs::{counts, found_one};
 use super::client::{CommandOutput, shoal};
 use super::context::{Ctx, TestCluster};
+use super::dataset::{HELD_BLOCKS, wait_for_sum};
 use super::outcome::call;
 use super::vectors::write;
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -49,14 +50,6 @@ async fn command(cluster: &TestCluster, peer: &str, line: &str) -> anyhow::Resul
     exits(cluster, peer, 0, line).await
 }
 
-async fn get<T: serde::de::DeserializeOwned>(
-    ctx: &Ctx,
-    url: &str,
-    path: &str,
-) -> anyhow::Result<T> {
-    call(ctx.http.request(Method::GET, &format!("{url}/api/v1/{path}"))).await.done()?.document()
-}
-
 async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let (files, a0, b0) = (cluster.files()?, cluster.url("a0")?, cluster.url("b0")?);
     fs::create_dir(files.join("charts"))?;
@@ -67,14 +60,15 @@ async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     command(cluster, "a0", "sync charts shoal://atlas").await?;
     command(cluster, "a0", "publish atlas/chart-0000").await?;
 
-    let view: Cluster = get(ctx, &a0, "cluster").await?;
+    let view: Cluster = ctx.http.resource(&a0, "cluster").await?;
     let leader = view.peers.iter().find(|peer| Some(&peer.peer_id) == view.leader.as_ref());
     let leader = leader.context("there is no leader")?.name.clone();
     let survivor = if leader == "a0" { "a1" } else { "a0" };
     command(cluster, survivor, "publish --bucket atlas").await?;
     cluster.net().kill(&leader)?;
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await?;
-    let details: BucketDetails = get(ctx, &cluster.url(survivor)?, "buckets/atlas").await?;
+    let details: BucketDetails =
+        ctx.http.resource(&cluster.url(survivor)?, "buckets/atlas").await?;
     ensure!(details.public && !details.scanning, "{details:?}");
     cluster.net().restart(&leader).await?;
     let listed = command(cluster, survivor, "bucket ls").await?.out;
@@ -97,10 +91,7 @@ async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await?;
 
     command(cluster, survivor, "unpublish --bucket atlas").await?;
-    until(TIMEOUT, async || {
-        exits(cluster, "b0", NOT_FOUND, &format!("cat {last}")).await.map(drop)
-    })
-    .await?;
+    eventually(async || exits(cluster, "b0", NOT_FOUND, &format!("cat {last}")).await).await?;
     counts(ctx, &b0, "bucket:atlas", 1).await?;
     found_one(ctx, &b0, "bucket:atlas", "chart-0000").await?;
     command(cluster, survivor, "publish --bucket atlas").await?;
@@ -140,12 +131,7 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     exits(cluster, "b0", NOT_FOUND, "ls kept").await?;
     for peer in ["b0", "b1"] {
         let url = cluster.url(peer)?;
-        until(TIMEOUT, async || {
-            let blocks = ctx.http.metric(&url, "shoal_store_blocks").await?;
-            ensure!(blocks == 0, "{peer} keeps {blocks} blocks of a failed import");
-            Ok(())
-        })
-        .await?;
+        wait_for_sum(&ctx.http, &[&url], HELD_BLOCKS, 0..=0, TIMEOUT).await?;
     }
 
     let hit = found_one(ctx, &b0, "survey type:inode/directory", "survey").await?;

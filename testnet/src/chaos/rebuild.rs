@@ -7,11 +7,12 @@ use reqwest::Method;
 
 use super::catalogs::put;
 use super::context::{Ctx, TestCluster};
+use super::dataset::{HELD_BLOCKS, wait_for_sum};
 use super::fsck::all_replicated;
 use super::heal::REPAIR_TIMEOUT;
 use super::members::drain;
 use super::outcome::call;
-use super::wait::until;
+use super::wait::{eventually_within, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -31,8 +32,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn rebuild(ctx: &Ctx, replicas: u8) -> anyhow::Result<()> {
-    let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
-    let options = UpOptions { nodes: vec![3], replicas, flags, ..UpOptions::default() };
+    let options = UpOptions::peers(3).replicas(replicas).flags(&["--grace", "1s"]);
     let mut cluster = ctx.start_cluster(&options).await?;
     let url = cluster.url("a1")?;
     let [shared, garbage] = [1, 2].map(|seed| Content { seed, size: LEAVES << 20 });
@@ -73,12 +73,11 @@ async fn rebuild(ctx: &Ctx, replicas: u8) -> anyhow::Result<()> {
 
 async fn delete(ctx: &Ctx, url: &str, key: &str) -> anyhow::Result<()> {
     let object = format!("{url}/api/v1/objects/box/{key}");
-    until(REPAIR_TIMEOUT, async || {
+    eventually_within(REPAIR_TIMEOUT, async || {
         let status = call(ctx.http.request(Method::DELETE, &object)).await;
         status.done().map(drop)
     })
     .await
-    .map(drop)
 }
 
 async fn wait_for_blocks(
@@ -87,14 +86,6 @@ async fn wait_for_blocks(
     names: &[&str],
     expected: u64,
 ) -> anyhow::Result<()> {
-    until(REPAIR_TIMEOUT, async || {
-        let mut total = 0;
-        for name in names {
-            total += ctx.http.metric(&cluster.url(name)?, "shoal_store_blocks").await?;
-        }
-        ensure!(total == expected, "{names:?} store {total} blocks instead of {expected}");
-        Ok(())
-    })
-    .await
-    .map(drop)
+    let urls = names.iter().map(|name| cluster.url(name)).collect::<Result<Vec<_>, _>>()?;
+    wait_for_sum(&ctx.http, &urls, HELD_BLOCKS, expected..=expected, REPAIR_TIMEOUT).await
 }

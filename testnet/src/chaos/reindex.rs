@@ -6,9 +6,8 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 
-use super::catalogs::{put, search};
+use super::catalogs::{counts, put};
 use super::context::Ctx;
-use super::wait::{TIMEOUT, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -32,12 +31,7 @@ async fn publish_and_find(ctx: &Ctx, urls: &[String; 2], count: u32) -> anyhow::
     let content = Content { seed: count, size: 100 };
     put(ctx, &urls[0], &format!("open/invoice203{count}.pdf"), content, "?public=true").await?;
     for url in urls {
-        until(TIMEOUT, async || {
-            let found = search(ctx, url, "invoice").await?;
-            ensure!(found.total == u64::from(count), "expected {count} hits at {url}: {found:?}");
-            Ok(())
-        })
-        .await?;
+        counts(ctx, url, "invoice", u64::from(count)).await?;
     }
     Ok(())
 }

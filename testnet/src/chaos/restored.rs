@@ -12,8 +12,7 @@ use super::client::shoald;
 use super::context::Ctx;
 use super::outcome::call;
 use super::requests::put;
-use super::views::ensure_voters;
-use super::wait::{Stopwatch, TIMEOUT, until, within};
+use super::wait::{Stopwatch, TIMEOUT, within};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -25,9 +24,8 @@ const RESTORED: &str = "a1";
 const OTHER: &str = "a0";
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
+    cluster.wait_for_voters(3).await?;
     let node = cluster.node(RESTORED)?.clone();
     let files = cluster.files()?;
     let copy = files.join("copy");
@@ -77,7 +75,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
             ensure!(read.body == content(seed).slice(0, 100_000), "kept/{seed} at {name}");
         }
     }
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
+    cluster.wait_for_voters(3).await?;
     Ok(())
 }
 

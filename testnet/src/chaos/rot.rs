@@ -9,10 +9,11 @@ use protocol_base::Cid;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::dataset;
 use super::heal::REPAIR_TIMEOUT;
 use super::members::drain;
 use super::segments::{Damage, Record, records};
-use super::wait::until;
+use super::wait::{eventually_within, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::HttpError;
@@ -53,8 +54,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![4], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(4)).await?;
     let cid = ctx.http.upload(&cluster.url("a0")?, OBJECT).await?.cid;
 
     // The daemon is running and has the files open.
@@ -89,9 +89,7 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
 /// A peer that lost its index does not know the owners of all its blocks. It can still be drained,
 /// and does not pass on deleted blocks.
 async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--grace", "1s"].map(ToOwned::to_owned).to_vec();
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![4], flags, ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(4).flags(&["--grace", "1s"])).await?;
     let (url, victim) = (cluster.url("a0")?, "a3");
     let [deleted, kept] = [11, 12].map(|seed| Content { seed, size: 8 << 20 });
     let gone = ctx.http.upload(&url, deleted).await?.cid;
@@ -103,15 +101,14 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
     cluster.net().stop(victim)?;
     read_everywhere_but(ctx, &cluster, victim, &there, kept).await?;
     ctx.http.delete(&url, &there).await?;
-    until(REPAIR_TIMEOUT, async || {
+    eventually_within(REPAIR_TIMEOUT, async || {
         for name in cluster.names().iter().filter(|name| *name != victim) {
             let held = ctx.http.metric(&cluster.url(name)?, "shoal_store_blocks").await?;
             ensure!(held == 0, "{name} holds {held} blocks of deleted objects");
         }
         Ok(())
     })
-    .await?;
-    Ok(())
+    .await
 }
 
 /// Restarts a peer without its index.
@@ -125,8 +122,7 @@ async fn lose_index(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()>
 /// A peer whose only replica of a block is corrupt can still be drained, and hands over its other
 /// blocks.
 async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![3], replicas: 1, ..UpOptions::default() };
-    let mut cluster = ctx.start_cluster(&options).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3).replicas(1)).await?;
     let (url, victim) = (cluster.url("a0")?, "a1");
     let object = Content { seed: 14, size: 32 << 20 };
     let cid = ctx.http.upload(&url, object).await?.cid;
@@ -148,9 +144,7 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// A peer that lost its segment files gets their blocks back, without any read to trigger repair.
 async fn without_segments(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3).flags(&["--away", "3s"])).await?;
     let (victim, object) = ("a1", Content { seed: 13, size: 24 << 20 });
     ctx.http.upload(&cluster.url("a0")?, object).await?;
     let data_dir = cluster.node(victim)?.data_dir.clone();
@@ -165,7 +159,7 @@ async fn without_segments(ctx: &Ctx) -> anyhow::Result<()> {
         std::fs::remove_file(file?.path())?;
     }
     cluster.net().restart(victim).await?;
-    until(REPAIR_TIMEOUT, is_intact).await.map(drop)
+    eventually_within(REPAIR_TIMEOUT, is_intact).await
 }
 
 /// Corrupts [`DAMAGED`] blocks of an object on one peer, and returns their CIDs.
@@ -228,7 +222,7 @@ async fn downloads_find_it(
 ) -> anyhow::Result<()> {
     read_everywhere(ctx, cluster, cid, OBJECT).await?;
     let (url, data_dir) = (cluster.url(victim)?, &cluster.node(victim)?.data_dir);
-    until(REPAIR_TIMEOUT, async || {
+    eventually_within(REPAIR_TIMEOUT, async || {
         ctx.http.check(&url, cid, OBJECT).await?;
         let counted = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
         ensure!(counted >= damaged.len() as u64, "{victim} counts {counted} corrupt blocks");
@@ -244,14 +238,12 @@ async fn downloads_find_it(
         }
         bail!("{victim} repaired no replica")
     })
-    .await?;
-    Ok(())
+    .await
 }
 
 /// Corruption in small blocks loses only those blocks, even when their tables are compacted.
 async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     let (victim, gateway) = ("a1", cluster.url("a0")?);
     let mut kept = store(ctx, &gateway, 0..SMALL).await?;
     // A restart flushes the write-ahead log to a table.
@@ -283,9 +275,7 @@ async fn in_the_index(ctx: &Ctx) -> anyhow::Result<()> {
 /// A peer reports small blocks that are corrupt in its write-ahead log, and gets them back from
 /// other peers.
 async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--away", "3s"].map(ToOwned::to_owned).to_vec();
-    let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
-    let mut cluster = ctx.start_cluster(&options).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3).flags(&["--away", "3s"])).await?;
     let victim = "a1";
     let kept = store(ctx, &cluster.url("a0")?, 0..SMALL).await?;
     let held = async |cluster: &TestCluster| {
@@ -303,9 +293,7 @@ async fn in_the_log(ctx: &Ctx) -> anyhow::Result<()> {
     let url = cluster.url(victim)?;
     let counted = ctx.http.metric(&url, "shoal_disk_cut_records_total").await?;
     ensure!(counted > 0, "{victim} did not report the lost blocks");
-    for (cid, content) in &kept {
-        ctx.http.check(&url, cid, *content).await?;
-    }
+    dataset::read(&ctx.http, &[&url], &kept).await?;
     until(REPAIR_TIMEOUT, async || held(&cluster).await).await.context("after the damage")?;
     cluster.ensure_running(victim)?;
 
@@ -330,12 +318,7 @@ async fn without_metadata(cluster: &mut TestCluster, victim: &str) -> anyhow::Re
 
 /// Stores one small single-block object per seed.
 async fn store(ctx: &Ctx, url: &str, seeds: Range<u32>) -> anyhow::Result<Vec<(String, Content)>> {
-    let mut kept = Vec::new();
-    for seed in seeds {
-        let content = Content { seed, size: SMALL_BYTES };
-        kept.push((ctx.http.upload(url, content).await?.cid, content));
-    }
-    Ok(kept)
+    dataset::store(&ctx.http, &[url.to_owned()], seeds, &[SMALL_BYTES], 1).await
 }
 
 /// Flips a bit in each of these blocks, in the index files with extension `ending`. Returns how
@@ -366,8 +349,7 @@ fn flip(index: &Path, ending: &str, kept: &[(String, Content)]) -> anyhow::Resul
 }
 
 async fn only_holder(ctx: &Ctx, damage: Damage) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let cluster = ctx.start_cluster(&options).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(1).replicas(1)).await?;
     let content = Content { seed: 4, size: 8 << 20 };
     let (url, folder) = (cluster.url("a0")?, cluster.files()?);
     let cid = ctx.http.upload(&url, content).await?.cid;

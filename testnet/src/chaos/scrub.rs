@@ -9,9 +9,10 @@ use protocol_base::Cid;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::dataset::{self, StoredObject};
 use super::scale::scaled;
 use super::segments::{Damage, Record, records};
-use super::wait::{TIMEOUT, until};
+use super::wait::eventually;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -29,9 +30,6 @@ const WITHIN: &str = "3s";
 const FORGED_EVERY: usize = 4;
 
 const CONCURRENCY: usize = 8;
-
-/// A root CID and its content.
-type StoredObject = (String, Content);
 
 /// A replica, identified by node name and CID.
 type Replica = (String, Cid);
@@ -61,7 +59,7 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = cluster.files()?;
     shoal(&folder, &[&url], &["scrub", "start"]).await?.expect(0)?;
     let mut after = before.clone();
-    until(TIMEOUT, async || {
+    eventually(async || {
         after = progress(ctx, &url).await?.scrub;
         ensure!(after.passes > before.passes, "no scrub pass finished: {after:?}");
         Ok(())
@@ -82,7 +80,7 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
     let printed = shoal(&folder, &[&elsewhere], &["repair", "status"]).await?.expect(0)?.out;
     let counted = format!("repaired {}", damaged.len());
     ensure!(printed.contains(&counted), "no {counted:?} in {printed}");
-    read(ctx, &cluster, &objects).await?;
+    dataset::read(&ctx.http, &cluster.urls(), &objects).await?;
     ctx.note(format!(
         "{} corrupt replicas found by one pass over {} blocks, and repaired {:.1} s later",
         damaged.len(),
@@ -95,17 +93,15 @@ async fn one_pass(ctx: &Ctx) -> anyhow::Result<()> {
 /// The scheduled scrub repairs every block from its last intact replica, whose holder varies by
 /// block.
 async fn all_but_one(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--scrub-within", WITHIN].map(ToOwned::to_owned).to_vec();
-    let mut cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions::default().flags(&["--scrub-within", WITHIN])).await?;
     let objects = store(ctx, &cluster).await?;
     let damaged = damage_all_but_one(&mut cluster, &objects).await?;
     let took = wait_until_repaired(ctx, &cluster, &damaged).await?;
-    let mut found = 0;
-    for url in cluster.urls() {
-        found += ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
-    }
+    let found =
+        dataset::sum(&ctx.http, &cluster.urls(), "shoal_store_corrupt_blocks_total").await?;
     ensure!(found == damaged.len() as u64, "{found} found of {}", damaged.len());
-    read(ctx, &cluster, &objects).await?;
+    dataset::read(&ctx.http, &cluster.urls(), &objects).await?;
     ctx.note(format!(
         "{found} corrupt replicas (all but one per block) repaired within {:.1} s, with a scrub period of {WITHIN}",
         took.as_secs_f64()
@@ -118,11 +114,9 @@ async fn read_first(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default()).await?;
     let objects = store(ctx, &cluster).await?;
     let damaged = damage_all_but_one(&mut cluster, &objects).await?.len();
-    read(ctx, &cluster, &objects).await?;
-    let mut met = 0;
-    for url in cluster.urls() {
-        met += ctx.http.metric(&url, "shoal_download_corrupt_blocks_total").await?;
-    }
+    dataset::read(&ctx.http, &cluster.urls(), &objects).await?;
+    let met =
+        dataset::sum(&ctx.http, &cluster.urls(), "shoal_download_corrupt_blocks_total").await?;
     ensure!(met > 0, "no read hit any of {damaged} corrupt replicas");
     ctx.note(format!(
         "reads hit {damaged} corrupt replicas {met} times and returned no wrong byte"
@@ -158,17 +152,8 @@ async fn damage_all_but_one(
 }
 
 async fn store(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<Vec<StoredObject>> {
-    let urls = cluster.urls();
-    let uploads =
-        (0..scaled(OBJECTS[0], OBJECTS[1])).zip(urls.iter().cycle()).zip(SIZES.iter().cycle());
-    stream::iter(uploads)
-        .map(async |((seed, url), size)| {
-            let content = Content { seed, size: *size };
-            anyhow::Ok((ctx.http.upload(url, content).await?.cid, content))
-        })
-        .buffer_unordered(CONCURRENCY)
-        .try_collect()
-        .await
+    let count = scaled(OBJECTS[0], OBJECTS[1]);
+    dataset::store(&ctx.http, &cluster.urls(), 0..count, &SIZES, CONCURRENCY).await
 }
 
 /// Returns the block of each object.
@@ -189,7 +174,7 @@ async fn copies(
     let blocks = blocks(objects);
     let mut found = BTreeMap::new();
     // Some replicas finish after the acknowledgement.
-    until(TIMEOUT, async || {
+    eventually(async || {
         found.clear();
         for name in cluster.names() {
             let held = records(&cluster.node(&name)?.data_dir)?.into_iter();
@@ -227,7 +212,7 @@ async fn wait_until_repaired(
     damaged: &[Replica],
 ) -> anyhow::Result<std::time::Duration> {
     let names: BTreeSet<&String> = damaged.iter().map(|(name, _)| name).collect();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let (mut rewritten, mut repaired) = (0, 0);
         for name in &names {
             let url = cluster.url(name)?;
@@ -249,21 +234,6 @@ async fn wait_until_repaired(
     .await
 }
 
-/// Verifies all objects through every peer.
-async fn read(ctx: &Ctx, cluster: &TestCluster, objects: &[StoredObject]) -> anyhow::Result<()> {
-    for name in cluster.names() {
-        let url = cluster.url(&name)?;
-        let checked: anyhow::Result<()> = stream::iter(objects)
-            .map(async |(cid, content)| Ok(ctx.http.check(&url, cid, *content).await?))
-            .buffer_unordered(CONCURRENCY)
-            .try_collect()
-            .await;
-        checked.with_context(|| format!("through {name}"))?;
-    }
-    Ok(())
-}
-
 async fn progress(ctx: &Ctx, url: &str) -> anyhow::Result<RepairStatus> {
-    let status = ctx.http.get(&format!("{url}/api/v1/repair?own=true")).await?;
-    Ok(serde_json::from_str(&status)?)
+    ctx.http.resource(&url, "repair?own=true").await
 }

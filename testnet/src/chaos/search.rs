@@ -12,7 +12,7 @@ use super::catalogs::search;
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
 use super::outcome::call;
-use super::wait::{TIMEOUT, until};
+use super::wait::eventually;
 use crate::harness::UpOptions;
 
 /// Filler objects.
@@ -21,8 +21,7 @@ const OTHERS: u32 = 300;
 const CONCURRENCY: usize = 8;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster =
-        ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     let urls = cluster.urls();
     put(ctx, &urls[0], "photos/2024/Holiday-Oslo.jpg", "?tag=place=%C3%85lesund").await?;
     put(ctx, &urls[0], "photos/2023/report.txt", "").await?;
@@ -36,7 +35,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         finds(ctx, url, "holyday alesund", &["2024/Holiday-Oslo.jpg"]).await?;
         finds(ctx, url, "bucket:photos -oslo", &["2023/report.txt"]).await?;
         // The newest objects may not be indexed yet.
-        until(TIMEOUT, async || {
+        eventually(async || {
             let all = search(ctx, url, "noise").await?;
             ensure!(all.total == u64::from(OTHERS), "{} of {OTHERS} objects found", all.total);
             ensure!(
@@ -74,9 +73,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     call(ctx.http.request(Method::DELETE, &changed)).await.done()?;
     let gone = format!("{}/api/v1/objects/photos/late.jpg", urls[0]);
     call(ctx.http.request(Method::DELETE, &gone)).await.done()?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let read = ctx.http.request(Method::GET, &format!("{url}/api/v1/objects/photos/late.jpg"));
-        call(read).await.answered()?.expect(404).map(drop)
+        call(read).await.answered()?.expect(404)
     })
     .await?;
     cluster.net().kill("a2")?;
@@ -107,14 +106,13 @@ async fn put(ctx: &Ctx, url: &str, name: &str, query: &str) -> anyhow::Result<St
 /// Waits until a query finds exactly these keys.
 async fn finds(ctx: &Ctx, url: &str, query: &str, keys: &[&str]) -> anyhow::Result<()> {
     let wanted: BTreeSet<&str> = keys.iter().copied().collect();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let found = search(ctx, url, query).await?;
         let found: BTreeSet<&str> = found.hits.iter().map(|hit| hit.key.as_str()).collect();
         ensure!(found == wanted, "{query:?} finds {found:?} instead of {wanted:?}");
         Ok(())
     })
-    .await?;
-    Ok(())
+    .await
 }
 
 /// Searches through the CLI.

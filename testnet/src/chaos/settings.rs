@@ -9,7 +9,7 @@ use tokio::process::Child;
 
 use super::client::{end, shoald, start};
 use super::context::Ctx;
-use super::wait::{TIMEOUT, until, within};
+use super::wait::{TIMEOUT, eventually, within};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
@@ -76,12 +76,12 @@ fn signal(child: &Child, signal: Signal) -> anyhow::Result<()> {
 
 async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     // Both daemons can be given the same port, because only one gets past the directory lock.
-    let http = free_port()?;
+    let http = crate::harness::free_ports(1)?[0];
     let (address, url) = (format!("127.0.0.1:{http}"), format!("http://127.0.0.1:{http}/readyz"));
     let arguments = ["--data-dir", "data", "--http", &address, "--listen", "/ip4/127.0.0.1/tcp/0"];
     for stop in [Signal::TERM, Signal::INT] {
         let mut first = start("shoald", folder, &arguments)?;
-        until(TIMEOUT, async || {
+        eventually(async || {
             ensure!(first.try_wait()?.is_none(), "the daemon ended");
             Ok(ctx.http.get(&url).await.map(|_| ())?)
         })
@@ -126,9 +126,4 @@ async fn any_port(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     let answered = ctx.http.get(&format!("http://{address}/healthz")).await;
     daemon.kill().await.context("the daemon did not exit")?;
     answered.with_context(|| format!("at {address}, as the log says")).map(drop)
-}
-
-pub(super) fn free_port() -> anyhow::Result<u16> {
-    let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).context("no port is free")?;
-    Ok(listener.local_addr()?.port())
 }

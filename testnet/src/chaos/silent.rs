@@ -2,10 +2,10 @@
 
 use anyhow::{Context, ensure};
 
-use super::catalogs::{put, search};
+use super::catalogs::{counts, put};
 use super::client::shoal;
 use super::context::Ctx;
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::Stopwatch;
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -17,7 +17,7 @@ const CONTENTS: u32 = 4;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let clusters = LISTERS.len() + 1;
-    let options = UpOptions { clusters, nodes: vec![1], replicas: 1, ..UpOptions::default() };
+    let options = UpOptions { clusters, ..UpOptions::peers(1).replicas(1) };
     let mut cluster = ctx.start_cluster(&options).await?;
     let a0 = cluster.url("a0")?;
     let content = |number: u32| Content { seed: 200 + number, size: 2 << 20 };
@@ -33,12 +33,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         roots.push(root.context("no cluster stored the content")?);
     }
     let listed = u64::from(CONTENTS) * LISTERS.len() as u64;
-    until(TIMEOUT, async || {
-        let found = search(ctx, &a0, "buoy").await?;
-        ensure!(found.total == listed, "{} of {listed} are known", found.total);
-        Ok(())
-    })
-    .await?;
+    counts(ctx, &a0, "buoy", listed).await?;
     let (_, silent) = LISTERS.split_last().context("the list is empty")?;
     for name in silent {
         cluster.net().pause(name)?;

@@ -8,13 +8,12 @@ use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 
-use super::client::shoal;
 use super::context::{Ctx, TestCluster};
 use super::fsck::all_replicated;
 use super::outcome::send;
 use super::requests::{get, object_url, put};
 use super::scale::scaled;
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -38,8 +37,7 @@ const RECLAIM_TIMEOUT: Duration = TIMEOUT;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     on_request(ctx).await.context("on request")?;
-    let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
-    let cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let cluster = ctx.start_cluster(&UpOptions::default().flags(&["--grace", GRACE])).await?;
     let large = ObjectSet {
         seed: 0x10000,
         objects: scaled(LARGE[0], LARGE[1]),
@@ -59,7 +57,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     fill(ctx, &cluster, kept).await?;
     // An upload is acknowledged before its last replica, which must count towards the baseline.
     let url = cluster.url("a0")?;
-    until(TIMEOUT, async || all_replicated(&cluster, &url).await).await?;
+    eventually(async || all_replicated(&cluster, &url).await).await?;
     store_and_delete(ctx, &cluster, large).await.context("large objects beside others")?;
     for number in 0..kept.objects {
         let read = get(&ctx.http, &cluster.url("a1")?, &kept.name_of(number)).await?.expect(200)?;
@@ -71,10 +69,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Requests a sweep, and checks that every peer runs one job for it.
 async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
-    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![3], ..UpOptions::default() }).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(3)).await?;
     let url = cluster.url("a0")?;
-    shoal(&cluster.files()?, &[&url], &["gc"]).await?.expect(0)?;
-    until(TIMEOUT, async || {
+    cluster.shoal(&url, &["gc"]).await?;
+    eventually(async || {
         let done = ctx.http.metric(&url, "shoal_work_done_total").await?;
         ensure!(done == 3, "{done} of 3 jobs are done");
         for name in cluster.names() {
@@ -84,7 +82,6 @@ async fn on_request(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 /// A set of objects of one size.
@@ -165,7 +162,7 @@ async fn store_and_delete(ctx: &Ctx, cluster: &TestCluster, set: ObjectSet) -> a
     let before = disk_usage(ctx, cluster).await?;
     fill(ctx, cluster, set).await?;
     let expected = 2 * u64::from(set.objects) * set.bytes;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let now = disk_usage(ctx, cluster).await?;
         let grown: u64 = now.iter().zip(&before).map(|(now, then)| now.used - then.used).sum();
         ensure!(grown >= expected, "peers report only {grown} bytes stored");

@@ -11,9 +11,10 @@ use futures::StreamExt as _;
 use protocol_api::Stored;
 
 use super::context::{Ctx, TestCluster};
+use super::dataset::{HELD_BLOCKS, wait_for_sum};
 use super::outcome::queue;
 use super::views::running_names;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{TIMEOUT, eventually_within, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::http::HttpError;
@@ -54,15 +55,8 @@ async fn sent_once(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     });
     let body = reqwest::Body::wrap_stream(pieces);
     let cid = ctx.http.upload_as(&url, SIZE, body).await?.cid;
-    until(TIMEOUT, async || {
-        let mut held = 0;
-        for url in cluster.urls() {
-            held += ctx.http.metric(&url, "shoal_store_blocks").await?;
-        }
-        ensure!(held == REPLICAS * BLOCKS, "{held} copies of {BLOCKS} blocks");
-        Ok(())
-    })
-    .await?;
+    let wanted = REPLICAS * BLOCKS;
+    wait_for_sum(&ctx.http, &cluster.urls(), HELD_BLOCKS, wanted..=wanted, TIMEOUT).await?;
     let percent = (sent(ctx, &url).await? - before) * 100 / SIZE;
     ensure!(
         (40..=SENT_MAX_PERCENT).contains(&percent),
@@ -166,14 +160,13 @@ async fn gateway_killed(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<
 
 /// Waits until a peer's queue is empty and has no permanently failed job.
 async fn empty(ctx: &Ctx, url: &str) -> anyhow::Result<()> {
-    until(QUEUE_TIMEOUT, async || {
+    eventually_within(QUEUE_TIMEOUT, async || {
         let queue = queue(&ctx.http, url).await?;
         ensure!(queue.dead == 0, "failed permanently: {:?}", queue.dead_letters);
         ensure!(queue.by_kind.values().all(|count| *count == 0), "{queue:?}");
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 /// Returns the bytes of bulk traffic (blocks and block requests) that a peer has sent.

@@ -5,14 +5,14 @@ use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 
 use super::context::{Ctx, TestCluster};
-use super::wait::{TIMEOUT, until};
+use super::wait::{TIMEOUT, eventually, until};
 use crate::harness::UpOptions;
 
 const PEERS: usize = 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     // Each peer is given only the address of the previous one.
-    let options = UpOptions { nodes: vec![PEERS], chain: true, ..UpOptions::default() };
+    let options = UpOptions { chain: true, ..UpOptions::peers(PEERS) };
     let mut cluster = ctx.start_ready_cluster(&options).await?;
     let names = cluster.names();
     let took = until(TIMEOUT, async || all_alive(&mut cluster, &names).await).await?;
@@ -34,8 +34,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     // All survivors find each other again.
-    until(TIMEOUT, async || all_alive(&mut cluster, &rest).await).await?;
-    Ok(())
+    eventually(async || all_alive(&mut cluster, &rest).await).await
 }
 
 /// Fails unless all of these nodes see each other as alive.

@@ -10,7 +10,7 @@ use super::catalogs::{put, search};
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
 use super::outcome::call;
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -29,7 +29,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let (folder, hidden) = directories(&cluster, &a0).await.context("directories")?;
 
     let watch = Stopwatch::start();
-    until(TIMEOUT, async || Ok(ctx.http.check(&b0, &public.to_string(), content).await?)).await?;
+    eventually(async || Ok(ctx.http.check(&b0, &public.to_string(), content).await?)).await?;
     ctx.note(format!("read by its bare CID after {:.1} s", watch.elapsed().as_secs_f64()));
     let found = search(ctx, &b0, "film").await?;
     let states: Vec<_> = found.clusters.iter().map(|cluster| cluster.state).collect();
@@ -38,8 +38,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     // Download a directory tree through the CLI.
     let files = cluster.files()?;
-    until(TIMEOUT, async || {
-        shoal(&files, &[&b1], &["download", &folder, "-o", "copy"]).await?.expect(0).map(drop)
+    eventually(async || {
+        shoal(&files, &[&b1], &["download", &folder, "-o", "copy"]).await?.expect(0)
     })
     .await?;
     for name in ["one.txt", "below/two", "below/deeper/three"] {
@@ -67,9 +67,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     shoal(&files, &[&b0], &refused).await?.expect(3)?;
 
     shoal(&files, &[&a0], &["unpublish", &folder]).await?.expect(0)?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let read = ctx.http.request(Method::GET, &format!("{b0}/api/v1/blocks/{folder}"));
-        call(read).await.answered()?.expect_problem(404, "not_found").map(drop)
+        call(read).await.answered()?.expect_problem(404, "not_found")
     })
     .await
     .context("an unpublished directory")?;

@@ -21,7 +21,7 @@ const CONTENT: Content = Content { seed: 91, size: 48 << 20 };
 const GROWTH_BYTES_MAX: u64 = TRANSFER_BYTES_MAX as u64 + READERS as u64 * 3 * CHUNK_BYTES as u64;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let cluster = ctx.start_cluster(&UpOptions { nodes: vec![1], ..UpOptions::default() }).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(1)).await?;
     let (url, pid) = (cluster.url("a0")?, cluster.node("a0")?.pid);
     let cid = ctx.http.upload(&url, CONTENT).await?.cid;
     ctx.http.check(&url, &cid, CONTENT).await.context("a download before the stalled ones")?;

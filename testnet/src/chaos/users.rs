@@ -24,7 +24,7 @@ use super::outcome::{Response, send};
 use super::requests::object_url;
 use super::settings::free_port;
 use super::views::leader;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::harness::UpOptions;
 
 /// Monitoring routes, which need no token by default.
@@ -58,7 +58,7 @@ const REJECTED_BYTES: usize = 3 << 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--grace".to_owned(), "1s".to_owned()];
-    let options = UpOptions { nodes: vec![3], flags, ..UpOptions::default() };
+    let options = UpOptions { flags, ..UpOptions::peers(3) };
     let mut cluster = ctx.start_cluster(&options).await?;
     without_a_token(ctx, &cluster).await.context("without a token")?;
     two_users(ctx, &mut cluster).await.context("two users")?;
@@ -221,7 +221,7 @@ async fn two_users(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     ensure!([403, 404].contains(&response.status), "another user's token: {}", response.status);
     send(ann.request(Method::DELETE, &url)).await?.expect(204)?;
     for url in &urls {
-        until(TIMEOUT, async || {
+        eventually(async || {
             let asked = ann.request(Method::GET, &format!("{url}/api/v1/whoami"));
             send(asked).await?.expect_problem(401, "denied")
         })
@@ -369,7 +369,7 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Caller<'_>) -> anyhow::Res
     let broken = ann.request(Method::POST, &part).body(reqwest::Body::wrap_stream(broken));
     ensure!(send(broken).await.is_err(), "an interrupted part got a response");
     let failures = async || ctx.http.metric(&urls[0], "shoal_upload_failures_total").await;
-    until(TIMEOUT, async || {
+    eventually(async || {
         ensure!(failures().await? >= 1, "no upload has failed");
         Ok(())
     })
@@ -424,11 +424,9 @@ async fn committed_content_survives(urls: &[String], ann: &Caller<'_>) -> anyhow
         // Once the unreferenced object is gone everywhere, GC has had its chance at the first one
         // too.
         let gone = format!("{url}/api/v1/blocks/{other}");
-        until(TIMEOUT, async || {
-            send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ())
-        })
-        .await
-        .context("unreferenced content is freed")?;
+        eventually(async || send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ()))
+            .await
+            .context("unreferenced content is freed")?;
     }
     for url in urls {
         let found = send(ann.request(Method::GET, &object_url(url, "anns/named"))).await?;
@@ -558,7 +556,7 @@ async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
     let anonymous = Caller { ctx, token: None };
     for path in MONITORING {
         let call = |caller: &Caller<'_>| send(caller.request(Method::GET, &format!("{url}{path}")));
-        until(TIMEOUT, async || call(&admin).await?.expect(200).map(|_| ())).await?;
+        eventually(async || call(&admin).await?.expect(200).map(|_| ())).await?;
         let response = call(&anonymous).await?;
         response.expect_problem(401, "denied").with_context(|| path.to_owned())?;
     }
@@ -568,7 +566,7 @@ async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
 /// Waits for the daemon to write the admin token, and returns it.
 async fn await_token(daemon: &mut Child, file: &Path) -> anyhow::Result<String> {
     let mut token = String::new();
-    until(TIMEOUT, async || {
+    eventually(async || {
         ensure!(daemon.try_wait()?.is_none(), "the daemon ended");
         token = std::fs::read_to_string(file)?.trim().to_owned();
         ensure!(!token.is_empty(), "the file is empty");

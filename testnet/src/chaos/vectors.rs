@@ -38,8 +38,7 @@ struct Vector {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let cluster = ctx.start_cluster(&options).await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(1).replicas(1)).await?;
     let (mut files, mut directories) = (0, 0);
     for line in VECTORS.lines() {
         let vector: Vector = serde_json::from_str(line)?;

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use anyhow::{Context, ensure};
 use protocol_api::Cluster;
 
-use super::wait::{TIMEOUT, until};
+use super::wait::eventually;
 use crate::harness::{NodeState, Testnet};
 
 fn running(net: &Testnet) -> Vec<&NodeState> {
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    nodes.filter(|node| net.is_running(node)).collect()
+    net.nodes().filter(|node| net.is_running(node)).collect()
 }
 
 async fn views(net: &Testnet) -> anyhow::Result<Vec<Cluster>> {
@@ -29,8 +28,7 @@ pub(super) fn running_names(net: &Testnet) -> Vec<String> {
 
 /// Waits until all running nodes agree on a running leader, and returns its name.
 pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
-    let mut name = String::new();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let views = views(net).await?;
         let leaders: BTreeSet<&Option<String>> = views.iter().map(|view| &view.leader).collect();
         ensure!(leaders.len() == 1, "peers disagree on the leader: {leaders:?}");
@@ -39,11 +37,9 @@ pub(super) async fn leader(net: &Testnet) -> anyhow::Result<String> {
             .and_then(|view| view.leader.clone())
             .context("the cluster has no leader")?;
         let found = running(net).into_iter().find(|node| node.peer_id == leader);
-        name = found.context("the leader is not running")?.name.clone();
-        Ok(())
+        Ok(found.context("the leader is not running")?.name.clone())
     })
-    .await?;
-    Ok(name)
+    .await
 }
 
 /// Fails unless every running node reports exactly `count` voters, all of them running.

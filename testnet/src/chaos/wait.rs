@@ -27,11 +27,29 @@ impl Stopwatch {
 /// condition's last error.
 pub(crate) async fn until(
     timeout: Duration,
-    mut condition: impl AsyncFnMut() -> anyhow::Result<()>,
+    condition: impl AsyncFnMut() -> anyhow::Result<()>,
 ) -> anyhow::Result<Duration> {
     let watch = Stopwatch::start();
+    eventually_within(timeout, condition).await.map(|()| watch.elapsed())
+}
+
+/// Repeats `attempt` until it succeeds, and returns its result or, after [`TIMEOUT`], its last error.
+pub(crate) async fn eventually<T>(
+    attempt: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    eventually_within(TIMEOUT, attempt).await
+}
+
+pub(crate) async fn eventually_within<T>(
+    timeout: Duration,
+    mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let watch = Stopwatch::start();
     loop {
-        let Err(error) = condition().await else { return Ok(watch.elapsed()) };
+        let error = match attempt().await {
+            Ok(value) => return Ok(value),
+            Err(error) => error,
+        };
         if watch.elapsed() > timeout {
             return Err(error.context(format!("condition not met within {} s", timeout.as_secs())));
         }

@@ -29,14 +29,14 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         return Ok(());
     }
     let flags = ["--timeouts", "wan"].map(str::to_owned).to_vec();
-    let options = UpOptions { nodes: vec![1], cables: true, flags, ..UpOptions::default() };
+    let options = UpOptions { cables: true, flags, ..UpOptions::peers(1) };
     let mut cluster = ctx.start_cluster(&options).await?;
     cluster.net().emulate_wan(LINK)?;
     // These peers start without the timeout preset, and must learn it from the cluster.
     for _ in 0..2 {
         cluster.net().add(None, &[]).await.context("joining")?;
     }
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
+    cluster.wait_for_voters(3).await?;
     let (first_leader, urls) = (leader(cluster.net()).await?, cluster.urls());
     let leader_url = cluster.url(&first_leader)?;
     let term = ctx.http.metric(&leader_url, "shoal_meta_term").await?;

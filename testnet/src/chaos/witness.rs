@@ -12,8 +12,7 @@ use super::client::{shoal, shoald};
 use super::context::{Ctx, TestCluster};
 use super::outcome::send;
 use super::requests::{look, object};
-use super::views::ensure_voters;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process;
@@ -35,14 +34,14 @@ struct StoredFile {
 }
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![2], ..UpOptions::default() };
+    let options = UpOptions::peers(2);
     let mut cluster = ctx.start_cluster(&options).await?;
     cluster.net().add(None, &["--witness".to_owned()]).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), 3).await).await?;
+    cluster.wait_for_voters(3).await?;
     let url = cluster.url(WITNESS)?;
     let request = ctx.http.request(Method::PATCH, &format!("{url}/api/v1/cluster/options"));
     send(request.json(&json!({ "degraded_writes": true }))).await?.expect(200)?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let safety = status(ctx, &url).await?.safety.context("the status has no safety")?;
         // The peers share this machine, so only the margin in peers can be checked.
         let spare_peers = safety.counted.as_ref().map(|counted| counted.margin.peers);
@@ -65,7 +64,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         } else {
             cluster.net().restart(victim).await?;
         }
-        until(TIMEOUT, async || {
+        eventually(async || {
             let safety = status(ctx, &url).await?.safety.context("the status has no safety")?;
             ensure!(!safety.single_copies, "{safety:?}");
             Ok(())
@@ -78,7 +77,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn status(ctx: &Ctx, url: &str) -> anyhow::Result<DetailedStatus> {
-    Ok(serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/status")).await?)?)
+    ctx.http.resource(&url, "status").await
 }
 
 /// A witness has no index, takes no capacity and founds no cluster.
@@ -144,7 +143,7 @@ async fn kill_under_load(
     let is_degraded = victim != WITNESS;
     ensure!(!files.borrow()[first].has_one_copy, "one copy was reported before the kill");
     ensure!(files.borrow()[count() - 1].has_one_copy == is_degraded, "wrong {COPIES_HEADER}");
-    until(TIMEOUT, async || {
+    eventually(async || {
         let health = status(ctx, url).await?.report.status.health;
         ensure!(health.state == HealthState::Degraded, "{health:?}");
         ensure!(health.summary.contains("have one copy") == is_degraded, "{health:?}");
@@ -165,7 +164,7 @@ async fn swap_storage_peers(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Res
     cluster.net().kill("a0")?;
     cluster.net().restart("a1").await?;
     let url = cluster.url(WITNESS)?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let status = status(ctx, &url).await?;
         let safety = status.safety.context("the status has no safety")?;
         ensure!(status.report.status.health.quorum, "there is no quorum");

@@ -3,19 +3,20 @@
 //! It only counts failures. Each scenario decides which of them are acceptable.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use protocol_base::Prng;
 use reqwest::Method;
+use testnet_fakes::lock::lock;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 
 use super::outcome::{Outcome, call};
 use super::requests::object;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::content::Content;
 use crate::http::Http;
 
@@ -57,11 +58,6 @@ pub(super) struct Workload {
 pub(super) struct Clients {
     pub(super) workload: Arc<Workload>,
     tasks: JoinSet<()>,
-}
-
-fn lock<T>(list: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The data stays valid even if another thread panicked.
-    list.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Clients {
@@ -164,7 +160,7 @@ impl Workload {
             ensure!(acknowledged >= wanted, "writes have stopped: {}", self.summary());
             Ok(())
         };
-        until(TIMEOUT, is_reached).await.map(drop)
+        eventually(is_reached).await
     }
 
     /// Adds a peer to those that clients use.

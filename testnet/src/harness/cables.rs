@@ -285,11 +285,7 @@ fn nsenter(holder: u32) -> Command {
 }
 
 fn run_command(command: &mut Command) -> anyhow::Result<()> {
-    let output = command.stdin(Stdio::null()).output()?;
-    if !output.status.success() {
-        bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    Ok(())
+    super::daemon::output_of(command).map(drop)
 }
 
 /// Returns whether this process is in a private network namespace, which virtual links require.
@@ -303,9 +299,6 @@ pub fn has_entered() -> bool {
 ///
 /// Returns if the process is already in one, or if the system forbids it. In the latter case
 /// everything except virtual links still works.
-///
-/// # Errors
-/// The program cannot be re-executed.
 pub fn enter() -> anyhow::Result<()> {
     if has_entered() {
         return ip(&["link", "set", "lo", "up"]);

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::state::NodeState;
@@ -38,9 +38,6 @@ pub(crate) fn use_daemon(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Locates a workspace binary next to the current executable, where Cargo builds it.
-///
-/// # Errors
-/// The binary does not exist.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
     let chosen = DAEMON.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if let Some(path) = chosen.filter(|_| name == "shoald") {
@@ -75,11 +72,7 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
         .stderr(log)
         // A separate process group keeps Ctrl-C in the test from reaching the daemon.
         .process_group(0);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("SHOAL_") {
-            command.env_remove(name);
-        }
-    }
+    clear_settings(&mut command);
     // Standard output goes to the log, and failing tests print the log.
     command.env("SHOAL_PRINT_ADMIN_TOKEN", "false");
     let s3 = node.s3.as_deref().and_then(|url| url.split_once("://"));
@@ -225,4 +218,21 @@ pub fn log_tail(path: &Path) -> String {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
     read().unwrap_or_else(|error| format!("({}: {error})", path.display()))
+}
+
+/// Keeps the user's `SHOAL_*` variables from a command.
+pub(crate) fn clear_settings(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("SHOAL_") {
+            command.env_remove(name);
+        }
+    }
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+pub(crate) fn output_of(command: &mut Command) -> anyhow::Result<String> {
+    let output = command.stdin(Stdio::null()).output();
+    let output = output.with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
 }

@@ -18,6 +18,8 @@ mod wan;
 pub use connections::Connection;
 #[cfg(feature = "benchmarks")]
 pub(crate) use daemon::use_daemon;
+#[cfg(feature = "fault-tests")]
+pub(crate) use daemon::{clear_settings, output_of};
 pub use daemon::{log_tail, program};
 pub use net::{Testnet, UpOptions};
 #[cfg(feature = "benchmarks")]

@@ -46,6 +46,22 @@ pub struct UpOptions {
     pub lined: Option<u8>,
 }
 
+#[cfg(feature = "fault-tests")]
+impl UpOptions {
+    /// Returns the options for one cluster with this many peers.
+    pub(crate) fn peers(count: usize) -> Self {
+        Self { nodes: vec![count], ..Self::default() }
+    }
+
+    pub(crate) fn replicas(self, replicas: u8) -> Self {
+        Self { replicas, ..self }
+    }
+
+    pub(crate) fn flags(self, flags: &[&str]) -> Self {
+        Self { flags: flags.iter().map(|flag| (*flag).to_owned()).collect(), ..self }
+    }
+}
+
 impl Default for UpOptions {
     fn default() -> Self {
         Self {
@@ -100,9 +116,6 @@ impl Testnet {
     }
 
     /// Like [`Self::up`], with every node serving HTTPS on loopback. See [`Self::ca_cert`].
-    ///
-    /// # Errors
-    /// As [`Self::up`].
     pub async fn up_with_tls(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
         Self::create(dir, options, true, None).await?.complete().await
     }
@@ -124,17 +137,11 @@ impl Testnet {
     }
 
     /// Starts the `prometheus` on `PATH` and returns its URL. It scrapes every node, including those added later.
-    ///
-    /// # Errors
-    /// Prometheus is not installed or does not start.
     pub async fn start_prometheus(&self) -> anyhow::Result<String> {
         observe::start_prometheus(&self.dir, &self.state, &self.client).await
     }
 
     /// Starts Grafana with Shoal's dashboard and returns its URL, or `None` if Grafana is not installed.
-    ///
-    /// # Errors
-    /// Grafana does not start.
     pub async fn start_grafana(&self, prometheus_url: &str) -> anyhow::Result<Option<String>> {
         observe::start_grafana(&self.dir, prometheus_url, &self.client).await
     }
@@ -151,9 +158,6 @@ impl Testnet {
     }
 
     /// Like [`Self::up`], but does not wait for nodes to discover each other.
-    ///
-    /// # Errors
-    /// As [`Self::up`].
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
         Self::create(dir, options, false, None).await
     }
@@ -195,9 +199,6 @@ impl Testnet {
     }
 
     /// Opens the network in `dir`, waiting for its lock.
-    ///
-    /// # Errors
-    /// The directory holds no network.
     pub fn load(dir: &Path) -> anyhow::Result<Self> {
         // Check first, to avoid creating a lock file in an unrelated directory.
         State::load(dir)?;
@@ -219,14 +220,15 @@ impl Testnet {
         &self.state
     }
 
-    fn nodes(&self) -> impl Iterator<Item = &NodeState> {
+    fn cable(&self, name: &str) -> anyhow::Result<cables::Cable> {
+        self.state.node(name)?.cable.with_context(|| format!("node {name} has no virtual link"))
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &NodeState> {
         self.state.clusters.iter().flat_map(|cluster| &cluster.nodes)
     }
 
     /// Returns a node's view of its cluster.
-    ///
-    /// # Errors
-    /// The node does not respond.
     pub async fn cluster_at(&self, node: &NodeState) -> anyhow::Result<Cluster> {
         let url = format!("{}/api/v1/cluster", node.http);
         let request = tokens::authorised(self.client.get(&url), &url);
@@ -237,9 +239,6 @@ impl Testnet {
     }
 
     /// Waits until every running node sees every running node of its cluster as alive or draining.
-    ///
-    /// # Errors
-    /// The wait times out or a node exits.
     pub async fn wait_until_complete(&self) -> anyhow::Result<()> {
         for cluster in &self.state.clusters {
             let running: Vec<&NodeState> =
@@ -262,17 +261,11 @@ impl Testnet {
     }
 
     /// Kills a node (SIGKILL) and waits for it to exit.
-    ///
-    /// # Errors
-    /// The node does not exist or is not running.
     pub fn kill(&self, name: &str) -> anyhow::Result<()> {
         daemon::kill(self.state.node(name)?)
     }
 
     /// Kills several nodes at once (SIGKILL) and waits for all to exit.
-    ///
-    /// # Errors
-    /// As [`Self::kill`].
     pub fn kill_all(&self, names: &[&str]) -> anyhow::Result<()> {
         for name in names {
             daemon::signal(self.state.node(name)?, Signal::KILL)?;
@@ -281,25 +274,18 @@ impl Testnet {
     }
 
     /// Stops a node gracefully (SIGTERM) and waits for it to exit.
-    ///
-    /// # Errors
-    /// The node does not exist or does not exit.
     pub fn stop(&self, name: &str) -> anyhow::Result<()> {
         daemon::stop(self.state.node(name)?)
     }
 
     /// Removes a node's `--bootstrap` flags, so that it must restart from the addresses it stored.
-    ///
-    /// # Errors
-    /// The node does not exist, or the state cannot be saved.
     pub fn forget_bootstrap(&mut self, name: &str) -> anyhow::Result<()> {
         self.remove_flag(name, "--bootstrap")
     }
 
     /// Removes a flag and its values from a node, effective from its next start.
     pub(crate) fn remove_flag(&mut self, name: &str, removed: &str) -> anyhow::Result<()> {
-        let node =
-            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
+        let node = self.state.node_mut(name)?;
         let mut flags = Vec::new();
         let mut given = std::mem::take(&mut node.flags).into_iter();
         while let Some(flag) = given.next() {
@@ -314,12 +300,8 @@ impl Testnet {
     }
 
     /// Sets a flag of a node, effective from its next start.
-    ///
-    /// # Errors
-    /// The node does not exist, or the state cannot be saved.
     pub fn set_flag(&mut self, name: &str, flag: &str, value: &str) -> anyhow::Result<()> {
-        let node =
-            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
+        let node = self.state.node_mut(name)?;
         match node.flags.iter().position(|given| given == flag) {
             Some(at) => {
                 node.flags.splice(at..=at + 1, [flag.to_owned(), value.to_owned()]).for_each(drop)
@@ -330,12 +312,8 @@ impl Testnet {
     }
 
     /// Changes a node's peer port from its next start, which invalidates its known addresses.
-    ///
-    /// # Errors
-    /// The node does not exist, no port is free, or the state cannot be saved.
     pub fn move_peer_port(&mut self, name: &str) -> anyhow::Result<()> {
-        let node =
-            self.state.node_mut(name).with_context(|| format!("node {name} does not exist"))?;
+        let node = self.state.node_mut(name)?;
         let address = node.addrs.first().with_context(|| format!("node {name} has no address"))?;
         let port = address.split('/').nth(4).context("the address has no port")?.to_owned();
         let free = Ports::new(None).take()?;
@@ -357,84 +335,49 @@ impl Testnet {
 
     /// Partitions nodes from the rest, or reconnects them. Partitioned nodes still reach each
     /// other, and clients still reach them.
-    ///
-    /// # Errors
-    /// A node does not exist or has no virtual link.
     pub fn cut_off(&self, names: &[&str], is_cut: bool) -> anyhow::Result<()> {
-        names.iter().try_for_each(|name| {
-            let cable = self.state.node(name)?.cable;
-            cables::plug(cable.with_context(|| format!("node {name} has no virtual link"))?, is_cut)
-        })
+        names.iter().try_for_each(|name| cables::plug(self.cable(name)?, is_cut))
     }
 
     /// Delays everything that a node sends to its peers from now on.
-    ///
-    /// # Errors
-    /// The node does not exist or is not the one in [`UpOptions::lined`].
     pub fn delay(&self, name: &str, delay: Duration) -> anyhow::Result<()> {
         let cables = self.cables.as_ref().context("the network has no virtual links")?;
-        cables
-            .line(self.state.node(name)?.cable.context("the node has no virtual link")?)?
-            .delay(delay);
+        cables.line(self.cable(name)?)?.delay(delay);
         Ok(())
     }
 
     /// Limits a node's outgoing peer traffic, or removes the limit if given `None`.
-    ///
-    /// # Errors
-    /// The node does not exist or has no virtual link, or `tc` fails.
     pub fn limit(&self, name: &str, bytes_per_s: Option<u64>) -> anyhow::Result<()> {
-        let cable = self.state.node(name)?.cable;
-        cables::limit(
-            cable.with_context(|| format!("node {name} has no virtual link"))?,
-            bytes_per_s,
-        )
+        cables::limit(self.cable(name)?, bytes_per_s)
     }
 
     /// Puts every node, including those added later, behind its own slow and distant link. Call this
     /// before peers connect to each other.
-    ///
-    /// # Errors
-    /// The network has no virtual links, or the system does not allow packet sockets.
     pub fn emulate_wan(&mut self, link: WanLink) -> anyhow::Result<()> {
         let laid: Vec<_> = self.nodes().filter_map(|node| node.cable).collect();
         self.cables.as_mut().context("the network has no virtual links")?.emulate_wan(link, &laid)
     }
 
     /// Runs `work` in a node's network namespace, giving it the node's peer address.
-    ///
-    /// # Errors
-    /// The node has no virtual link, or `work` fails.
     pub fn in_namespace_of<T: Send>(
         &self,
         name: &str,
         work: impl FnOnce(std::net::Ipv4Addr) -> std::io::Result<T> + Send,
     ) -> anyhow::Result<T> {
-        let cable = self.state.node(name)?.cable;
-        cable.with_context(|| format!("node {name} has no virtual link"))?.within(work)
+        self.cable(name)?.within(work)
     }
 
     /// Returns a node's open connections and their byte counters.
-    ///
-    /// # Errors
-    /// The node does not exist or has no virtual link.
     pub fn connections(&self, name: &str) -> anyhow::Result<Vec<Connection>> {
-        let cable = self.state.node(name)?.cable;
-        connections::of(cable.with_context(|| format!("node {name} has no virtual link"))?)
+        connections::of(self.cable(name)?)
     }
 
     /// Pauses a node (SIGSTOP).
-    ///
-    /// # Errors
-    /// As [`Self::kill`].
     pub fn pause(&self, name: &str) -> anyhow::Result<()> {
         daemon::signal(self.state.node(name)?, Signal::STOP)
     }
 
     /// Resumes a paused node (SIGCONT).
-    ///
-    /// # Errors
-    /// As [`Self::kill`].
     pub fn resume(&self, name: &str) -> anyhow::Result<()> {
         daemon::signal(self.state.node(name)?, Signal::CONT)
     }
@@ -453,9 +396,6 @@ impl Testnet {
     }
 
     /// Restarts several nodes together.
-    ///
-    /// # Errors
-    /// As [`Self::restart`].
     pub async fn restart_all(&mut self, names: &[&str]) -> anyhow::Result<()> {
         for name in names {
             daemon::stop(self.state.node(name)?)?;
@@ -469,9 +409,6 @@ impl Testnet {
     }
 
     /// Kills a node if it is running, and deletes its data. It restarts as a new peer.
-    ///
-    /// # Errors
-    /// The node does not exist, or its data cannot be removed.
     pub fn wipe(&self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         if daemon::is_running(node) {
@@ -487,9 +424,6 @@ impl Testnet {
 
     /// Adds a node to a cluster (by default the first), waits until it has joined, and returns its
     /// name.
-    ///
-    /// # Errors
-    /// The cluster does not exist or has no running node, or the new node does not start.
     pub async fn add(&mut self, cluster: Option<&str>, flags: &[String]) -> anyhow::Result<String> {
         let name = self.begin_add(cluster, flags).await?;
         self.finish_add(&name).await?;
@@ -497,9 +431,6 @@ impl Testnet {
     }
 
     /// Like [`Self::add`], but returns as soon as the process has started.
-    ///
-    /// # Errors
-    /// As [`Self::add`].
     pub async fn begin_add(
         &mut self,
         cluster: Option<&str>,
@@ -531,9 +462,6 @@ impl Testnet {
     }
 
     /// Waits until a node from [`Self::begin_add`] has joined.
-    ///
-    /// # Errors
-    /// As [`Self::add`].
     pub async fn finish_add(&mut self, name: &str) -> anyhow::Result<()> {
         self.register(name).await?;
         self.state.save(&self.dir)?;
@@ -547,9 +475,6 @@ impl Testnet {
     }
 
     /// Stops every daemon and removes everything that `up` created.
-    ///
-    /// # Errors
-    /// A process does not exit, or a file cannot be removed.
     pub fn down(self) -> anyhow::Result<()> {
         self.stop_all()?;
         self.remove_files().context("cannot remove the remaining network files")

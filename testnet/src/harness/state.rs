@@ -115,9 +115,6 @@ fn saved_alt_keys(dir: &Path) -> Option<BTreeMap<String, AltKey>> {
 
 impl State {
     /// Reads `testnet.json` from `dir`.
-    ///
-    /// # Errors
-    /// The file is missing, unreadable or corrupt.
     pub fn load(dir: &Path) -> anyhow::Result<Self> {
         let path = dir.join(FILE);
         let text = std::fs::read_to_string(&path).with_context(|| {
@@ -127,9 +124,6 @@ impl State {
     }
 
     /// Replaces `testnet.json` atomically.
-    ///
-    /// # Errors
-    /// The directory is not writable.
     pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
         self.save_with(dir, saved_alt_keys(dir).unwrap_or_default())
     }
@@ -195,10 +189,8 @@ impl State {
         found.with_context(|| format!("node {name} does not exist"))
     }
 
-    pub(super) fn node_mut(&mut self, name: &str) -> Option<&mut NodeState> {
-        self.clusters
-            .iter_mut()
-            .flat_map(|cluster| &mut cluster.nodes)
-            .find(|node| node.name == name)
+    pub(super) fn node_mut(&mut self, name: &str) -> anyhow::Result<&mut NodeState> {
+        let mut nodes = self.clusters.iter_mut().flat_map(|cluster| &mut cluster.nodes);
+        nodes.find(|node| node.name == name).with_context(|| format!("node {name} does not exist"))
     }
 }

@@ -12,7 +12,7 @@ use super::load::{Load, Retries, Workload};
 use super::series::{Sample, Sampler, Samples};
 use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::scratch::Scratch;
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{TIMEOUT, eventually, pause, until};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
@@ -42,11 +42,8 @@ struct Failure {
 }
 
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
-    let options = UpOptions { nodes: vec![PEERS], replicas: REPLICAS, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = run(&mut net).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
+    let options = UpOptions::peers(PEERS).replicas(REPLICAS);
+    let measured = scratch.with_network(&options, async |net| run(net).await).await;
     Ok(measured.context("failure")?.figure())
 }
 
@@ -55,10 +52,9 @@ async fn run(net: &mut Testnet) -> anyhow::Result<Failure> {
     let urls = dataset::urls(net);
     let kept = dataset::fill(&http, &urls, (1_000_000, OBJECTS.0), OBJECTS.1).await?;
     let wanted = u64::from(REPLICAS) * u64::from(OBJECTS.0);
-    until(TIMEOUT, async || dataset::ensure_replicated(&http, &urls, wanted).await).await?;
+    eventually(async || dataset::ensure_replicated(&http, &urls, wanted).await).await?;
     let leads = dataset::each(&http, &urls, "shoal_meta_is_leader").await?;
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    let peers: Vec<_> = nodes.map(|node| (node.name.clone(), node.http.clone())).collect();
+    let peers: Vec<_> = net.nodes().map(|node| (node.name.clone(), node.http.clone())).collect();
     let leader = peers.iter().zip(leads).find(|(_, leads)| *leads == 1);
     let ((killed, url), _) = leader.context("the cluster has no leader")?;
 

@@ -47,20 +47,15 @@ struct Step {
 
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let flags = FLAGS.map(str::to_owned).to_vec();
-    let options =
-        UpOptions { nodes: vec![PEERS.0], replicas: REPLICAS, flags, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = run(&mut net, &options.flags).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
+    let options = UpOptions { flags, ..UpOptions::peers(PEERS.0).replicas(REPLICAS) };
+    let measured = scratch.with_network(&options, async |net| run(net, &options.flags).await).await;
     Ok(figure(&measured.context("growth")?))
 }
 
 async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<Vec<Step>> {
     let http = Http::new()?;
     let kept = dataset::fill(&http, &dataset::urls(net), (1, OBJECTS.0), OBJECTS.1).await?;
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    let peers: Vec<_> = nodes.map(|node| (node.name.clone(), node.http.clone())).collect();
+    let peers: Vec<_> = net.nodes().map(|node| (node.name.clone(), node.http.clone())).collect();
     let load = Load::start(&http, peers, kept, WORKLOAD);
     let objects = u64::from(OBJECTS.0);
     let mut steps = Vec::new();

@@ -4,17 +4,18 @@
 //! copying is due to repair and rebalancing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context;
 use protocol_api::RepairStatus;
+use testnet_fakes::lock::lock;
 
 use super::figure::{Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis};
 use super::series::{Sample, Sampler, Samples};
 use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::scratch::Scratch;
-use crate::chaos::wait::{pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::{Http, metric_in};
 
@@ -48,13 +49,13 @@ struct Targets {
 
 pub(super) async fn measure(scratch: &Scratch) -> anyhow::Result<Figure> {
     let away = format!("{AWAY_S}s");
-    let flags = ["--away", &away, "--capacity", CAPACITY].map(str::to_owned).to_vec();
-    let options =
-        UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = run(&mut net, &options.flags).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
+    let options = UpOptions::peers(PEERS).replicas(REPLICAS).flags(&[
+        "--away",
+        &away,
+        "--capacity",
+        CAPACITY,
+    ]);
+    let measured = scratch.with_network(&options, async |net| run(net, &options.flags).await).await;
     let (samples, marks) = measured.context("healing")?;
     Ok(figure(&samples, &marks))
 }
@@ -91,7 +92,7 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Samples, Ve
     mark("one peer lost".to_owned());
     net.wipe(LOST)?;
     let wanted = u64::from(REPLICAS) * objects;
-    until(TIMEOUT, async || dataset::ensure_replicated(&http, &dataset::urls(net), wanted).await)
+    eventually(async || dataset::ensure_replicated(&http, &dataset::urls(net), wanted).await)
         .await
         .context("peer loss")?;
     mark("fully replicated".to_owned());
@@ -107,13 +108,13 @@ fn net_url(net: &Testnet, name: &str) -> String {
 impl Targets {
     fn change(&self, change: impl FnOnce(&mut Vec<String>)) {
         // The data stays valid even if another thread panicked.
-        change(&mut self.urls.lock().unwrap_or_else(PoisonError::into_inner).0);
+        change(&mut lock(&self.urls).0);
     }
 
     /// Samples every peer. Returns `None` if one that responded before does not, because the sums
     /// would be wrong.
     async fn sample(&self) -> Option<Sample> {
-        let (urls, known) = self.urls.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (urls, known) = lock(&self.urls).clone();
         let (mut counters, mut held, mut reported) = (BTreeMap::new(), 0, RepairStatus::default());
         for url in urls {
             let Ok((made, blocks, status)) = self.ask(&url).await else {
@@ -122,7 +123,7 @@ impl Targets {
                 }
                 continue;
             };
-            self.urls.lock().unwrap_or_else(PoisonError::into_inner).1.insert(url.clone());
+            lock(&self.urls).1.insert(url.clone());
             counters.insert(url, made);
             held += blocks;
             reported = reported.and(&status);
@@ -134,8 +135,7 @@ impl Targets {
     async fn ask(&self, url: &str) -> anyhow::Result<(u64, u64, RepairStatus)> {
         let text = self.http.get(&format!("{url}/metrics")).await?;
         let (made, blocks) = (metric_in(&text, MADE)?, metric_in(&text, "shoal_store_blocks")?);
-        let status = self.http.get(&format!("{url}/api/v1/repair?own=true")).await?;
-        Ok((made, blocks, serde_json::from_str(&status)?))
+        Ok((made, blocks, self.http.resource(&url, "repair?own=true").await?))
     }
 }
 

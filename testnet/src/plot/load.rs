@@ -4,11 +4,12 @@
 //! peers and do not measure latency.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use protocol_base::Prng;
+use testnet_fakes::lock::lock;
 use tokio::task::JoinSet;
 
 use crate::bench::dataset::StoredObject;
@@ -128,8 +129,7 @@ impl Load {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Endpoint>>> {
-        // The data stays valid even if another thread panicked.
-        self.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.endpoints)
     }
 
     async fn run(self: Arc<Self>, number: u64) {

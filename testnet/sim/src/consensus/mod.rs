@@ -129,9 +129,6 @@ impl Outcome {
 }
 
 /// Runs one seed on the current thread.
-///
-/// # Errors
-/// When the Tokio runtime cannot be created.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| simulate(world, seed, options).await)
 }

@@ -45,9 +45,6 @@ const NOTES: &[&str] = &[
 ];
 
 /// Prints the results for every size. Returns whether all targets are met.
-///
-/// # Errors
-/// When `out` cannot be written, or the daemon's gossip settings are invalid.
 pub(crate) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     print(&CLUSTERS, &CONNECTIONS, out)
 }

@@ -13,9 +13,6 @@ mod reference;
 use std::io::Write;
 
 /// Prints the results for every size. Returns whether all targets are met.
-///
-/// # Errors
-/// When `out` cannot be written.
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     let all_found = recall::run(out)?;
     Ok(heads::run(out)? && all_found)

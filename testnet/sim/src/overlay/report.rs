@@ -34,9 +34,6 @@ const NOTES: &[&str] = &[
 ];
 
 /// Prints the results for every size. Returns whether all targets are met.
-///
-/// # Errors
-/// When `out` cannot be written.
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     print(&PEERS, LOOKUPS, out)
 }

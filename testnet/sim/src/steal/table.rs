@@ -150,9 +150,6 @@ fn simulate(
 }
 
 /// Prints the results. Returns whether all targets are met.
-///
-/// # Errors
-/// When `out` cannot be written.
 pub fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
     writeln!(
         out,

@@ -27,7 +27,7 @@ use self::searches::SearchLatencies;
 use super::readers::print_messages;
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
@@ -82,18 +82,8 @@ pub(super) struct Catalogs {
 pub(super) async fn run(scratch: &Scratch, names: u64) -> anyhow::Result<Catalogs> {
     ensure!(cables::has_entered(), "partitioning a cluster requires a network namespace");
     let flags = ["--cache", CACHE, FEDERATE, "false"].map(str::to_owned).to_vec();
-    let options = UpOptions {
-        clusters: CLUSTERS,
-        nodes: vec![PEERS],
-        flags,
-        cables: true,
-        ..UpOptions::default()
-    };
-    let mut net = Testnet::up(&scratch.path().join("net"), &options).await?;
-    let measured = measure(&mut net, names / CLUSTERS as u64).await;
-    // Stop the daemons even if the measurement failed.
-    net.down()?;
-    measured
+    let options = UpOptions { clusters: CLUSTERS, flags, cables: true, ..UpOptions::peers(PEERS) };
+    scratch.with_network(&options, async |net| measure(net, names / CLUSTERS as u64).await).await
 }
 
 async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
@@ -114,8 +104,7 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
         "{} names were published in {published_alone_s:.0} s",
         alone * CLUSTERS as u64
     ));
-    let nodes = net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-    let nodes: Vec<String> = nodes.map(|node| node.name.clone()).collect();
+    let nodes: Vec<String> = net.nodes().map(|node| node.name.clone()).collect();
     for node in &nodes {
         net.set_flag(node, FEDERATE, "true")?;
     }
@@ -189,13 +178,12 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
 
 /// Waits until all of these peers find `total` objects.
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
-    until(TIMEOUT, async || {
+    eventually(async || {
         let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
         ensure!(known.iter().all(|known| *known == total), "peers have {known:?} of {total} names");
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 /// Returns how many public objects a peer finds, excluding its own cluster's private source object.

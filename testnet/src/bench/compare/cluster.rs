@@ -53,12 +53,8 @@ impl Cluster {
     }
 
     pub(super) async fn start_shoal(&mut self, flags: &[String]) -> anyhow::Result<()> {
-        let options = UpOptions {
-            nodes: vec![NODES.into()],
-            replicas: NODES,
-            flags: flags.to_vec(),
-            ..UpOptions::default()
-        };
+        let options =
+            UpOptions { flags: flags.to_vec(), ..UpOptions::peers(NODES.into()).replicas(NODES) };
         let net = Testnet::up(&self.dir().join("net"), &options).await?;
         self.adopt_shoal(net).await
     }

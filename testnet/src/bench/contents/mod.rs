@@ -131,8 +131,7 @@ pub(super) async fn run(
         flags.extend(["--encryption-key-file".to_owned(), encrypt::write_key(scratch)?]);
     }
     let replicas = args.peers.min(dataset::REPLICAS);
-    let options =
-        UpOptions { nodes: vec![args.peers.into()], replicas, flags, ..UpOptions::default() };
+    let options = UpOptions { flags, ..UpOptions::peers(args.peers.into()).replicas(replicas) };
     let http = Http::new()?;
     let dir = scratch.path().join("contents");
     let mut interrupts = Interrupts::new()?;

@@ -53,9 +53,6 @@ pub(super) struct Erasure {
 }
 
 /// Repairs and converts `size` bytes, and writes and reads a quarter of that in each round.
-///
-/// # Errors
-/// Fails if a daemon or a request fails, or background work does not finish.
 pub(super) async fn run(
     scratch: &Scratch,
     parts: &[ErasurePart],
@@ -97,8 +94,7 @@ impl Clusters<'_> {
         work: impl AsyncFnOnce(&mut Testnet) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let (dir, flags) = (self.scratch.path().join("net"), flags.iter().map(ToString::to_string));
-        let options =
-            UpOptions { nodes: vec![peers], flags: flags.collect(), ..UpOptions::default() };
+        let options = UpOptions { flags: flags.collect(), ..UpOptions::peers(peers) };
         let mut net = Testnet::up(&dir, &options).await?;
         let measured = with_peak(&dir, work(&mut net)).await;
         net.down()?;

@@ -7,10 +7,10 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use reqwest::Method;
 use serde::Serialize;
 
-use super::{BUCKETS, CLASS, MIB, TIMEOUT, create_buckets, ensure_converted, fill};
+use super::{BUCKETS, CLASS, MIB, create_buckets, ensure_converted, fill};
 use crate::bench::dataset;
 use crate::bench::report::{Table, median, progress};
-use crate::chaos::wait::{Stopwatch, pause, until};
+use crate::chaos::wait::{Stopwatch, eventually, pause};
 use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
@@ -52,7 +52,7 @@ pub(super) async fn measure(
             fill(&http, &urls, bucket, objects).await?;
         }
     }
-    until(TIMEOUT, async || ensure_converted(&http, &urls[0], BUCKETS[1]).await).await?;
+    eventually(async || ensure_converted(&http, &urls[0], BUCKETS[1]).await).await?;
     wait_until_quiet(&http, &urls).await?;
 
     let mut rows = Vec::new();
@@ -91,7 +91,7 @@ async fn wait_until_quiet(http: &Http, urls: &[String]) -> anyhow::Result<()> {
         ensure!(used().await? == before, "the used space is still changing");
         Ok(())
     };
-    until(TIMEOUT, is_quiet).await.map(drop)
+    eventually(is_quiet).await
 }
 
 /// Reads each object once, and returns the MB/s. Comparing the bytes would take the daemons' CPU.

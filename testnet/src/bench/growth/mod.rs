@@ -90,8 +90,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<Growth> {
     let mut interrupts = Interrupts::new()?;
     let flags = flags.to_vec();
-    let options =
-        UpOptions { nodes: vec![PEERS], replicas: REPLICAS, flags, ..UpOptions::default() };
+    let options = UpOptions { flags, ..UpOptions::peers(PEERS).replicas(REPLICAS) };
     let dir = args.keep.clone().unwrap_or_else(|| scratch.path().join("net"));
     let mut net = Testnet::up(&dir, &options).await?;
     let plan = Plan { args, scratch: scratch.path(), options };

@@ -40,8 +40,7 @@ pub(super) struct Peers<'a> {
 
 impl<'a> Peers<'a> {
     fn nodes(&self) -> impl Iterator<Item = (&NodeState, &'a String)> {
-        let nodes = self.net.state().clusters.iter().flat_map(|cluster| &cluster.nodes);
-        nodes.zip(&self.target.endpoints)
+        self.net.nodes().zip(&self.target.endpoints)
     }
 
     async fn leader_id(&self) -> anyhow::Result<String> {

@@ -82,8 +82,7 @@ impl<'a> Deployment<'a> {
                 flags.extend(["--timeouts", "wan"].map(str::to_owned));
             }
             let zones = if has_sites { 2 } else { 1 };
-            let options =
-                UpOptions { nodes: vec![setup.peers.into()], zones, flags, ..UpOptions::default() };
+            let options = UpOptions { zones, flags, ..UpOptions::peers(setup.peers.into()) };
             let net = Testnet::up_on(&cluster.dir().join("net"), &options, network).await?;
             urls = dataset::urls(&net);
             cluster.adopt_shoal(net).await?;

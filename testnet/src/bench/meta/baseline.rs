@@ -53,7 +53,7 @@ pub(in crate::bench) async fn run(
         let mut turns = [[Commits::default(); 2]; 2];
         for at in [round % 2, 1 - round % 2] {
             progress(&format!("meta: round {}, {}", round + 1, daemons[at].display()));
-            let options = UpOptions { nodes: vec![PEERS], ..UpOptions::default() };
+            let options = UpOptions::peers(PEERS);
             use_daemon(&daemons[at])?;
             let started = Testnet::up(&scratch.path().join("net"), &options).await;
             use_daemon(&daemons[1])?;

@@ -187,11 +187,8 @@ impl RequestSender {
 }
 
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<Vec<WorstCase>> {
-    let options = UpOptions { nodes: vec![1], replicas: 1, ..UpOptions::default() };
-    let mut net = Testnet::up(&scratch.path().join("parsers"), &options).await?;
-    let measured = measure(&mut net).await;
-    net.down()?;
-    measured
+    let options = UpOptions::peers(1).replicas(1);
+    scratch.with_network(&options, async |net| measure(net).await).await
 }
 
 async fn measure(net: &mut Testnet) -> anyhow::Result<Vec<WorstCase>> {

@@ -13,7 +13,7 @@ use testnet_data::documents::DocumentFormat;
 
 use super::api;
 use crate::chaos::context::{Ctx, TestCluster};
-use crate::chaos::wait::{Stopwatch, TIMEOUT, pause, until};
+use crate::chaos::wait::{Stopwatch, eventually, eventually_within, pause};
 use crate::harness::UpOptions;
 use crate::http::Http;
 
@@ -91,7 +91,7 @@ async fn upload(http: &Http, url: &str) -> anyhow::Result<()> {
         let file = format_of(number).file(&text);
         let name = format!("{BUCKET}/{}", key(number));
         // An upload may fail while its replicas or the leader are killed.
-        until(TIMEOUT, async || api::put(http, url, &name, file.clone()).await).await.map(drop)
+        eventually(async || api::put(http, url, &name, file.clone()).await).await
     };
     let numbers = stream::iter((0..DOCUMENTS).map(anyhow::Ok));
     numbers.try_for_each_concurrent(UPLOAD_CONCURRENCY, store).await
@@ -118,25 +118,23 @@ async fn extractions(http: &Http, urls: &[String]) -> anyhow::Result<Vec<u64>> {
 }
 
 async fn wait_for_extractions(http: &Http, urls: &[String], wanted: u64) -> anyhow::Result<()> {
-    until(EXTRACTION_TIMEOUT, async || {
+    eventually_within(EXTRACTION_TIMEOUT, async || {
         pause(POLL_INTERVAL).await;
         let counters = extractions(http, urls).await?;
         ensure!(counters.iter().sum::<u64>() >= wanted, "{counters:?} of {wanted} extractions");
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 async fn wait_until_indexed(http: &Http, url: &str) -> anyhow::Result<()> {
-    until(EXTRACTION_TIMEOUT, async || {
+    eventually_within(EXTRACTION_TIMEOUT, async || {
         pause(POLL_INTERVAL).await;
         let status = api::indexing(http, url, BUCKET).await?;
         ensure!(status.is_complete(DOCUMENTS), "{url} reports {status:?}");
         Ok(())
     })
     .await
-    .map(drop)
 }
 
 /// Checks that a peer finds every document, with a snippet of that document's own text.

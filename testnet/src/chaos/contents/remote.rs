@@ -12,7 +12,7 @@ use super::api::ContentHits;
 use crate::chaos::client::shoal;
 use crate::chaos::context::Ctx;
 use crate::chaos::drills::older_cluster;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::eventually;
 use crate::harness::UpOptions;
 
 const PUBLIC_PAGES: [&str; 3] =
@@ -45,12 +45,12 @@ impl User {
     }
 
     async fn wait_for_hits(&self, arguments: &[&str], wanted: u32) -> anyhow::Result<()> {
-        until(TIMEOUT, async || self.ensure_hits(arguments, wanted).await).await.map(drop)
+        eventually(async || self.ensure_hits(arguments, wanted).await).await
     }
 }
 
 pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { clusters: 2, nodes: vec![1], replicas: 1, ..UpOptions::default() };
+    let options = UpOptions { clusters: 2, ..UpOptions::peers(1).replicas(1) };
     let cluster = ctx.start_cluster(&options).await?;
     let dir = cluster.files()?;
     let owner = User { dir: dir.clone(), url: cluster.url("a0")? };
@@ -93,7 +93,7 @@ async fn ensure_sent_only_when_asked(
     let requests = async || ctx.http.metric(owner_url, "shoal_catalog_questions_total").await;
     let mut attempt = 0_u32;
     // Catalog pulls are counted too, so the check is repeated if one coincides with the search.
-    until(TIMEOUT, async || {
+    eventually(async || {
         attempt += 1;
         // A new query cannot be answered from a cache.
         let query = format!("{PHRASE} size:<{attempt}MB");
@@ -105,5 +105,4 @@ async fn ensure_sent_only_when_asked(
         Ok(())
     })
     .await
-    .map(drop)
 }

@@ -11,11 +11,11 @@ use serde_json::Value;
 use super::site::Site;
 use crate::chaos::client;
 use crate::chaos::context::Ctx;
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::content::Content;
 
 /// Inline, single-block and multi-block objects.
-const CONTENTS: [Content; 3] = [
+pub(super) const CONTENTS: [Content; 3] = [
     Content { seed: 0, size: 900 },
     Content { seed: 1, size: 200_000 },
     Content { seed: 2, size: 2_500_000 },
@@ -23,7 +23,7 @@ const CONTENTS: [Content; 3] = [
 
 const LATER: Content = Content { seed: 9, size: 100_000 };
 
-async fn filled(
+pub(super) async fn filled(
     ctx: &Ctx,
     peers: usize,
     flags: &[&str],
@@ -48,7 +48,7 @@ pub(in crate::chaos) async fn survivor(ctx: &Ctx) -> anyhow::Result<()> {
         site.stop(peer, Signal::KILL).await?;
     }
     site.launch(0, &["--stale-reads", "true"])?;
-    site.wait_for(ctx, 0, "healthz").await?;
+    site.wait_for(0, "healthz").await?;
     site.client.download(&[0], CONTENTS[2]).await?.expect(0)?.expect_one_line(&["stale read"])?;
     let busy = site.recover(0, &["--yes"]).await?.expect(1)?;
     ensure!(busy.err.contains("another daemon"), "{}", busy.err);
@@ -68,15 +68,14 @@ pub(in crate::chaos) async fn survivor(ctx: &Ctx) -> anyhow::Result<()> {
         recovery.kill().await?;
     }
     site.recover(0, &["--yes"]).await?.expect(0)?;
-    site.launch(0, &[])?;
-    site.wait_until_ready(ctx, 0).await?;
+    site.boot(0, &[]).await?;
     site.client.verify(&[0], &CONTENTS).await?;
     site.client.run(&[0], &["gc"]).await?.expect(4)?.expect_one_line(&["--resume"])?;
 
     // The old majority returns and continues its own history.
     site.launch(1, &[])?;
     site.launch(2, &[])?;
-    site.wait_until_ready(ctx, 1).await?;
+    site.wait_until_ready(1).await?;
     let forked = Content { seed: 8, size: 100 };
     site.client.upload(&[1], forked).await?;
     site.client.upload(&[0], LATER).await?;
@@ -88,7 +87,7 @@ pub(in crate::chaos) async fn survivor(ctx: &Ctx) -> anyhow::Result<()> {
 
     for peer in [1, 2] {
         site.stop(peer, Signal::TERM).await?;
-        site.join(ctx, peer, 0, "--rejoin").await?;
+        site.join(peer, 0, "--rejoin").await?;
     }
     site.wait_for_voters(0, 3).await?;
     site.client.run(&[1], &["gc", "--resume"]).await?.expect(0)?;
@@ -106,16 +105,15 @@ pub(in crate::chaos) async fn minority(ctx: &Ctx) -> anyhow::Result<()> {
         site.stop(peer, Signal::KILL).await?;
     }
     site.recover(0, &["--yes"]).await?.expect(0)?;
-    site.launch(0, &[])?;
-    site.wait_until_ready(ctx, 0).await?;
-    site.join(ctx, 1, 0, "--rejoin").await?;
+    site.boot(0, &[]).await?;
+    site.join(1, 0, "--rejoin").await?;
     let mut report = Value::Null;
     let has_checked_both = async || {
         report = serde_json::from_str(&site.client.run(&[0], &["fsck", "--json"]).await?.out)?;
         ensure!(report["unreachable_peers"] == Value::Array(Vec::new()), "{report}");
         Ok(())
     };
-    until(TIMEOUT, has_checked_both).await?;
+    eventually(has_checked_both).await?;
     let problems = report["problems"].as_array().context("no problems")?.iter();
     let lost = problems.filter(|problem| problem["state"] == "lost");
     let named: BTreeSet<String> =
@@ -141,10 +139,7 @@ pub(in crate::chaos) async fn restore(ctx: &Ctx) -> anyhow::Result<()> {
     site.client.run(&[1], &["cluster", "backup", "good"]).await?.expect(0)?;
     site.client.upload(&[0], LATER).await?;
     let lost_version = version_of(&site, 0, LATER).await?;
-    for peer in 0..3 {
-        site.stop(peer, Signal::KILL).await?;
-        fs::remove_dir_all(site.data_dir(peer).join("metadata"))?;
-    }
+    site.lose_metadata().await?;
 
     let good = fs::read(site.files().join("good"))?;
     let mut flipped = good.clone();
@@ -159,14 +154,10 @@ pub(in crate::chaos) async fn restore(ctx: &Ctx) -> anyhow::Result<()> {
     }
 
     site.recover(1, &["--from", "good", "--yes"]).await?.expect(0)?;
-    site.launch(1, &["--reset-admin-token"])?;
-    site.wait_until_ready(ctx, 1).await?;
+    site.boot(1, &["--reset-admin-token"]).await?;
     site.client.run(&[1], &["ls"]).await?.expect(5).context("the old token must be revoked")?;
     site.read_token(1)?;
-    for peer in [0, 2] {
-        site.join(ctx, peer, 1, "--rejoin").await?;
-    }
-    site.wait_for_voters(1, 3).await?;
+    site.join_others(1, "--rejoin").await?;
     site.client.verify(&[2], &CONTENTS).await?;
     site.client.download(&[0], LATER).await?.expect(3)?;
     site.client.upload(&[0], LATER).await?;
@@ -191,8 +182,7 @@ pub(in crate::chaos) async fn rejoin(ctx: &Ctx) -> anyhow::Result<()> {
         "{}",
         site.log(2)
     );
-    site.launch(2, &[])?;
-    site.wait_until_ready(ctx, 2).await?;
+    site.boot(2, &[]).await?;
 
     // That restart moved the rows from the log into table files.
     site.stop(2, Signal::TERM).await?;
@@ -209,10 +199,10 @@ pub(in crate::chaos) async fn rejoin(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(site.log(2).contains("--rejoin"), "{}", site.log(2));
         Ok(())
     };
-    until(TIMEOUT, names_the_remedy).await?;
+    eventually(names_the_remedy).await?;
     ensure!(ctx.http.get(&format!("{}/readyz", site.url(2))).await.is_err(), "the peer is ready");
     site.stop(2, Signal::KILL).await?;
-    site.join(ctx, 2, 0, "--rejoin").await?;
+    site.join(2, 0, "--rejoin").await?;
     site.wait_for_voters(0, 3).await?;
     site.client.verify(&[0], &contents).await
 }

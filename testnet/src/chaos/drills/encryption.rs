@@ -6,23 +6,13 @@ use anyhow::{Context, ensure};
 use protocol_metadata::backup::BackupDecoder;
 use rustix::process::Signal;
 
+use super::disaster::{CONTENTS, filled};
 use super::site::Site;
 use crate::chaos::context::Ctx;
-use crate::chaos::wait::{TIMEOUT, until};
-use crate::content::Content;
-
-/// Inline, single-block and multi-block objects.
-const CONTENTS: [Content; 3] = [
-    Content { seed: 0, size: 900 },
-    Content { seed: 1, size: 200_000 },
-    Content { seed: 2, size: 2_500_000 },
-];
+use crate::chaos::wait::eventually;
 
 pub(in crate::chaos) async fn convert_and_restore(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut site = Site::start(ctx, 3, &[]).await?;
-    for content in CONTENTS {
-        site.client.upload(&[0], content).await?;
-    }
+    let mut site = filled(ctx, 3, &[], &CONTENTS).await?;
     for (name, digit) in [("peer.key", "1"), ("backup.key", "2")] {
         fs::write(site.files().join(name), digit.repeat(64))?;
     }
@@ -34,8 +24,8 @@ pub(in crate::chaos) async fn convert_and_restore(ctx: &Ctx) -> anyhow::Result<(
     site.client.verify(&[0], &CONTENTS).await?;
     // A peer reports that it encrypts shortly after it starts.
     let require = ["cluster", "config", "--require-encryption", "true"];
-    until(TIMEOUT, async || site.client.run(&[0], &require).await?.expect(0).map(drop)).await?;
-    restore(ctx, &mut site).await
+    eventually(async || site.client.run(&[0], &require).await?.expect(0)).await?;
+    restore(&mut site).await
 }
 
 /// Replaces a peer with an encrypting one.
@@ -45,17 +35,17 @@ async fn replace(ctx: &Ctx, site: &mut Site, peer: usize) -> anyhow::Result<()> 
     site.client.run(&[other], &["cluster", "remove", &name]).await?.expect(0)?;
     site.stop(peer, Signal::KILL).await?;
     fs::remove_dir_all(site.data_dir(peer))?;
-    site.join(ctx, peer, other, "--join").await?;
+    site.join(peer, other, "--join").await?;
     site.wait_for_voters(other, 3).await?;
     let is_refilled = async || {
         let blocks = async |peer| ctx.http.metric(site.url(peer), "shoal_store_blocks").await;
         ensure!(blocks(peer).await? == blocks(other).await?, "the new peer lacks blocks");
         Ok(())
     };
-    until(TIMEOUT, is_refilled).await.map(drop)
+    eventually(is_refilled).await
 }
 
-async fn restore(ctx: &Ctx, site: &mut Site) -> anyhow::Result<()> {
+async fn restore(site: &mut Site) -> anyhow::Result<()> {
     let backup = ["cluster", "backup", "good", "--encryption-key-file"];
     site.client.run(&[1], &[&backup[..], &["missing.key"]].concat()).await?.expect(3)?;
     site.client.run(&[1], &[&backup[..], &["backup.key"]].concat()).await?.expect(0)?;
@@ -68,10 +58,7 @@ async fn restore(ctx: &Ctx, site: &mut Site) -> anyhow::Result<()> {
     // Compression can hide the bucket's name, but not the start of the header.
     let shows_header = good.windows(8).any(|bytes| bytes == &plain[..8]);
     ensure!(!shows_header && !names_the_bucket(&good), "the backup is readable");
-    for peer in 0..3 {
-        site.stop(peer, Signal::KILL).await?;
-        fs::remove_dir_all(site.data_dir(peer).join("metadata"))?;
-    }
+    site.lose_metadata().await?;
 
     let mut flipped = good.clone();
     flipped[good.len() / 2] ^= 4;
@@ -97,11 +84,7 @@ async fn restore(ctx: &Ctx, site: &mut Site) -> anyhow::Result<()> {
     ensure!(error.contains("requires encryption") && !site.data_dir(3).exists(), "{error}");
 
     recover("good", "backup.key").await?.expect(0)?;
-    site.launch(1, &[])?;
-    site.wait_until_ready(ctx, 1).await?;
-    for peer in [0, 2] {
-        site.join(ctx, peer, 1, "--rejoin").await?;
-    }
-    site.wait_for_voters(1, 3).await?;
+    site.boot(1, &[]).await?;
+    site.join_others(1, "--rejoin").await?;
     site.client.verify(&[2], &CONTENTS).await
 }

@@ -3,13 +3,12 @@
 use std::fs;
 
 use anyhow::{Context, ensure};
-use rustix::process::Signal;
 use serde_json::Value;
 
 use super::site::Site;
 use crate::chaos::context::Ctx;
 use crate::chaos::heal::REPAIR_TIMEOUT;
-use crate::chaos::wait::until;
+use crate::chaos::wait::{eventually_within, until};
 use crate::content::Content;
 
 const BUCKETS: [&str; 3] = ["trash", "versioned", "suspended"];
@@ -47,7 +46,7 @@ async fn wait_for_usage(ctx: &Ctx, site: &Site, bytes: u64) -> anyhow::Result<()
         }
         Ok(())
     };
-    until(REPAIR_TIMEOUT, is_below).await.map(drop)
+    eventually_within(REPAIR_TIMEOUT, is_below).await
 }
 
 pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
@@ -75,17 +74,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     in_each_bucket(&site, &writes).await?;
     wait_for_usage(ctx, &site, 2 * SIZE + 10_000).await?;
 
-    for peer in [1, 2, 0] {
-        site.stop(peer, Signal::KILL).await?;
-    }
-    site.recover(0, &["--yes"]).await?.expect(0)?;
-    site.launch(0, &[])?;
-    site.wait_until_ready(ctx, 0).await?;
-    for peer in [1, 2] {
-        fs::remove_dir_all(site.data_dir(peer))?;
-        site.join(ctx, peer, 0, "--join").await?;
-    }
-    site.wait_for_voters(0, 3).await?;
+    site.replace_majority().await?;
     shoal(&site, "fsck", 7).await?;
     shoal(&site, "upload final --to spare/final", 0).await?;
     let report = shoal(&site, "fsck --delete-lost", 0).await?;

@@ -5,7 +5,7 @@ use anyhow::ensure;
 use super::site::Site;
 use crate::chaos::contents::api;
 use crate::chaos::context::{Ctx, TestCluster};
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::eventually;
 use crate::content::Content;
 use crate::harness::program;
 
@@ -31,7 +31,7 @@ pub(in crate::chaos) async fn exchange_catalogs(
         older.client.run(&[0], &["publish", &format!("drill/{round}")]).await?.expect(0)?;
         let name = format!("{bucket}/bulletin-{round}.txt?public=true");
         api::put(&ctx.http, &url, &name, b"Fog is expected".to_vec()).await?;
-        until(TIMEOUT, async || {
+        eventually(async || {
             let found = older.client.json(&[0], &["search", "bulletin"]).await?;
             ensure!(found["total"] == round, "the older cluster finds {found}");
             let found = api::search(&ctx.http, &url, "drill", &[("contents", "true")]).await?;

@@ -86,8 +86,7 @@ async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result
                 }
             }
             site.stop(peer, Signal::TERM).await?;
-            site.launch(peer, &[])?;
-            site.wait_until_ready(ctx, peer).await?;
+            site.boot(peer, &[]).await?;
         }
         site.wait_for_voters(0, ALL.len()).await?;
         let settings = site.client.json(&ALL, &["cluster", "upgrade"]).await?;

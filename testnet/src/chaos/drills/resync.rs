@@ -3,7 +3,6 @@
 use std::fs;
 
 use anyhow::{Context, ensure};
-use rustix::process::Signal;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 
@@ -11,7 +10,7 @@ use super::site::Site;
 use crate::chaos::client::{self, CommandOutput};
 use crate::chaos::context::Ctx;
 use crate::chaos::sync_watch::chain::{ensure_equal, read_tree};
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::{TIMEOUT, eventually, eventually_within, until};
 use crate::content::Content;
 
 const MIB: u64 = 1 << 20;
@@ -50,17 +49,7 @@ async fn drill(ctx: &Ctx, restore: &str) -> anyhow::Result<()> {
     log_in(&home, &offsite, "offsite").await?;
     fill(&home).await?;
 
-    for peer in [1, 2, 0] {
-        home.stop(peer, Signal::KILL).await?;
-    }
-    home.recover(0, &["--yes"]).await?.expect(0)?;
-    home.launch(0, &[])?;
-    home.wait_until_ready(ctx, 0).await?;
-    for peer in [1, 2] {
-        fs::remove_dir_all(home.data_dir(peer))?;
-        home.join(ctx, peer, 0, "--join").await?;
-    }
-    home.wait_for_voters(0, 3).await?;
+    home.replace_majority().await?;
 
     // A change that the survivor missed must outlast a mirror that nobody stopped.
     fs::write(home.files().join("tree/late"), "late")?;
@@ -95,7 +84,7 @@ async fn fill(home: &Site) -> anyhow::Result<()> {
         fs::write(tree.join(path), content.slice(0, content.size))?;
     }
     let create = "bucket create files --class 2+1 --keep-deleted 30d --profile home";
-    until(TIMEOUT, async || run(home, create).await?.expect(0).map(drop)).await?;
+    eventually(async || run(home, create).await?.expect(0)).await?;
     json(home, PUSH).await?;
     fs::write(tree.join("edited"), Content { seed: 9, size: MIB }.slice(0, MIB))?;
     fs::rename(tree.join("renamed"), tree.join("video/short"))?;
@@ -125,7 +114,7 @@ async fn wait_until_healthy(home: &Site) -> anyhow::Result<()> {
         ensure!(report["problems"] == Value::Array(Vec::new()), "{report}");
         Ok(())
     };
-    until(3 * TIMEOUT, is_healthy).await.map(drop)
+    eventually_within(3 * TIMEOUT, is_healthy).await
 }
 
 async fn wait_for_usage(home: &Site, bytes_max: u64) -> anyhow::Result<()> {
@@ -135,7 +124,7 @@ async fn wait_for_usage(home: &Site, bytes_max: u64) -> anyhow::Result<()> {
         ensure!(peers.as_array().context("no peers")?.iter().all(is_within), "{peers}");
         Ok(())
     };
-    until(3 * TIMEOUT, is_freed).await.map(drop)
+    eventually_within(3 * TIMEOUT, is_freed).await
 }
 
 async fn read_back(home: &Site, directory: &str) -> anyhow::Result<()> {

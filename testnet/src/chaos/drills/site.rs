@@ -1,26 +1,26 @@
 //! A test cluster whose daemons a drill starts individually, with its own choice of build, flags
 //! and order.
 
-use std::fs::{self, File};
+use std::fs::{self};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use anyhow::{Context, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
 
 use crate::chaos::client::{CommandOutput, shoal, shoald};
 use crate::chaos::context::Ctx;
-use crate::chaos::wait::{TIMEOUT, until, within};
+use crate::chaos::peer::Peer;
+use crate::chaos::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
-use crate::harness::{free_ports, log_tail, program};
+use crate::harness::program;
+use crate::http::Http;
 
 /// Peers named `p0`, `p1` and so on. Dropping the site kills them.
 pub(super) struct Site {
-    daemons: Vec<Option<Child>>,
-    ports: Vec<u16>,
+    pub(super) daemons: Vec<Peer>,
+    http: Http,
     /// The `shoald` to start from now on.
     pub(super) program: PathBuf,
     /// Flags for every daemon that starts from now on.
@@ -109,20 +109,18 @@ impl Site {
         peers: usize,
         flags: &[&str],
     ) -> anyhow::Result<Self> {
-        let (dir, ports) = (ctx.folder()?, free_ports(2 * peers)?);
-        let urls = ports.iter().step_by(2).map(|port| format!("http://127.0.0.1:{port}")).collect();
+        let dir = ctx.folder()?;
+        let daemons = (0..peers).map(|peer| Peer::new(dir.path().join(format!("p{peer}"))));
+        let daemons = daemons.collect::<anyhow::Result<Vec<_>>>()?;
+        let urls = daemons.iter().map(Peer::url).collect();
         let client =
             Client { dir: dir.path().join("files"), urls, bucket: "drill", token: String::new() };
         fs::create_dir(&client.dir)?;
-        let daemons = (0..peers).map(|_| None).collect();
-        let mut site = Self { daemons, ports, program, common_flags: Vec::new(), client, dir };
-        site.launch(0, flags)?;
-        site.wait_until_ready(ctx, 0).await?;
+        let http = ctx.http.clone();
+        let mut site = Self { daemons, http, program, common_flags: Vec::new(), client, dir };
+        site.boot(0, flags).await?;
         site.read_token(0)?;
-        for peer in 1..peers {
-            site.join(ctx, peer, 0, "--join").await?;
-        }
-        site.wait_for_voters(0, peers).await?;
+        site.join_others(0, "--join").await?;
         Ok(site)
     }
 
@@ -145,7 +143,7 @@ impl Site {
     }
 
     pub(super) fn log(&self, peer: usize) -> String {
-        log_tail(&self.data_dir(peer).with_extension("log"))
+        self.daemons[peer].log()
     }
 
     /// Uses the token in a peer's `admin-token` file from now on.
@@ -157,49 +155,39 @@ impl Site {
 
     /// Starts a daemon without waiting for it.
     pub(super) fn launch(&mut self, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
-        let log = File::create(self.data_dir(peer).with_extension("log"))?;
-        let mut command = Command::new(&self.program);
-        command
-            .env_clear()
-            .arg("--data-dir")
-            .arg(self.data_dir(peer))
-            .args(["--name", &format!("p{peer}"), "--capacity", "1GB", "--mdns", "false"])
-            .args(["--http", &format!("127.0.0.1:{}", self.ports[2 * peer])])
-            .args(["--listen", &format!("/ip4/127.0.0.1/tcp/{}", self.ports[2 * peer + 1])])
-            .args(&self.common_flags)
-            .args(flags)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .kill_on_drop(true);
-        if self.blocks_dir(peer).exists() {
-            command.arg("--blocks-dir").arg(self.blocks_dir(peer));
+        let blocks_dir = self.blocks_dir(peer).display().to_string();
+        let mut flags = [&["--capacity", "1GB"], flags].concat();
+        flags.extend(self.common_flags.iter().map(String::as_str));
+        if Path::new(&blocks_dir).exists() {
+            flags.extend(["--blocks-dir", &blocks_dir]);
         }
-        self.daemons[peer] = Some(command.spawn().context("cannot start shoald")?);
-        Ok(())
+        let daemon = &mut self.daemons[peer];
+        daemon.name = format!("p{peer}");
+        daemon.program.clone_from(&self.program);
+        // The drills search the log for what the latest start wrote.
+        daemon.log.as_file().set_len(0)?;
+        daemon.launch(&flags)
     }
 
     /// Starts a peer with a new ticket from `through`, given to `flag`.
     pub(super) async fn join(
         &mut self,
-        ctx: &Ctx,
         peer: usize,
         through: usize,
         flag: &str,
     ) -> anyhow::Result<()> {
         let ticket = self.client.run(&[through], &["cluster", "invite"]).await?.expect(0)?.out;
-        self.launch(peer, &[flag, ticket.trim()])?;
-        self.wait_until_ready(ctx, peer).await
+        self.boot(peer, &[flag, ticket.trim()]).await
     }
 
-    pub(super) async fn wait_for(&self, ctx: &Ctx, peer: usize, route: &str) -> anyhow::Result<()> {
+    pub(super) async fn wait_for(&self, peer: usize, route: &str) -> anyhow::Result<()> {
         let url = format!("{}/{route}", self.url(peer));
-        let waited = until(TIMEOUT, async || Ok(ctx.http.get(&url).await.map(drop)?)).await;
-        waited.map(drop).with_context(|| format!("log of p{peer}:\n{}", self.log(peer)))
+        let waited = until(TIMEOUT, async || Ok(self.http.get(&url).await.map(drop)?)).await;
+        waited.map(drop).with_context(|| self.log(peer))
     }
 
-    pub(super) async fn wait_until_ready(&self, ctx: &Ctx, peer: usize) -> anyhow::Result<()> {
-        self.wait_for(ctx, peer, "readyz").await
+    pub(super) async fn wait_until_ready(&self, peer: usize) -> anyhow::Result<()> {
+        self.wait_for(peer, "readyz").await
     }
 
     /// Waits until the cluster has `count` members, all of them live voters.
@@ -212,22 +200,18 @@ impl Site {
             ensure!(all.len() == count && voters.count() == count, "members: {peers}");
             Ok(())
         };
-        until(TIMEOUT, is_complete).await.map(drop)
+        eventually(is_complete).await
     }
 
     /// Signals a daemon and waits for it to exit.
     pub(super) async fn stop(&mut self, peer: usize, signal: Signal) -> anyhow::Result<()> {
-        let pid = self.daemons[peer].as_ref().and_then(Child::id);
-        if let Some(pid) = pid.and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?)) {
-            kill_process(pid, signal)?;
-        }
+        self.daemons[peer].signal(signal)?;
         self.exit_status(peer).await.map(drop)
     }
 
     /// Waits for a daemon to exit.
     pub(super) async fn exit_status(&mut self, peer: usize) -> anyhow::Result<Option<i32>> {
-        let mut daemon = self.daemons[peer].take().context("the peer is not running")?;
-        Ok(within(TIMEOUT, "the daemon's exit", daemon.wait()).await??.code())
+        self.daemons[peer].wait_for_exit().await
     }
 
     /// Runs `shoald recover` on a stopped peer.
@@ -239,5 +223,41 @@ impl Site {
         let dir = self.data_dir(peer);
         shoald(self.files(), &[&["recover", "--data-dir", &dir.to_string_lossy()], flags].concat())
             .await
+    }
+
+    /// Starts a daemon and waits until it is ready.
+    pub(super) async fn boot(&mut self, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
+        self.launch(peer, flags)?;
+        self.wait_until_ready(peer).await
+    }
+
+    /// Joins every other peer through one, and waits until all are voters.
+    pub(super) async fn join_others(&mut self, through: usize, flag: &str) -> anyhow::Result<()> {
+        for peer in (0..self.daemons.len()).filter(|peer| *peer != through) {
+            self.join(peer, through, flag).await?;
+        }
+        self.wait_for_voters(through, self.daemons.len()).await
+    }
+
+    /// Kills every peer and deletes its metadata.
+    pub(super) async fn lose_metadata(&mut self) -> anyhow::Result<()> {
+        for daemon in &mut self.daemons {
+            daemon.kill().await?;
+            fs::remove_dir_all(daemon.data_dir.join("metadata"))?;
+        }
+        Ok(())
+    }
+
+    /// Loses two of three peers for good, recovers `p0`, and joins two empty peers.
+    pub(super) async fn replace_majority(&mut self) -> anyhow::Result<()> {
+        for peer in [1, 2, 0] {
+            self.stop(peer, Signal::KILL).await?;
+        }
+        self.recover(0, &["--yes"]).await?.expect(0)?;
+        self.boot(0, &[]).await?;
+        for peer in [1, 2] {
+            fs::remove_dir_all(self.data_dir(peer))?;
+        }
+        self.join_others(0, "--join").await
     }
 }

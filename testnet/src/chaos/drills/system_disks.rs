@@ -11,7 +11,7 @@ use super::site::Site;
 use crate::chaos::client::shoald;
 use crate::chaos::context::Ctx;
 use crate::chaos::sync_watch::chain::{ensure_equal, read_tree};
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{TIMEOUT, eventually, eventually_within, pause};
 use crate::content::Content;
 
 /// The share of its disk's bytes that an adoption may move over the network.
@@ -39,13 +39,9 @@ pub(in crate::chaos) async fn all(ctx: &Ctx) -> anyhow::Result<()> {
     );
 
     site.recover(1, &["--from", &disks[1], "--blocks-dir", &disks[1], "--yes"]).await?.expect(0)?;
-    site.launch(1, &["--reset-admin-token"])?;
-    site.wait_until_ready(ctx, 1).await?;
+    site.boot(1, &["--reset-admin-token"]).await?;
     site.read_token(1)?;
-    for peer in [0, 2] {
-        site.join(ctx, peer, 1, "--join").await?;
-    }
-    site.wait_for_voters(1, 3).await?;
+    site.join_others(1, "--join").await?;
     wait_until_repaired(&site).await?;
     run(&site, "gc --resume").await?;
     for peer in 0..3 {
@@ -66,7 +62,7 @@ pub(in crate::chaos) async fn one(ctx: &Ctx) -> anyhow::Result<()> {
     site.stop(4, Signal::TERM).await?;
     fs::remove_dir_all(site.data_dir(4))?;
     let before = traffic(ctx, &site, 0..4).await?;
-    site.join(ctx, 4, 0, "--join").await?;
+    site.join(4, 0, "--join").await?;
     site.wait_for_voters(0, 5).await?;
     wait_until_indexed(&site, 4).await?;
     wait_until_repaired(&site).await?;
@@ -96,8 +92,7 @@ async fn filled(ctx: &Ctx, peers: usize, video_bytes: u64) -> anyhow::Result<Sit
         shoald(site.files(), &["move-blocks", "--data-dir", &data, "--to", &disk])
             .await?
             .expect(0)?;
-        site.launch(peer, &[])?;
-        site.wait_until_ready(ctx, peer).await?;
+        site.boot(peer, &[]).await?;
     }
     site.wait_for_voters(0, peers).await?;
     let photos = (0..20).map(|number| ("photos/2024", 300_000 + number * 67_890));
@@ -107,7 +102,7 @@ async fn filled(ctx: &Ctx, peers: usize, video_bytes: u64) -> anyhow::Result<Sit
         fs::create_dir_all(&folder)?;
         fs::write(folder.join(format!("{seed}")), Content { seed, size }.slice(0, size))?;
     }
-    until(TIMEOUT, async || run(&site, "bucket create files --class 2+1").await.map(drop)).await?;
+    eventually(async || run(&site, "bucket create files --class 2+1").await).await?;
     run(&site, "sync tree shoal://files --preserve").await?;
     wait_until_repaired(&site).await?;
     Ok(site)
@@ -129,17 +124,17 @@ async fn wait_until_repaired(site: &Site) -> anyhow::Result<()> {
         ensure!(report["problems"].as_array().is_some_and(Vec::is_empty), "{report}");
         Ok(())
     };
-    until(3 * TIMEOUT, is_repaired).await.map(drop)
+    eventually_within(3 * TIMEOUT, is_repaired).await
 }
 
 /// Waits until a peer knows which of its adopted blocks are in use, and has freed the others.
 async fn wait_until_indexed(site: &Site, peer: usize) -> anyhow::Result<()> {
     let has_logged = async || {
-        let log = fs::read_to_string(site.data_dir(peer).with_extension("log"))?;
+        let log = fs::read_to_string(&site.daemons[peer].log)?;
         ensure!(log.contains("block references restored freed_blocks="), "{log}");
         Ok(())
     };
-    until(3 * TIMEOUT, has_logged).await.map(drop)
+    eventually_within(3 * TIMEOUT, has_logged).await
 }
 
 /// The bytes that some peers have sent to other peers since they started.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::site::{Client, Site};
 use crate::chaos::context::Ctx;
 use crate::chaos::heal::REPAIR_TIMEOUT;
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{eventually, eventually_within, pause};
 use crate::content::Content;
 use crate::harness::program;
 
@@ -53,14 +53,14 @@ pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
         let files = [small_files(round), large_files(round)].concat();
         let before = total(ctx, &site, RECEIVED).await?;
         let change = Box::pin(async {
-            until(TIMEOUT, async || {
+            eventually(async || {
                 let received = total(ctx, &site, RECEIVED).await? - before;
                 ensure!(received > 8 * MIB, "the peers have received only {received} bytes");
                 Ok(())
             })
             .await?;
             match restarted {
-                Some(peer) => restart(ctx, &mut site, peer, &[]).await,
+                Some(peer) => restart(&mut site, peer, &[]).await,
                 None => raise_level(ctx, &site).await,
             }
         });
@@ -94,7 +94,7 @@ pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
     upload(&site.client, &old_files).await?;
     save_metadata(&site, "old").await?;
     for peer in ALL {
-        restart(ctx, &mut site, peer, &SNAPSHOT_FLAGS).await?;
+        restart(&mut site, peer, &SNAPSHOT_FLAGS).await?;
     }
     raise_level(ctx, &site).await?;
     let new_files = small_files(1);
@@ -102,7 +102,7 @@ pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
     save_metadata(&site, "new").await?;
 
     for source in ["new.snapshot", "new.backup", "old.snapshot", "old.backup"] {
-        Box::pin(restore(ctx, &mut site, source)).await.context(source)?;
+        Box::pin(restore(&mut site, source)).await.context(source)?;
         verify(&site.client, 2, &old_files).await.context(source)?;
         let status = if source.starts_with("new") { 0 } else { 3 };
         for file in &new_files {
@@ -127,7 +127,7 @@ async fn start_released(ctx: &Ctx, flags: &[&str]) -> anyhow::Result<Option<Site
     site.client.run(&[0], &["bucket", "create", REPLICATED]).await?.expect(0)?;
     // The class is refused until the topology has three peers.
     let create = ["bucket", "create", CODED, "--class", "2+1"];
-    until(TIMEOUT, async || site.client.run(&[0], &create).await?.expect(0).map(drop)).await?;
+    eventually(async || site.client.run(&[0], &create).await?.expect(0)).await?;
     Ok(Some(site))
 }
 
@@ -180,10 +180,9 @@ async fn level(client: &Client) -> anyhow::Result<u64> {
     settings["feature_level"].as_u64().context("no feature level")
 }
 
-async fn restart(ctx: &Ctx, site: &mut Site, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
+async fn restart(site: &mut Site, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
     site.stop(peer, Signal::TERM).await?;
-    site.launch(peer, flags)?;
-    site.wait_until_ready(ctx, peer).await?;
+    site.boot(peer, flags).await?;
     site.wait_for_voters(0, ALL.len()).await
 }
 
@@ -207,7 +206,7 @@ async fn settle(client: &Client) -> anyhow::Result<()> {
         ensure!(report["problems"] == Value::Array(Vec::new()), "{report}");
         Ok(())
     };
-    until(REPAIR_TIMEOUT, is_settled).await.map(drop)
+    eventually_within(REPAIR_TIMEOUT, is_settled).await
 }
 
 /// Saves `NAME.backup`, and a later automatic snapshot of the first peer as `NAME.snapshot`.
@@ -220,7 +219,7 @@ async fn save_metadata(site: &Site, name: &str) -> anyhow::Result<()> {
     // A peer takes a snapshot only after a change.
     site.client.run(&[0], &["bucket", "create", name]).await?.expect(0)?;
     let mut snapshot = Vec::new();
-    until(TIMEOUT, async || {
+    eventually(async || {
         let entries = fs::read_dir(site.data_dir(0).join("snapshots"))?;
         let paths = entries.flatten().map(|entry| entry.path());
         let newest = paths.filter(|path| path.extension().is_some_and(|it| it == "backup")).max();
@@ -255,16 +254,12 @@ fn is_compressed(backup: &[u8]) -> Option<bool> {
 }
 
 /// Destroys every peer's metadata, and rebuilds the cluster from the file `source`.
-async fn restore(ctx: &Ctx, site: &mut Site, source: &str) -> anyhow::Result<()> {
-    for peer in ALL {
-        site.stop(peer, Signal::KILL).await?;
-        fs::remove_dir_all(site.data_dir(peer).join("metadata"))?;
-    }
+async fn restore(site: &mut Site, source: &str) -> anyhow::Result<()> {
+    site.lose_metadata().await?;
     site.recover(0, &["--from", source, "--yes"]).await?.expect(0)?;
-    site.launch(0, &[])?;
-    site.wait_until_ready(ctx, 0).await?;
+    site.boot(0, &[]).await?;
     for peer in [1, 2] {
-        site.join(ctx, peer, 0, "--rejoin").await?;
+        site.join(peer, 0, "--rejoin").await?;
     }
     for peer in ALL {
         site.wait_for_voters(peer, ALL.len()).await?;

@@ -13,6 +13,7 @@ use self::model::{CHUNK, Model};
 use self::readers::{AckedVersion, Readers};
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};
+use super::dataset;
 use super::requests::{look, put};
 use super::scale::scaled;
 use super::wait::{Stopwatch, TIMEOUT, until};
@@ -153,9 +154,5 @@ async fn apply(
 
 /// Returns the block bytes that all peers have written since they started.
 pub(super) async fn stored_bytes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<u64> {
-    let mut sum = 0;
-    for url in cluster.urls() {
-        sum += ctx.http.metric(&url, "shoal_store_block_bytes_total").await?;
-    }
-    Ok(sum)
+    dataset::sum(&ctx.http, &cluster.urls(), "shoal_store_block_bytes_total").await
 }

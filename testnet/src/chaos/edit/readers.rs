@@ -11,8 +11,9 @@ use reqwest::Method;
 use sha2::{Digest, Sha256};
 
 use super::super::requests::object_url;
-use super::super::wait::{Stopwatch, TIMEOUT, until};
+use super::super::wait::{Stopwatch, TIMEOUT};
 use super::model::Checksum;
+use crate::chaos::wait::eventually_within;
 use crate::http::Http;
 
 /// An acknowledged version.
@@ -78,14 +79,13 @@ impl<'a> Readers<'a> {
     /// Waits until every reader has completed a download that started after this call.
     pub(super) async fn until_all_read(&self) -> anyhow::Result<()> {
         let now = self.watch.elapsed();
-        until(TIMEOUT * 5, async || {
+        eventually_within(TIMEOUT * 5, async || {
             let began = self.began.borrow();
             let have = began.values().filter(|began| **began >= now).count();
             ensure!(have > 0 && have == began.len(), "{have} of {} readers have read", began.len());
             Ok(())
         })
-        .await?;
-        Ok(())
+        .await
     }
 
     /// Runs one reader per peer until [`Self::stop`], and returns all downloads.

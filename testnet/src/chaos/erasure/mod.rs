@@ -13,7 +13,7 @@ use super::context::{Ctx, TestCluster};
 use super::fsck::{all_replicated, fsck};
 use super::heal::REPAIR_TIMEOUT;
 use super::views::{ensure_voters, leader, running_names};
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, eventually_within, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -76,9 +76,9 @@ pub(super) async fn three_zones(ctx: &Ctx) -> anyhow::Result<()> {
 async fn start(ctx: &Ctx, peers: usize, zones: u16) -> anyhow::Result<TestCluster> {
     // Without a cache, every read decodes.
     let flags = ["--away", "10s", "--cache", "0"].map(ToOwned::to_owned).to_vec();
-    let options = UpOptions { nodes: vec![peers], zones, flags, ..UpOptions::default() };
+    let options = UpOptions { zones, flags, ..UpOptions::peers(peers) };
     let mut cluster = ctx.start_cluster(&options).await?;
-    until(TIMEOUT, async || ensure_voters(cluster.net(), peers).await).await?;
+    cluster.wait_for_voters(peers).await?;
     Ok(cluster)
 }
 
@@ -156,22 +156,19 @@ async fn replace(ctx: &Ctx, cluster: &mut TestCluster, name: &str) -> anyhow::Re
 }
 
 async fn remove(cluster: &TestCluster, url: &str, name: &str) -> anyhow::Result<()> {
-    let remove = async || {
-        shoal(&cluster.files()?, &[url], &["cluster", "remove", name]).await?.expect(0).map(drop)
-    };
-    until(TIMEOUT, remove).await.map(drop)
+    let remove = async || cluster.shoal(url, &["cluster", "remove", name]).await.map(drop);
+    eventually(remove).await
 }
 
 /// Waits until every running peer votes and every block has all its replicas or fragments.
 async fn healed(cluster: &mut TestCluster, url: &str) -> anyhow::Result<()> {
     let peers = running_names(cluster.net()).len();
-    until(REPAIR_TIMEOUT, async || {
+    eventually_within(REPAIR_TIMEOUT, async || {
         pause(std::time::Duration::from_millis(500)).await;
         ensure_voters(cluster.net(), peers).await?;
         all_replicated(cluster, url).await
     })
     .await
-    .map(drop)
 }
 
 /// Waits for a leader, and returns the URL of a running peer.

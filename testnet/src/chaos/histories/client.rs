@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use protocol_api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, LockState};
 use protocol_base::{Cid, Codec, Prng};
 use reqwest::Method;
+use testnet_fakes::lock::lock;
 
 use super::super::outcome::{Outcome, Response, call};
 use super::super::requests::object;
@@ -72,11 +73,11 @@ impl World {
 
     /// Returns the responses that are invalid for their operation.
     pub(super) fn unexpected_responses(&self) -> Vec<String> {
-        self.unexpected_responses.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.unexpected_responses).clone()
     }
 
     fn record_unexpected(&self, what: String) -> Progress {
-        self.unexpected_responses.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+        lock(&self.unexpected_responses).push(what);
         Progress::Counted
     }
 

@@ -1,7 +1,9 @@
 //! Records the operations of one history, with logical start and end times.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use testnet_fakes::lock::lock;
 
 /// Long enough for operations to conflict, and short enough to check quickly.
 const OPERATIONS_MAX: u64 = 240;
@@ -69,11 +71,10 @@ impl<T: Clone> Record<T> {
     }
 
     fn push(&self, event: Event<T>) {
-        // The data stays valid even if another thread panicked.
-        self.events.lock().unwrap_or_else(PoisonError::into_inner).push(event);
+        lock(&self.events).push(event);
     }
 
     pub(super) fn events(&self) -> Vec<Event<T>> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.events).clone()
     }
 }

@@ -38,8 +38,7 @@ const FALSIFIED_MAX: usize = 10;
 pub(crate) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { cables: has_entered(), ..UpOptions::default() };
     let mut cluster = ctx.start_cluster(&options).await?;
-    let urls: Vec<String> =
-        cluster.names().iter().map(|name| cluster.url(name)).collect::<Result<_, _>>()?;
+    let urls: Vec<String> = cluster.urls();
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", cluster.url("a0")?);
     call(ctx.http.request(Method::PUT, &bucket)).await.done().context("creating the bucket")?;
 

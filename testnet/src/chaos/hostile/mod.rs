@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use self::requests::{Request, requests};
 use self::wire::Wire;
 use super::context::{Ctx, TestCluster};
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, eventually};
 use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 use crate::http::Http;
@@ -36,8 +36,7 @@ const HELD: usize = 100;
 const GROWTH_BYTES_MAX: u64 = 32 << 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let options = UpOptions { nodes: vec![2], replicas: 2, ..UpOptions::default() };
-    let mut cluster = ctx.start_cluster(&options).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::peers(2).replicas(2)).await?;
     let known = Content { seed: 1, size: (3 << 20) + 1 };
     let cid = ctx.http.upload(&cluster.url("a1")?, known).await?.cid;
     let target = Target::of(&cluster, "a0")?;
@@ -73,7 +72,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     works(&cluster, known, &cid).await.context("while connections are held")?;
     drop(held);
     works(&cluster, known, &cid).await.context("after the rounds")?;
-    until(TIMEOUT, async || {
+    eventually(async || {
         let grown = target.resident_bytes()?.saturating_sub(resident_before);
         ensure!(grown < GROWTH_BYTES_MAX, "resident memory grew by {grown} bytes");
         Ok(())
@@ -160,13 +159,12 @@ async fn flood(
         sent?;
     }
     // The peer port sends no response, so wait until the daemon has counted every connection.
-    until(TIMEOUT, async || {
+    eventually(async || {
         let seen = refused().await?.saturating_sub(refused_before);
         ensure!(seen >= rounds as u64, "{seen} of {rounds} connections were refused");
         Ok(())
     })
-    .await?;
-    Ok(())
+    .await
 }
 
 /// Opens connections that stall partway through a request head or a handshake.

@@ -11,8 +11,9 @@ use tokio::sync::oneshot;
 use super::super::context::{Ctx, TestCluster};
 use super::super::outsider::{Outsider, silent};
 use super::super::scale::scaled;
-use super::super::wait::{TIMEOUT, pause, until};
+use super::super::wait::pause;
 use super::forge::{Head, Signer};
+use crate::chaos::wait::eventually;
 use crate::content::Content;
 use crate::http::Http;
 
@@ -102,7 +103,7 @@ pub(super) async fn each(
         let liar = liar.as_ref().context("no malicious peer")?;
         ensure!(liar.publish(vec![defect]).await? == 1, "{name}: it was not sent");
         for (url, before) in urls.iter().zip(before) {
-            until(TIMEOUT, async || {
+            eventually(async || {
                 let now = refused(&ctx.http, url).await?;
                 ensure!(now == before + 1, "{name}: {} refused at {url}", now - before);
                 Ok(())
@@ -158,7 +159,7 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
             liar.connect(address).await?;
         }
         let mut at = 0;
-        until(TIMEOUT, async || {
+        eventually(async || {
             // Every second peer omits the version byte, so its messages appear to have a future
             // version.
             let defect = |at| versioned(format!("lie {at} of {number}").as_bytes());
@@ -176,7 +177,7 @@ async fn flood_all(urls: &[String], addresses: &[String]) -> anyhow::Result<Floo
         // The ban must persist when the peer reconnects.
         let address = addresses.first().context("no daemons")?;
         let closed = liar.times_closed(address)?;
-        until(TIMEOUT, async || {
+        eventually(async || {
             liar.dial(address).await?;
             ensure!(
                 liar.times_closed(address)? > closed,

@@ -8,7 +8,7 @@ mod forge;
 mod gossip;
 mod terminal;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -18,17 +18,17 @@ use protocol_base::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
 use protocol_base::{Cid, ClusterId};
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use reqwest::Method;
+use testnet_fakes::lock::lock;
 
 use self::catalog::{Catalog, Defect, Served};
 use self::forge::Signer;
 use self::terminal::SharedContent;
-use super::catalogs::{self, search};
-use super::client::shoal;
+use super::catalogs::{self, counts, search};
 use super::context::{Ctx, TestCluster};
 use super::outcome::call;
 use super::outsider::{Outsider, silent};
 use super::scale::{is_full, scaled};
-use super::wait::{Stopwatch, TIMEOUT, until};
+use super::wait::{Stopwatch, TIMEOUT, eventually, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 use crate::process;
@@ -79,7 +79,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     // own.
     announce_again(&cluster, &liars).await?;
     wait_for_states(ctx, &cluster, &liars).await?;
-    until(TIMEOUT, async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
+    eventually(async || Ok(ctx.http.check(&b0, &unlisted.0.to_string(), UNLISTED).await?))
         .await
         .context("a provider that serves only the first block")?;
     costly(ctx, &cluster).await.context("expensive queries")?;
@@ -136,7 +136,7 @@ async fn put(ctx: &Ctx, url: &str, name: &str, content: Content) -> anyhow::Resu
 /// Publishes content by CID only, and returns its root CID and root block.
 async fn unlisted(ctx: &Ctx, cluster: &TestCluster, url: &str) -> anyhow::Result<(Cid, Bytes)> {
     let cid = ctx.http.upload(url, UNLISTED).await?.cid;
-    shoal(&cluster.files()?, &[url], &["publish", &cid]).await?.expect(0)?;
+    cluster.shoal(url, &["publish", &cid]).await?;
     let block = ctx.http.request(Method::GET, &format!("{url}/api/v1/blocks/{cid}"));
     Ok((cid.parse()?, call(block).await.done()?.body))
 }
@@ -144,19 +144,13 @@ async fn unlisted(ctx: &Ctx, cluster: &TestCluster, url: &str) -> anyhow::Result
 /// Waits until `word` has exactly one hit through every peer.
 async fn finds_one(ctx: &Ctx, cluster: &TestCluster, word: &str) -> anyhow::Result<()> {
     for url in cluster.urls() {
-        until(TIMEOUT, async || {
-            let found = search(ctx, &url, word).await?;
-            ensure!(found.total == 1, "{word:?} finds {found:?} at {url}");
-            Ok(())
-        })
-        .await?;
+        counts(ctx, &url, word, 1).await?;
     }
     Ok(())
 }
 
 async fn clusters(ctx: &Ctx, url: &str) -> anyhow::Result<Vec<KnownCluster>> {
-    let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-    let known: Clusters = call(request).await.done()?.document()?;
+    let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
     Ok(known.clusters)
 }
 
@@ -172,8 +166,7 @@ async fn follower_head(
     cluster: &TestCluster,
     outsider: &Outsider,
 ) -> anyhow::Result<Bytes> {
-    let view = ctx.http.get(&format!("{}/api/v1/cluster", cluster.url("a0")?)).await?;
-    let view: Cluster = serde_json::from_str(&view)?;
+    let view: Cluster = ctx.http.resource(&cluster.url("a0")?, "cluster").await?;
     let leader = view.leader.context("there is no leader")?;
     let other = if cluster.node("a0")?.peer_id == leader { "a1" } else { "a0" };
     let (returned, _) =
@@ -198,7 +191,7 @@ async fn gossip_and_wait(
     ensure!(sent == 2, "{sent} of 2 messages were sent");
     for url in cluster.urls() {
         let heard = async || known(ctx, &url, marker.cluster()).await.map(drop);
-        until(TIMEOUT, heard).await?;
+        eventually(heard).await?;
     }
     Ok(())
 }
@@ -215,7 +208,7 @@ async fn replays(
     let gone = format!("{a0}/api/v1/objects/harbour/wreck.bin");
     call(ctx.http.request(Method::DELETE, &gone)).await.done()?;
     let a = protocol_federation::catalog::Head::checked(past)?.cluster();
-    until(TIMEOUT, async || {
+    eventually(async || {
         ensure!(search(ctx, &b0, "wreck").await?.total == 0, "the object is still searchable");
         let known = known(ctx, &b0, a).await?;
         ensure!(known.held == known.entries, "{known:?}");
@@ -264,20 +257,17 @@ async fn offer(
     for defect in Defect::ALL {
         let served = Arc::<Mutex<Served>>::default();
         let answering = Arc::clone(&served);
-        let handler = move |request: &[u8]| {
-            // The data stays valid even if another thread panicked.
-            answering.lock().unwrap_or_else(PoisonError::into_inner).answer(request)
-        };
+        let handler = move |request: &[u8]| lock(&answering).answer(request);
         let outsider = Outsider::start(Box::new(handler), None).await?;
         let catalog = if defect == Defect::Names {
-            let mut served = served.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut served = lock(&served);
             let entries = terminal::entries(&mut served, shared);
             Catalog::new(defect, entries, &outsider.address, honest)?
         } else {
             Catalog::lying(defect, &outsider.address, honest)?
         };
         let (id, entries, head) = (catalog.cluster(), catalog.len(), catalog.head.clone());
-        served.lock().unwrap_or_else(PoisonError::into_inner).catalogs.insert(id, catalog);
+        lock(&served).catalogs.insert(id, catalog);
         for address in cluster.addresses()? {
             outsider.connect(&address).await?;
         }
@@ -295,7 +285,7 @@ async fn announce_again(cluster: &TestCluster, liars: &[ForgedCluster]) -> anyho
             liar.outsider.connect(&address).await?;
         }
         let head = {
-            let served = liar.served.lock().unwrap_or_else(PoisonError::into_inner);
+            let served = lock(&liar.served);
             let catalog = served.catalogs.get(&liar.cluster).context("the peer has no catalog")?;
             catalog.head_now(&liar.outsider.address)?
         };
@@ -360,7 +350,7 @@ async fn wrong_bytes(
     let own = format!("{b0}/api/v1/content/{}", terminal::nowhere());
     let read = call(ctx.http.request(Method::GET, &own)).await;
     ensure!(read.done().is_err(), "wrong bytes were passed on");
-    let wrong = liar.served.lock().unwrap_or_else(PoisonError::into_inner).wrong_blocks;
+    let wrong = lock(&liar.served).wrong_blocks;
     ensure!(wrong > 0, "the malicious peer received no request");
     // The peer stays connected, because its catalog is valid.
     ensure!(liar.outsider.is_connected(&cluster.address("b0")?)?, "the peer was disconnected");

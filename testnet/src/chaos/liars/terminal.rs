@@ -6,7 +6,6 @@ use bytes::Bytes;
 use protocol_api::Found;
 use protocol_base::{Cid, Codec};
 
-use super::super::client::shoal;
 use super::super::context::{Ctx, TestCluster};
 use super::catalog::{Served, entry};
 use super::forge::Entry;
@@ -84,7 +83,7 @@ async fn run_checked(
     url: &str,
     arguments: &[&str],
 ) -> anyhow::Result<String> {
-    let ended = shoal(&cluster.files()?, &[url], arguments).await?.expect(0)?;
+    let ended = cluster.shoal(url, arguments).await?;
     for text in [&ended.out, &ended.err] {
         let found = text.chars().find(|c| !is_safe(*c));
         ensure!(found.is_none(), "{arguments:?} prints {found:?}: {text:?}");

@@ -16,8 +16,8 @@ use super::context::{Ctx, TestCluster};
 use super::erasure::ensure_converted;
 use super::fsck::all_replicated;
 use super::heal::REPAIR_TIMEOUT;
-use super::views::{ensure_voters, running_names};
-use super::wait::{TIMEOUT, pause, until};
+use super::views::running_names;
+use super::wait::{eventually, eventually_within, pause, until};
 use crate::harness::UpOptions;
 use crate::harness::cables::has_entered;
 
@@ -106,16 +106,16 @@ impl<'a> KillTest<'a> {
     async fn start(ctx: &'a Ctx, role: Role) -> anyhow::Result<Self> {
         let peers = if role == Role::Distributor { 5 } else { 3 };
         let flags = ["--cache", "0", "--grace", "1s"].map(str::to_owned).to_vec();
-        let options = UpOptions { nodes: vec![peers], flags, cables: true, ..UpOptions::default() };
+        let options = UpOptions { flags, cables: true, ..UpOptions::peers(peers) };
         let mut cluster = ctx.start_cluster(&options).await?;
-        until(TIMEOUT, async || ensure_voters(cluster.net(), peers).await).await?;
+        cluster.wait_for_voters(peers).await?;
         cluster.net().create_s3_keys().await?;
         let class = if role.is_coded() { "2+1" } else { "replicated" };
         let create = ["bucket", "create", BUCKET, "--class", class];
         let dir = cluster.files()?;
         let url = cluster.url(GATEWAY)?;
         // The class is refused until the topology has enough peers.
-        until(TIMEOUT, async || shoal(&dir, &[&url], &create).await?.expect(0).map(drop)).await?;
+        eventually(async || shoal(&dir, &[&url], &create).await?.expect(0)).await?;
         let mut test = Self { ctx, cluster, role, finished: Vec::new() };
         test.limit_links(Some(LINK_BYTES_PER_S))?;
         Ok(test)
@@ -191,7 +191,7 @@ impl<'a> KillTest<'a> {
 
     /// Admits the middle third of each upload, and returns the next peer that acts in the role.
     async fn find_victim(&self, uploads: &[Upload]) -> anyhow::Result<String> {
-        until(TIMEOUT, async || {
+        eventually(async || {
             for upload in uploads {
                 ensure!(upload.proxy.is_at_limit(), "{:?} has not sent a third", upload.kind);
             }
@@ -205,18 +205,15 @@ impl<'a> KillTest<'a> {
             candidates.push((name, before));
         }
         uploads.iter().for_each(|upload| upload.proxy.set_limit(upload.bytes() * 2 / 3));
-        let mut victim = String::new();
-        until(TIMEOUT, async || {
+        eventually(async || {
             for (name, before) in &candidates {
                 if self.metric(name, counter).await? > *before {
-                    victim.clone_from(name);
-                    return Ok(());
+                    return Ok(name.clone());
                 }
             }
             bail!("{counter} has not risen on any peer")
         })
-        .await?;
-        Ok(victim)
+        .await
     }
 
     /// Returns a number that, after the kill, rises with each block that takes the fallback path.
@@ -241,7 +238,7 @@ impl<'a> KillTest<'a> {
             }
             all_replicated(&self.cluster, &url).await
         };
-        until(REPAIR_TIMEOUT, is_settled).await.map(drop)
+        eventually_within(REPAIR_TIMEOUT, is_settled).await
     }
 
     /// Fails while any peer has a replica of a leaf, or a surplus fragment.

@@ -8,17 +8,18 @@ mod record;
 mod task;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
+use testnet_fakes::lock::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
-use super::wait::{TIMEOUT, until, within};
+use super::wait::{TIMEOUT, eventually, within};
 use task::{Command, Task};
 
 pub(super) use codec::RawResponse;
@@ -64,8 +65,7 @@ pub(super) fn silent() -> Handler {
 }
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    // The data stays valid even if another thread panicked.
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&seen)
 }
 
 /// Splits an address that ends in `/p2p/ID` into the peer ID and the transport address.
@@ -102,7 +102,7 @@ impl Outsider {
     pub(super) async fn connect(&self, address: &str) -> anyhow::Result<()> {
         let (peer, bare) = named(address)?;
         self.command(|done| Command::Dial { peer, address: bare, done }).await?;
-        until(TIMEOUT, async || {
+        eventually(async || {
             ensure!(
                 lock(&self.seen).listeners.contains(&peer),
                 "{peer} is not subscribed to gossip"
@@ -110,7 +110,6 @@ impl Outsider {
             Ok(())
         })
         .await
-        .map(drop)
     }
 
     /// Starts dialling a peer, without waiting for the result.

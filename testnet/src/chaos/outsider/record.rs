@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use anyhow::ensure;
@@ -15,6 +15,7 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{
     StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt as _, SubstreamBox,
 };
+use testnet_fakes::lock::lock;
 
 /// A scenario that exceeds this fails, because its capture would be incomplete.
 const BYTES_MAX: usize = 512 << 20;
@@ -29,11 +30,6 @@ type Buffer = Arc<Mutex<Vec<u8>>>;
 pub(in super::super) struct Record {
     streams: Arc<Mutex<Vec<Buffer>>>,
     bytes: Arc<AtomicUsize>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The data stays valid even if another thread panicked.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Record {

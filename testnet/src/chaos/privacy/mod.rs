@@ -13,16 +13,14 @@ use anyhow::{Context, ensure};
 use protocol_api::Clusters;
 use protocol_base::{Cid, Prng};
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
-use reqwest::Method;
 
 use self::crawler::Observed;
 use self::operations::Work;
 use self::timing::Comparison;
 use super::context::Ctx;
-use super::outcome::call;
 use super::outsider::{Outsider, Record, silent};
 use super::scale::scaled;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{eventually, pause};
 use crate::harness::UpOptions;
 
 /// A marker in all private text: keys, tags, buckets, users, locks, queries and content.
@@ -45,9 +43,7 @@ const BURST: usize = 500;
 const PAUSE: Duration = Duration::from_millis(2);
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let cluster = ctx
-        .start_cluster(&UpOptions { nodes: vec![3], replicas: 2, ..UpOptions::default() })
-        .await?;
+    let cluster = ctx.start_cluster(&UpOptions::peers(3).replicas(2)).await?;
     let addresses = cluster.addresses()?;
     let record = Record::default();
     let recorder = Outsider::start(silent(), Some(record.clone())).await?;
@@ -69,10 +65,9 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     // Wait until every peer has applied and announced the last change.
     let (changes, entries) = work.published();
-    until(TIMEOUT, async || {
+    eventually(async || {
         for (url, address) in cluster.urls().iter().zip(&addresses) {
-            let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/catalog/clusters"));
-            let known: Clusters = call(request).await.done()?.document()?;
+            let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
             ensure!(known.own.entries == entries, "{:?} instead of {entries} entries", known.own);
             crawler::crawl(&recorder, address, &mut observed).await?;
         }
@@ -200,7 +195,7 @@ async fn requests(
 /// Checks that the DHT has provider records for public content and none for private content.
 async fn provided(requester: &Outsider, private: &[Cid], public: &[Cid]) -> anyhow::Result<()> {
     let name = |cid: &Cid| ProviderKey::of(cid).0.to_vec();
-    until(TIMEOUT, async || {
+    eventually(async || {
         for cid in public.iter().take(PROVIDED_MAX) {
             if requester.providers(&name(cid)).await? > 0 {
                 return Ok(());

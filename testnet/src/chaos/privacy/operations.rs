@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Prng};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
+use testnet_fakes::lock::lock;
 
 use super::super::outcome::{Response, call};
 use super::{PRIVATE, PUBLIC};
@@ -74,8 +75,7 @@ impl Work {
     }
 
     fn roots(&self) -> MutexGuard<'_, Roots> {
-        // The data stays valid even if another thread panicked.
-        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.roots)
     }
 
     /// Returns the roots and leaves that must not leak.

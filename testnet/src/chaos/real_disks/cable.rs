@@ -8,10 +8,11 @@ use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::ensure;
 use rustix::io::Errno;
+use testnet_fakes::lock::lock;
 
 const FORGET: u32 = 2;
 const GETATTR: u32 = 3;
@@ -63,7 +64,7 @@ impl Cable {
     }
 
     pub(super) fn set(&self, fault: Option<CableFault>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        *lock(&self.0) = fault;
     }
 
     fn serve(&self, mut channel: File, image: &File) {
@@ -90,7 +91,7 @@ impl Cable {
         let words = |words: &[u32]| words.iter().flat_map(|word| word.to_ne_bytes()).collect();
         let offset = || u64::from_ne_bytes(field(arguments, 8));
         let size = || u32::from_ne_bytes(field(arguments, 16));
-        let fault = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let fault = *lock(&self.0);
         match (opcode, fault) {
             (READ, Some(CableFault::ReadsFail))
             | (READ | WRITE | FSYNC, Some(CableFault::Unplugged)) => Err(Errno::IO),

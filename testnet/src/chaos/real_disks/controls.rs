@@ -7,10 +7,10 @@ use std::slice;
 use anyhow::{Context, ensure};
 
 use super::disk::{Disk, FileSystem};
-use super::peer::Peer;
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use super::shim::{ANY_PATH, SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
+use crate::chaos::peer::Peer;
 use crate::chaos::requests::get;
 use crate::content::Content;
 

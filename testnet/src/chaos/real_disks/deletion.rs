@@ -10,10 +10,10 @@ use super::disk::{Disk, FileSystem};
 use super::full_disk::{
     SMALL_DISK_BYTES, SMALL_OBJECT_BYTES, name_of, read_back, write_until_full,
 };
-use super::peer::Peer;
 use super::pool::{POOL_BYTES, Pool};
 use crate::chaos::context::Ctx;
 use crate::chaos::outcome::send;
+use crate::chaos::peer::Peer;
 use crate::chaos::requests::{object, put};
 use crate::chaos::scale::scaled;
 use crate::chaos::wait::until;

@@ -6,14 +6,15 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
 use super::cable::Cable;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::eventually;
+use crate::harness::output_of;
 
 /// The file that takes up the free space.
 const BALLAST: &str = "ballast";
@@ -42,7 +43,7 @@ impl fmt::Display for FileSystem {
 
 /// An image and its mount point. The pool that created it also removes it.
 #[derive(Clone, Debug)]
-pub(super) struct Disk {
+pub(in crate::chaos) struct Disk {
     image: PathBuf,
     mount_point: PathBuf,
 }
@@ -80,7 +81,7 @@ impl Disk {
     }
 
     /// Returns the mount point.
-    pub(super) fn path(&self) -> &Path {
+    pub(in crate::chaos) fn path(&self) -> &Path {
         &self.mount_point
     }
 
@@ -94,12 +95,12 @@ impl Disk {
     pub(super) async fn unmount(&self) -> anyhow::Result<()> {
         let attribute = self.backing_file_attribute()?;
         let unmount = async || output_of(Command::new("umount").arg(self.path())).map(drop);
-        until(TIMEOUT, unmount).await?;
+        eventually(unmount).await?;
         let is_detached = async || {
             ensure!(!self.is_named_by(&attribute), "{} is still attached", self.image.display());
             Ok(())
         };
-        until(TIMEOUT, is_detached).await.map(drop)
+        eventually(is_detached).await
     }
 
     /// Returns the sysfs file in which the mounted loop device names its image. Fails unless that
@@ -180,14 +181,6 @@ fn loop_device_at(mounts: &str, path: &Path) -> Option<u32> {
     let escaped = path.to_str()?.replace(' ', "\\040");
     let line = mounts.lines().rfind(|line| line.split(' ').nth(1) == Some(&escaped))?;
     line.split(' ').next()?.strip_prefix("/dev/loop")?.parse().ok()
-}
-
-/// Runs a command that must succeed, and returns its standard output.
-pub(super) fn output_of(command: &mut Command) -> anyhow::Result<String> {
-    let output = command.stdin(Stdio::null()).output();
-    let output = output.with_context(|| format!("cannot run {command:?}"))?;
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8(output.stdout)?)
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@ use anyhow::{Context, ensure};
 use rustix::process::Signal;
 
 use super::disk::FileSystem;
-use super::peer::Peer;
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use super::shim::{SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::peer::Peer;
+use crate::chaos::wait::eventually;
 use crate::content::Content;
 use crate::http::Http;
 
@@ -124,7 +124,7 @@ async fn sync_on_full_pool(pool: &Pool, shim: &SyncShim, peer: &Peer) -> anyhow:
         ensure!(shim.first_hit().is_some() && peer.is_paused(), "the daemon did not sync");
         Ok(())
     };
-    until(TIMEOUT, is_stopped).await?;
+    eventually(is_stopped).await?;
     pool.outer().fill()?;
     peer.signal(Signal::CONT)
 }
@@ -137,6 +137,6 @@ async fn wait_for_compaction(http: &Http, url: &str, records: usize) -> anyhow::
         ensure!(!used().await.is_ok_and(|used| used >= limit), "garbage remains");
         Ok(())
     };
-    until(TIMEOUT, has_ended).await?;
+    eventually(has_ended).await?;
     used().await.map(drop)
 }

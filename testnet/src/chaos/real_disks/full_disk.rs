@@ -7,11 +7,11 @@ use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 
 use super::disk::{Disk, FileSystem};
-use super::peer::Peer;
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use crate::chaos::context::Ctx;
+use crate::chaos::peer::Peer;
 use crate::chaos::requests::{get, put};
-use crate::chaos::wait::{TIMEOUT, pause, until};
+use crate::chaos::wait::{eventually, pause};
 use crate::chaos::workload::Clients;
 use crate::content::Content;
 use crate::http::Http;
@@ -103,7 +103,7 @@ async fn fill_with_small_objects(
     }
     // The deletion needs a metadata write, for which the peer must have left room.
     let delete = async || Ok(http.delete(&url, &pinned).await?);
-    until(TIMEOUT, delete).await.context("a deletion on the full disk")?;
+    eventually(delete).await.context("a deletion on the full disk")?;
 
     pool.cut_power(slice::from_mut(peer)).await?;
     peer.start(http, &[]).await.context("a start on a full disk")?;

@@ -9,16 +9,16 @@ use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
 use super::cable::{Cable, CableFault};
-use super::disk::{Disk, FileSystem, output_of};
-use super::peer::{Peer, wait_for_voters};
+use super::disk::{Disk, FileSystem};
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use crate::chaos::client::{CommandOutput, shoal};
 use crate::chaos::context::Ctx;
+use crate::chaos::peer::{Peer, wait_for_voters};
 use crate::chaos::requests::{get, put};
 use crate::chaos::scale::scaled;
-use crate::chaos::wait::{TIMEOUT, pause, until, within};
+use crate::chaos::wait::{TIMEOUT, eventually, pause, until, within};
 use crate::content::Content;
-use crate::harness::tokens;
+use crate::harness::{output_of, tokens};
 
 /// The size of the tree, which consists of the system's programs.
 const TREE_BYTES: u64 = 24 << 20;
@@ -185,7 +185,7 @@ impl<'a> Site<'a> {
                 ensure!(self.disks.iter().all(names), "a failed disk is not named: {report}");
                 Ok(())
             };
-            until(TIMEOUT, is_named).await?;
+            eventually(is_named).await?;
             // This must find nothing to delete.
             self.shoal(0, "fsck --delete-lost").await?;
         }
@@ -213,6 +213,6 @@ impl<'a> Site<'a> {
         self.shoal(0, &format!("sync shoal://home/tree {copy}")).await?.expect(0)?;
         output_of(Command::new("diff").args(["-r", "tree", &copy]).current_dir(self.files.path()))?;
         let seed = 20 + u32::try_from(round)?;
-        until(TIMEOUT, async || self.put(0, &copy, seed).await).await.map(drop)
+        eventually(async || self.put(0, &copy, seed).await).await
     }
 }

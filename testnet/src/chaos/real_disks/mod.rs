@@ -12,7 +12,6 @@ pub(super) mod failed_syncs;
 pub(super) mod full_disk;
 pub(super) mod loose_cable;
 pub(super) mod mounts;
-mod peer;
 mod pool;
 pub(super) mod power_cuts;
 pub(super) mod setup_cuts;

@@ -9,13 +9,14 @@ use std::process::Command;
 use anyhow::ensure;
 use tokio::process::Child;
 
-use super::disk::{FileSystem, output_of};
-use super::peer::Peer;
+use super::disk::FileSystem;
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
-use crate::chaos::catalogs::search;
+use crate::chaos::catalogs::counts;
 use crate::chaos::context::Ctx;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::peer::Peer;
+use crate::chaos::wait::eventually;
 use crate::content::Content;
+use crate::harness::output_of;
 
 const CONTENT: Content = Content { seed: 1, size: 3 << 20 };
 
@@ -64,12 +65,7 @@ pub(in crate::chaos) async fn mergerfs(ctx: &Ctx) -> anyhow::Result<()> {
         peer.data_dir = merged.path.join("data");
         peer.start(&ctx.http, &[]).await?;
         ctx.http.put(&peer.url(), &format!("box/invoice-{count}"), CONTENT).await?;
-        let finds_all = async || {
-            let found = search(ctx, &peer.url(), "invoice").await?;
-            ensure!(found.total == count, "expected {count} hits: {found:?}");
-            Ok(())
-        };
-        until(TIMEOUT, finds_all).await?;
+        counts(ctx, &peer.url(), "invoice", count).await?;
         peer.kill().await?;
     }
 
@@ -108,7 +104,7 @@ impl Mergerfs {
             ensure!(path.metadata()?.dev() != branch.metadata()?.dev(), "mergerfs is not mounted");
             Ok(())
         };
-        until(TIMEOUT, is_mounted).await?;
+        eventually(is_mounted).await?;
         Ok(Self { path, _server: server })
     }
 }

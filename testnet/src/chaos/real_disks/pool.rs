@@ -11,10 +11,10 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
-use super::disk::{Disk, FileSystem, output_of};
-use super::peer::Peer;
+use super::disk::{Disk, FileSystem};
 use crate::chaos::context::Ctx;
-use crate::harness::cables;
+use crate::chaos::peer::Peer;
+use crate::harness::{cables, output_of};
 
 /// A size that suits most scenarios. XFS needs at least 300 MiB.
 pub(super) const DISK_BYTES: u64 = 512 << 20;

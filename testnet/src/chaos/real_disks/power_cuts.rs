@@ -5,12 +5,12 @@
 use anyhow::{Context, ensure};
 
 use super::disk::FileSystem;
-use super::peer::{Peer, start_cluster, wait_for_voters};
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use super::shim::{ANY_PATH, SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
+use crate::chaos::peer::{Peer, start_cluster, wait_for_voters};
 use crate::chaos::scale::scaled;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::eventually;
 use crate::chaos::workload::Clients;
 
 const CLIENTS: u64 = 6;
@@ -40,7 +40,7 @@ async fn cut_repeatedly(ctx: &Ctx, pool: &Pool, peers: &mut [Peer]) -> anyhow::R
         // Every other cut comes just before a sync, when the most data is unsynced.
         if cut % 2 == 1 {
             shim.arm(SyncFault::Stop, cut..=cut, ANY_PATH)?;
-            until(TIMEOUT, async || shim.first_hit().map(drop).context("no sync")).await?;
+            eventually(async || shim.first_hit().map(drop).context("no sync")).await?;
             shim.disarm()?;
         }
         for peer in peers.iter_mut() {

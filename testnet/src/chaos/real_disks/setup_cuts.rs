@@ -13,15 +13,15 @@ use futures::future::try_join_all;
 use reqwest::Method;
 
 use self::Step::{Backup, Delete, Invite, Offline, Second, Start, Upload};
-use super::disk::{FileSystem, output_of};
-use super::peer::Peer;
+use super::disk::FileSystem;
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use super::shim::{ANY_PATH, SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
+use crate::chaos::peer::Peer;
 use crate::chaos::scale::scaled;
-use crate::chaos::wait::{TIMEOUT, until};
+use crate::chaos::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
-use crate::harness::tokens;
+use crate::harness::{output_of, tokens};
 use crate::http::Http;
 
 /// One action of an operator. In arguments, `@` is the directory that holds all files of a case.
@@ -215,7 +215,7 @@ impl<'a> Site<'a> {
         self.perform(case.after).await?;
         let url = self.peers[usize::from(matches!(case.interrupted, Second(_)))].url();
         for (cid, content) in &self.stored {
-            until(TIMEOUT, async || Ok(self.http.check(&url, cid, *content).await?)).await?;
+            eventually(async || Ok(self.http.check(&url, cid, *content).await?)).await?;
         }
         self.http.upload(&self.peers[0].url(), Content { seed: 0, size: 100_000 }).await?;
         ensure!(!case.vacated.is_some_and(|name| self.root.join(name).is_dir()), "segments remain");

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::disk::output_of;
+use crate::harness::output_of;
 
 /// The pattern that matches every path.
 pub(super) const ANY_PATH: &str = "/";

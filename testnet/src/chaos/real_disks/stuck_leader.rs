@@ -11,13 +11,13 @@ use reqwest::Method;
 use serde::Serialize;
 
 use super::disk::{Disk, FileSystem};
-use super::peer::{Peer, start_cluster, wait_for_voters};
 use super::pool::{DISK_BYTES, POOL_BYTES, Pool};
 use super::shim::{ANY_PATH, SyncFault, SyncShim};
 use crate::chaos::context::Ctx;
 use crate::chaos::outcome::send;
+use crate::chaos::peer::{Peer, start_cluster, wait_for_voters};
 use crate::chaos::requests::get;
-use crate::chaos::wait::{Stopwatch, TIMEOUT, until};
+use crate::chaos::wait::{Stopwatch, TIMEOUT, eventually, until};
 use crate::chaos::workload::{Clients, Workload};
 use crate::http::Http;
 
@@ -139,17 +139,12 @@ async fn depose(
     workload: &Workload,
     fault: &DiskFault,
 ) -> anyhow::Result<Duration> {
-    let mut leader = 0;
-    until(TIMEOUT, async || {
-        leader = leader_seen_by(http, &peers[0], peers).await?;
-        Ok(())
-    })
-    .await?;
+    let leader = eventually(async || leader_seen_by(http, &peers[0], peers).await).await?;
     let stuck = &peers[leader];
     let disk = &disks[leader];
     let watch = Stopwatch::start();
     (fault.begin)(disk)?;
-    let others = peers.iter().filter(|peer| peer.name() != stuck.name());
+    let others = peers.iter().filter(|peer| peer.name != stuck.name);
     let resumed = others.map(|peer| {
         until(TIMEOUT, async move || {
             (fault.sustain)(disk)?;
@@ -167,14 +162,14 @@ async fn depose(
         ensure!(problem.contains("disk"), "the stuck peer is not ready, but says: {problem}");
         Ok(())
     };
-    until(TIMEOUT, names_its_disk).await.with_context(|| stuck.log())?;
+    eventually(names_its_disk).await.with_context(|| stuck.log())?;
     // The stuck peer has lost contact with the leader, but the cluster needs no recovery.
     let refusal = get(http, &stuck.url(), "steady/0").await?.expect(503)?.problem();
     ensure!(refusal.contains("disk") && !refusal.contains("recover"), "refused with: {refusal}");
 
     (fault.end)(disk)?;
     wait_for_voters(http, peers).await?;
-    until(TIMEOUT, async || workload.write(&stuck.url()).await).await?;
+    eventually(async || workload.write(&stuck.url()).await).await?;
     Ok(took)
 }
 
@@ -183,5 +178,5 @@ async fn leader_seen_by(http: &Http, observer: &Peer, peers: &[Peer]) -> anyhow:
     let cluster = observer.cluster(http).await?;
     let leader = cluster.peers.iter().find(|peer| Some(&peer.peer_id) == cluster.leader.as_ref());
     let name = &leader.context("there is no leader")?.name;
-    peers.iter().position(|peer| peer.name() == *name).context("the leader is unknown")
+    peers.iter().position(|peer| peer.name == *name).context("the leader is unknown")
 }

@@ -1,8 +1,10 @@
 //! Collects request latencies and formats their percentiles.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
+
+use testnet_fakes::lock::lock;
 
 use super::client::RequestKind;
 
@@ -15,17 +17,17 @@ impl Latencies {
     pub(super) fn took(&self, what: RequestKind, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
         // The data stays valid even if another thread panicked.
-        let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = lock(&self.0);
         times.entry(what).or_default().push(micros);
     }
 
     pub(super) fn forget(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        lock(&self.0).clear();
     }
 
     /// Returns one line per kind of request, with its count and percentiles in milliseconds.
     pub(super) fn lines(&self) -> Vec<String> {
-        let times = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let times = lock(&self.0).clone();
         let lines = times.into_iter().map(|(what, mut micros)| {
             micros.sort_unstable();
             let at = |permille: usize| {

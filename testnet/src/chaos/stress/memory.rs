@@ -1,9 +1,10 @@
 //! Samples a daemon's resident memory during the stress run.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::Context;
+use testnet_fakes::lock::lock;
 
 use super::pause;
 use crate::process;
@@ -31,8 +32,7 @@ impl Memory {
             loop {
                 let bytes =
                     process::resident_bytes(self.pid).context("the daemon is not running")?;
-                // The data stays valid even if another thread panicked.
-                self.seen.lock().unwrap_or_else(PoisonError::into_inner).push(bytes);
+                lock(&self.seen).push(bytes);
                 pause(EVERY).await;
             }
         };
@@ -46,7 +46,7 @@ impl Memory {
     /// Splits the samples into `parts` intervals and returns each mean. Empty if there are no
     /// samples.
     pub(super) fn means(&self, parts: usize) -> Vec<u64> {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = lock(&self.seen);
         if seen.is_empty() {
             return Vec::new();
         }

@@ -54,8 +54,7 @@ const PARTS: usize = 10;
 const DRIFT_PART: u64 = 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let flags = ["--grace", GRACE].map(str::to_owned).to_vec();
-    let mut cluster = ctx.start_cluster(&UpOptions { flags, ..UpOptions::default() }).await?;
+    let mut cluster = ctx.start_cluster(&UpOptions::default().flags(&["--grace", GRACE])).await?;
     let urls = cluster.urls();
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", urls[0]);
     let settings = serde_json::json!({ "keep_versions": 1 });

@@ -79,7 +79,7 @@ pub(super) async fn ensure_stored(
 
 pub(super) async fn three_peers(ctx: &Ctx, flags: &[&str]) -> anyhow::Result<TestCluster> {
     let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-    ctx.start_cluster(&UpOptions { nodes: vec![3], flags, ..UpOptions::default() }).await
+    ctx.start_cluster(&UpOptions { flags, ..UpOptions::peers(3) }).await
 }
 
 /// The fields are dropped in order, so the watches end before their clusters and directory.

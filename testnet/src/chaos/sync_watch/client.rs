@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::process::{Child, Command};
 
 use crate::chaos::wait::{TIMEOUT, until, within};
-use crate::harness::{program, tokens};
+use crate::harness::{clear_settings, program, tokens};
 
 /// A working directory with its own profiles and cache.
 #[derive(Debug)]
@@ -54,11 +54,7 @@ impl Client {
 
     fn command(&self, line: &str) -> anyhow::Result<Command> {
         let mut command = Command::new(program("shoal")?);
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("SHOAL_") {
-                command.env_remove(variable);
-            }
-        }
+        clear_settings(command.as_std_mut());
         command.args(line.split(' ')).current_dir(&self.home).stdin(Stdio::null());
         command.env("XDG_CONFIG_HOME", self.path("config"));
         command.env("XDG_CACHE_HOME", self.path("cache")).kill_on_drop(true);

@@ -20,7 +20,7 @@ use self::client::Client;
 use super::context::Ctx;
 use super::scale::scaled;
 use super::views::leader;
-use super::wait::{TIMEOUT, pause, until};
+use super::wait::{TIMEOUT, eventually, pause};
 use crate::content::Content;
 
 const FOLDERS: u32 = 5;
@@ -206,7 +206,7 @@ async fn overflow_feed(ctx: &Ctx, chain: &mut Chain) -> anyhow::Result<()> {
         chain.client.write(&format!("in/burst/{number}"), format!("burst {number}"))?;
     }
     let tree = read_tree(&chain.client.path("in"))?;
-    until(TIMEOUT, async || ensure_stored(ctx, &chain.first, &tree).await).await?;
+    eventually(async || ensure_stored(ctx, &chain.first, &tree).await).await?;
     chain.mirror.signal(Signal::CONT)?;
     chain.mirror.wait_for("rescanning files/:", TIMEOUT).await?;
     chain.reach(ctx, &tree).await

@@ -146,8 +146,7 @@ async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow
 }
 
 async fn remove(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<()> {
-    let cluster: protocol_api::Cluster =
-        serde_json::from_str(&ctx.http.get(&format!("{url}/api/v1/cluster")).await?)?;
+    let cluster: protocol_api::Cluster = ctx.http.resource(&url, "cluster").await?;
     let found = cluster.peers.iter().find(|peer| peer.name == name);
     let peer = &found.with_context(|| format!("{name} is not a member"))?.peer_id;
     let request =

@@ -39,8 +39,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
     let url = cluster.url("a0")?;
     let secret = Content { seed: 5, size: 300_000 };
     let cid = ctx.http.upload(&url, secret).await?.cid;
-    let view = ctx.http.get(&format!("{url}/api/v1/cluster")).await?;
-    let view: protocol_api::Cluster = serde_json::from_str(&view)?;
+    let view: protocol_api::Cluster = ctx.http.resource(&url, "cluster").await?;
     let (id, cid): (ClusterId, Cid) = (view.id.parse()?, cid.parse()?);
     let peer = NonMember::new(cluster.node("a0")?.addrs.first().context("no address")?)?;
 

@@ -36,9 +36,6 @@ pub struct Site {
 
 impl Site {
     /// Replaces the router's public address, which breaks the connections through it.
-    ///
-    /// # Errors
-    /// `ip` fails.
     pub fn set_address(self, address: &str) -> anyhow::Result<()> {
         inside(self.router, "ip", &["-4", "addr", "flush", "dev", "wan"])?;
         inside(self.router, "ip", &["addr", "add", &format!("{address}/24"), "dev", "wan"])

@@ -32,9 +32,6 @@ pub(super) fn assign_port(node: &mut NodeState, ports: &mut Ports) -> anyhow::Re
 impl Testnet {
     /// Creates two S3 keys in every cluster and records them in `testnet.json`: one for the
     /// administrator, and one for a new restricted user.
-    ///
-    /// # Errors
-    /// A cluster is unavailable, or already has the keys.
     pub async fn create_s3_keys(&mut self) -> anyhow::Result<()> {
         let mut alt_keys = BTreeMap::new();
         for cluster in &mut self.state.clusters {

@@ -7,19 +7,12 @@ use crate::harness::cables::{Nat, Site};
 
 impl Testnet {
     /// Creates an empty site whose router has this public IPv4 address.
-    ///
-    /// # Errors
-    /// The network has no virtual links, or `nft` is missing.
     pub fn add_site(&mut self, address: &str) -> anyhow::Result<Site> {
         self.cables.as_mut().context("the network has no virtual links")?.add_site(address)
     }
 
     /// Moves a node to a site. It keeps its private address, and clients still reach it.
-    ///
-    /// # Errors
-    /// The node does not exist, has no virtual link, or is already at a site.
     pub fn move_to_site(&self, name: &str, site: Site, nat: Nat) -> anyhow::Result<()> {
-        let cable = self.state.node(name)?.cable;
-        site.attach(cable.with_context(|| format!("node {name} has no virtual link"))?, nat)
+        site.attach(self.cable(name)?, nat)
     }
 }

@@ -161,12 +161,11 @@ impl Testnet {
         }
         let is_new = !node.data_dir.join("key").exists();
         let pid = daemon::start(node, &flags)?;
-        if let Some(node) = self.state.node_mut(name) {
-            node.pid = pid;
-            if is_new && !node.peer_id.is_empty() {
-                // The node was wiped, so it is a new peer with the same name as the offline one.
-                node.former_ids.push(std::mem::take(&mut node.peer_id));
-            }
+        let node = self.state.node_mut(name)?;
+        node.pid = pid;
+        if is_new && !node.peer_id.is_empty() {
+            // The node was wiped, so it is a new peer with the same name as the offline one.
+            node.former_ids.push(std::mem::take(&mut node.peer_id));
         }
         Ok(())
     }
@@ -220,16 +219,12 @@ impl Testnet {
             .find(|peer| peer.name == name && !node.former_ids.contains(&peer.peer_id))
             .with_context(|| format!("node {name} is missing from its own cluster status"))?;
         let (peer_id, id) = (own.peer_id.clone(), cluster.id.clone());
-        if let Some(node) = self.state.node_mut(name) {
-            let address = node.addrs.first().cloned().unwrap_or_default();
-            let bare = address.split("/p2p/").next().unwrap_or_default();
-            node.addrs = vec![format!("{bare}/p2p/{peer_id}")];
-            node.peer_id = peer_id;
-        }
-        let owner = self.state.clusters.iter_mut().find(|c| c.nodes.iter().any(|n| n.name == name));
-        if let Some(owner) = owner {
-            owner.id = id;
-        }
+        let node = self.state.node_mut(name)?;
+        let address = node.addrs.first().cloned().unwrap_or_default();
+        let bare = address.split("/p2p/").next().unwrap_or_default();
+        node.addrs = vec![format!("{bare}/p2p/{peer_id}")];
+        node.peer_id = peer_id;
+        self.state.cluster_of_mut(name)?.id = id;
         Ok(())
     }
 

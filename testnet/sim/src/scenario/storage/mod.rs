@@ -109,9 +109,6 @@ pub const fn violated_by(bug: Bug) -> Option<Property> {
 }
 
 /// Runs one seed on this thread.
-///
-/// # Errors
-/// Fails if the operating system cannot create a runtime.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
 }

@@ -37,9 +37,6 @@ const SETTLE_PAUSE: Duration = Duration::from_secs(5);
 const SWEEP_ROUNDS: usize = 4;
 
 /// Runs one seed on this thread. The workload and the bug of `options` do not apply.
-///
-/// # Errors
-/// Fails if the operating system cannot create a runtime.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
 }

@@ -1,4 +1,4 @@
-//! A daemon whose data is on a test disk, and whose log is outside it.
+//! A daemon that a scenario starts and stops step by step, and whose exit status it can see.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -11,9 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 use tokio::process::{Child, Command};
 
-use super::disk::Disk;
+use super::real_disks::disk::Disk;
 use crate::chaos::outcome::call;
-use crate::chaos::wait::{TIMEOUT, until, within};
+use crate::chaos::wait::{TIMEOUT, eventually, until, within};
 use crate::harness::{free_ports, log_tail, program, tokens};
 use crate::http::Http;
 
@@ -23,18 +23,32 @@ pub(super) struct Peer {
     pub(super) data_dir: PathBuf,
     /// The library to preload from the next start.
     pub(super) preload: Option<PathBuf>,
+    /// The `shoald` to start.
+    pub(super) program: PathBuf,
+    pub(super) name: String,
+    /// Settings that earlier releases may not know.
+    environment: &'static [(&'static str, &'static str)],
     http_port: u16,
     peer_port: u16,
-    log: NamedTempFile,
+    /// It is outside the data directory, whose disk may fail.
+    pub(super) log: NamedTempFile,
     process: Option<Child>,
 }
 
 impl Peer {
     /// Describes a peer with its data directory on `disk`, without starting it.
     pub(super) fn on(disk: &Disk) -> anyhow::Result<Self> {
+        let environment = &[("SHOAL_PRINT_ADMIN_TOKEN", "false"), ("SHOAL_S3", "off")];
+        Ok(Self { environment, ..Self::new(disk.path().join("data"))? })
+    }
+
+    pub(super) fn new(data_dir: PathBuf) -> anyhow::Result<Self> {
         let ports = free_ports(2)?;
         Ok(Self {
-            data_dir: disk.path().join("data"),
+            data_dir,
+            program: program("shoald")?,
+            name: format!("p{}", ports[0]),
+            environment: &[],
             preload: None,
             http_port: ports[0],
             peer_port: ports[1],
@@ -45,10 +59,6 @@ impl Peer {
 
     pub(super) fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.http_port)
-    }
-
-    pub(super) fn name(&self) -> String {
-        format!("p{}", self.http_port)
     }
 
     /// Returns the end of the log, with a heading.
@@ -62,9 +72,9 @@ impl Peer {
         let log = File::options().append(true).open(self.log.path())?;
         let mut command = Command::new("setpriv");
         // A daemon that outlived a killed test would keep its disk attached.
-        command.args(["--pdeathsig", "KILL"]).arg(program("shoald")?);
+        command.args(["--pdeathsig", "KILL"]).arg(&self.program);
         command.args(arguments).arg("--data-dir").arg(&self.data_dir);
-        command.env_clear().env("SHOAL_PRINT_ADMIN_TOKEN", "false");
+        command.env_clear().envs(self.environment.iter().copied());
         command.envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
         self.process = Some(command.spawn().context("cannot start shoald")?);
@@ -73,11 +83,11 @@ impl Peer {
 
     /// Starts the daemon without waiting for it.
     pub(super) fn launch(&mut self, flags: &[&str]) -> anyhow::Result<()> {
-        let name = self.name();
+        let name = self.name.clone();
         let http = format!("127.0.0.1:{}", self.http_port);
         let listen = format!("/ip4/127.0.0.1/tcp/{}", self.peer_port);
         let own = ["--name", &name, "--http", &http, "--listen", &listen];
-        self.spawn(&[&own[..], &["--mdns", "false", "--s3", "off"], flags].concat())
+        self.spawn(&[&own[..], &["--mdns", "false"], flags].concat())
     }
 
     /// Starts the daemon and waits until it is ready.
@@ -98,28 +108,24 @@ impl Peer {
     pub(super) async fn wait_until_ready(&mut self, http: &Http) -> anyhow::Result<()> {
         let is_decided =
             async || if self.is_running() { self.ensure_ready(http).await } else { Ok(()) };
-        until(TIMEOUT, is_decided).await.with_context(|| self.log())?;
+        eventually(is_decided).await.with_context(|| self.log())?;
         ensure!(self.is_running(), "the daemon exited; {}", self.log());
         Ok(())
     }
 
     /// Returns this peer's view of its cluster.
     pub(super) async fn cluster(&self, http: &Http) -> anyhow::Result<Cluster> {
-        Ok(serde_json::from_str(&http.get(&format!("{}/api/v1/cluster", self.url())).await?)?)
+        http.resource(&self.url(), "cluster").await
     }
 
     /// Returns a ticket with which another peer can join this one.
     pub(super) async fn invite(&self, http: &Http) -> anyhow::Result<String> {
         let url = format!("{}/api/v1/cluster/invites", self.url());
-        let mut ticket = String::new();
-        // A peer that has just founded its cluster may not know its own addresses yet.
-        until(TIMEOUT, async || {
+        eventually(async || {
             let request = http.request(Method::POST, &url).json(&CreateInvite::default());
-            ticket = call(request).await.done()?.document::<Invited>()?.ticket;
-            Ok(())
+            Ok(call(request).await.done()?.document::<Invited>()?.ticket)
         })
-        .await?;
-        Ok(ticket)
+        .await
     }
 
     /// Returns whether the process exists, even if it is paused.
@@ -179,7 +185,7 @@ pub(super) async fn wait_for_voters(http: &Http, peers: &[Peer]) -> anyhow::Resu
             ensure!(voters.count() == peers.len(), "not all peers are live voters: {seen:?}");
             Ok(())
         };
-        until(TIMEOUT, is_complete).await.with_context(|| peer.log())?;
+        eventually(is_complete).await.with_context(|| peer.log())?;
     }
     Ok(())
 }
