@@ -254,11 +254,7 @@ async fn a_revocation_applies_to_requests_that_are_waiting() {
 async fn watch_prints_every_change_across_the_loss_of_its_peer() {
     let first = Daemon::start(&[]).await;
     let others = [first.add_peer("b").await, first.add_peer("c").await];
-    eventually("three voters", async || {
-        let status = first.admin("GET /api/v1/status").expect(200).await.json();
-        (status["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
+    first.wait_for_three_voters().await;
     first.put("box/before", "x").await;
     let urls = [&first, &others[0]].map(|it| it.guest("GET /").build().unwrap().url().to_string());
     let home = tempfile::tempdir().unwrap();

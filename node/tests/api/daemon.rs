@@ -47,6 +47,10 @@ impl Daemon {
         Self { token: self.token.clone(), ..Self::spawn(&[&flags, extra_flags].concat()).await }
     }
 
+    pub(crate) async fn wait_for_three_voters(&self) {
+        status_when(self, "three voters", |status| status.health.failures_tolerated == 1).await;
+    }
+
     pub(crate) async fn invite(&self) -> String {
         self.admin("POST /api/v1/cluster/invites").expect(201).await.text("ticket")
     }
@@ -239,10 +243,6 @@ pub(crate) async fn status_when(
 pub(crate) async fn three_voters() -> [Daemon; 3] {
     let a0 = Daemon::start(&["--name", "a0"]).await;
     let (a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
-    eventually("three voters", async || {
-        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
-        (status["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
+    a0.wait_for_three_voters().await;
     [a0, a1, a2]
 }

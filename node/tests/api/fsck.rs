@@ -14,11 +14,7 @@ async fn page(daemon: &Daemon, query: &str) -> FsckPage {
 async fn pages_cover_every_live_version_and_pin_once() {
     let a0 = Daemon::start(&["--name", "a0"]).await;
     let (_a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);
-    eventually("three voters", async || {
-        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
-        (status["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
+    a0.wait_for_three_voters().await;
     for name in ["box/a", "box/deleted", "boxes/a"] {
         a0.put(name, name).await;
     }

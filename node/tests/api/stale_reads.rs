@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::content_search::{set_indexed, wait_for_hits};
-use super::daemon::{Daemon, Expect, eventually};
+use super::daemon::{Daemon, Expect};
 use super::s3_client::S3;
 
 const STALE: &str = "x-shoal-stale";
@@ -67,11 +67,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
 async fn every_read_works_on_a_lone_survivor() {
     let a0 = Daemon::start(&["--name", "a0", "--stale-reads", "true"]).await;
     let others = [a0.add_peer("a1").await, a0.add_peer("a2").await];
-    eventually("three voters", async || {
-        let status = a0.admin("GET /api/v1/status").expect(200).await.json();
-        (status["health"]["failures_tolerated"] == 1).then_some(())
-    })
-    .await;
+    a0.wait_for_three_voters().await;
     let file = a0
         .admin("PUT /api/v1/objects/box/a?public=true")
         .body("content")

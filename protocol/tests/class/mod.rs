@@ -11,7 +11,7 @@ use protocol_base::topology::Zone;
 use protocol_base::{OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::{
     Actor, ClassOp, Content, ContentType, ControlOp, FeatureLevel, Label, Member, MemberState,
-    ObjectName, Op, PendingVersion, Precondition, Refusal, Tags, UploadState, query,
+    ObjectName, Op, PendingVersion, Precondition, Refusal, UploadState, query,
 };
 use testnet_data::ops;
 

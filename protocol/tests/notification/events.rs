@@ -55,7 +55,7 @@ fn configure(change: BucketChange) -> Op {
 
 #[test]
 fn native_commands() {
-    let (c, any) = (&mut cluster(), Precondition::default);
+    let c = &mut cluster();
     c.put("bob", "docs/a").unwrap();
     assert_eq!(drain(c), ["ObjectCreated:Put docs/a"]);
     let copy = ops::copy(object("docs/a"), object("docs/b"));

@@ -7,8 +7,7 @@ mod usage;
 use protocol_base::{OwnerId, WallTime};
 use protocol_metadata::metadata::s3::{Part, S3Op};
 use protocol_metadata::metadata::{
-    Content, ContentType, ControlOp, FeatureLevel, ObjectName, Op, Precondition, QuotaOp, Tags,
-    Usage, query,
+    Content, ContentType, FeatureLevel, ObjectName, Op, QuotaOp, Usage, query,
 };
 use testnet_data::ops;
 

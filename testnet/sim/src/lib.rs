@@ -30,6 +30,8 @@ mod world;
 #[cfg(test)]
 mod world_test;
 
+use testnet_fakes::{lock, rng};
+
 pub use clock::Clock;
 pub use command::{BugName, SimArgs, main};
 #[doc(hidden)]

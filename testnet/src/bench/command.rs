@@ -13,10 +13,11 @@ use serde_json::{Value, json};
 use self::names::Bench;
 use super::compare::CompareArgs;
 use super::contents::ContentsArgs;
+use super::erasure::ErasurePart;
 use super::growth::GrowthArgs;
 use super::idle::IdleArgs;
 use super::links::LinksArgs;
-use super::meta::baseline::{self};
+use super::meta::baseline;
 use super::scratch::Scratch;
 use super::{
     backup, cache, car, catalogs, compare, compress, contents, encrypt, erasure, export, folders,

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use futures::stream::{self, StreamExt, TryStreamExt};
+use futures::stream::{self, StreamExt};
 use protocol_api::{Cluster, RepairStatus};
 
 pub(crate) use crate::chaos::dataset::{StoredObject, copies, each, sum, urls};
@@ -49,7 +49,7 @@ pub(super) async fn unreadable(http: &Http, urls: &[String], kept: &[StoredObjec
 pub(super) async fn status(http: &Http, urls: &[String]) -> anyhow::Result<RepairStatus> {
     let mut together = RepairStatus::default();
     for url in urls {
-        together = together.and(&http.resource(&url, "repair?own=true").await?);
+        together = together.and(&http.resource(url, "repair?own=true").await?);
     }
     Ok(together)
 }
@@ -109,7 +109,7 @@ pub(super) async fn wait_for_voters(http: &Http, urls: &[String]) -> anyhow::Res
     let wanted = [7, 5, 3].into_iter().find(|voters| *voters <= urls.len()).unwrap_or(1);
     for url in urls {
         eventually(async || {
-            let cluster: Cluster = http.resource(&url, "cluster").await?;
+            let cluster: Cluster = http.resource(url, "cluster").await?;
             let voters = cluster.peers.iter().filter(|peer| peer.raft == "voter").count();
             ensure!(voters >= wanted, "{url} reports {voters} of {wanted} voters");
             Ok(())

@@ -9,7 +9,6 @@ use anyhow::{Context, ensure};
 use serde::Serialize;
 use serde_json::Value;
 use testnet_fakes::proxy::Proxy;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 
 use super::client;

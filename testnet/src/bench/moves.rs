@@ -20,7 +20,7 @@ use super::dataset::{self, REPLICAS, StoredObject};
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{eventually, pause};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
@@ -144,7 +144,7 @@ async fn join(
     let urls = dataset::urls(net);
     // Replicas of new writes are always in flight, so wait for an approximate count first. Then
     // pause the writer and wait for the exact one.
-    eventually(async || {
+    eventually_within(TIMEOUT, async || {
         let (held, objects) = (dataset::copies(http, &urls).await?, clients.objects());
         let newcomer = dataset::copies(http, urls.get(PEERS..).unwrap_or_default()).await?;
         let wanted = objects * u64::from(REPLICAS);
@@ -178,7 +178,7 @@ async fn drain(net: &Testnet, http: &Http, clients: &Clients) -> anyhow::Result<
     let (before, written) = (made(http, net).await?, clients.written());
     let least = http.metric(&own.http, "shoal_store_blocks").await? * BLOCK_BYTES;
     let begun = Instant::now();
-    eventually(async || {
+    eventually_within(TIMEOUT, async || {
         let response = http.request(Method::POST, &path).send().await?.error_for_status()?;
         let seen: Peer = serde_json::from_str(&response.text().await?)?;
         ensure!(seen.drained, "the peer is not drained yet");
@@ -252,7 +252,7 @@ impl Clients {
     }
 
     fn written(&self) -> u64 {
-        self.writer.lock().len() as u64
+        lock(&self.writer.written).len() as u64
     }
 
     /// Returns the number of initial and written objects.
@@ -279,16 +279,12 @@ impl Clients {
         self.writer.is_stopped.store(true, Ordering::Relaxed);
         self.task.await.context("the writer panicked")?;
         let reads = self.readers.end().await?;
-        let written = std::mem::take(&mut *self.writer.lock());
+        let written = std::mem::take(&mut *lock(&self.writer.written));
         Ok((reads, written, self.writer.failed.load(Ordering::Relaxed)))
     }
 }
 
 impl Writer {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<StoredObject>> {
-        lock(&self.written)
-    }
-
     async fn run(self: Arc<Self>, mut seed: u32) {
         while !self.is_stopped.load(Ordering::Relaxed) {
             let urls = self.urls.lock().await;
@@ -296,7 +292,7 @@ impl Writer {
             let at = seed as usize % urls.len().max(1);
             if let Some(url) = urls.get(at) {
                 match self.http.upload(url, content).await {
-                    Ok(stored) => self.lock().push((stored.cid, content)),
+                    Ok(stored) => lock(&self.written).push((stored.cid, content)),
                     Err(error) => {
                         self.failed.fetch_add(1, Ordering::Relaxed);
                         print_messages([format!("a write through {url}: {error}")].iter());

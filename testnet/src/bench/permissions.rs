@@ -3,7 +3,7 @@
 //!
 //! The two users of a comparison take short turns, so that other load on the machine affects both alike.
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use futures::future::try_join_all;
 use protocol_api::{Listing, Secret, SharedList};
 use reqwest::Method;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::report::{Table, median};
 use super::scratch::Scratch;
 use crate::chaos::wait::Stopwatch;
-use crate::harness::UpOptions;
+use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 
 const OBJECTS: u32 = 100;
@@ -59,12 +59,10 @@ enum Expected {
 /// Measures on a single peer, where no round trip to a leader hides the cost.
 pub(super) async fn run(scratch: &Scratch) -> anyhow::Result<Permissions> {
     let options = UpOptions::peers(1).replicas(1);
-    scratch
-        .with_network(&options, async |net| {
-            let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-            measure(&format!("{}/api/v1", nodes.first().context("no peer")?.http)).await
-        })
-        .await
+    let work = async |net: &mut Testnet| {
+        measure(&format!("{}/api/v1", net.state().node("a0")?.http)).await
+    };
+    scratch.with_network(&options, work).await
 }
 
 async fn measure(api: &str) -> anyhow::Result<Permissions> {

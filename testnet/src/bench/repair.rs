@@ -15,7 +15,7 @@ use super::raw;
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{eventually, pause};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
@@ -165,7 +165,8 @@ async fn lose(net: &Testnet, lost: LossCase, blocks: u32, loopback: f64) -> anyh
     let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
     let kept = dataset::fill(&http, &all, (1, blocks), BLOCK_BYTES).await?;
-    eventually(async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
+    eventually_within(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await)
+        .await?;
     print_progress(format!("{wanted} replicas stored; losing peers: {}", lost.label()));
     let nodes = net.nodes().filter(|node| !lost.names().contains(&node.name.as_str()));
     let (left, pids): (Vec<String>, Vec<u32>) =
@@ -246,7 +247,7 @@ async fn lose_all(
             ensure!(now >= half, "{now} replicas; waiting for the halfway mark of {half}");
             Ok(())
         };
-        eventually(is_half).await?;
+        eventually_within(TIMEOUT, is_half).await?;
         others.iter().try_for_each(|name| net.kill(name))?;
         last = Instant::now();
     }

@@ -12,7 +12,7 @@ use super::dataset::{self, REPLICAS};
 use super::raw;
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{Stopwatch, eventually, pause};
+use crate::chaos::wait::{Stopwatch, eventually_within, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
 use crate::process;
@@ -79,7 +79,8 @@ async fn measure(net: &Testnet, blocks: u32, block_bytes: u64) -> anyhow::Result
     let all = dataset::urls(net);
     let wanted = u64::from(REPLICAS) * u64::from(blocks);
     let objects = dataset::fill(&http, &all, (1, blocks), block_bytes).await?;
-    eventually(async || dataset::ensure_replicated(&http, &all, wanted).await).await?;
+    eventually_within(TIMEOUT, async || dataset::ensure_replicated(&http, &all, wanted).await)
+        .await?;
     let survivors = net.nodes().filter(|node| node.name != LOST_PEER);
     let (urls, pids): (Vec<String>, Vec<u32>) =
         survivors.map(|node| (node.http.clone(), node.pid)).unzip();

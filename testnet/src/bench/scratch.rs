@@ -1,11 +1,12 @@
 //! A temporary directory for benchmarks, with helpers to write and verify generated files.
 
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
+use crate::chaos::vectors::write;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 
@@ -38,14 +39,8 @@ impl Scratch {
     /// Writes and syncs a generated file. It stays in the page cache.
     pub(super) fn write(&self, name: &str, content: Content) -> anyhow::Result<PathBuf> {
         let path = self.path().join(name);
-        let mut file = File::create(&path)?;
-        let mut position = 0;
-        while position < content.size {
-            let bytes = content.slice(position, position + PIECE_BYTES);
-            file.write_all(&bytes).with_context(|| format!("cannot write {}", path.display()))?;
-            position += bytes.len() as u64;
-        }
-        file.sync_all()?;
+        write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
+        File::open(&path)?.sync_all()?;
         Ok(path)
     }
 

@@ -15,7 +15,7 @@ use super::dataset::{self, REPLICAS, StoredObject};
 use super::readers::{Latencies, Readers, print_messages};
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{eventually, pause};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
@@ -104,7 +104,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
     let blocks = short.len() as u64 + long.len() as u64 * LONG_BLOCKS;
     let is_stored =
         async || dataset::ensure_replicated(&http, &urls, u64::from(REPLICAS) * blocks).await;
-    eventually(is_stored).await.context("stored")?;
+    eventually_within(TIMEOUT, is_stored).await.context("stored")?;
 
     let asked = net.state().node(GATEWAY)?.clone();
     let slow = net.state().node(SLOW)?.clone();
@@ -150,7 +150,7 @@ async fn measure(net: &Testnet, size: u64) -> anyhow::Result<Slow> {
 /// Forces elections by pausing the leader, until the slow peer's role matches `leads`.
 async fn elect(net: &Testnet, leads: bool) -> anyhow::Result<()> {
     let nodes = &net.state().clusters.first().context("no cluster")?.nodes;
-    eventually(async || {
+    eventually_within(TIMEOUT, async || {
         let id = net.cluster_at(net.state().node(GATEWAY)?).await?.leader;
         let leader = nodes.iter().find(|node| Some(&node.peer_id) == id.as_ref());
         let leader = &leader.context("the cluster has no leader")?.name;

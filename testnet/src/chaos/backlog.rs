@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::RepairStatus;
 use protocol_base::Cid;
 

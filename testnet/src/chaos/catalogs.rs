@@ -147,7 +147,7 @@ pub(super) async fn known_cluster(
     url: &str,
     name: &str,
 ) -> anyhow::Result<KnownCluster> {
-    let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
+    let known: Clusters = ctx.http.resource(url, "catalog/clusters").await?;
     known
         .clusters
         .into_iter()

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::context::{Ctx, TestCluster};
 use super::dataset::{self, HELD_BLOCKS, read_everywhere};

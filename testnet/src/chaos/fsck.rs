@@ -195,7 +195,7 @@ async fn expect_error(
 
 async fn wait_for_health(ctx: &Ctx, url: &str, holds: fn(&Status) -> bool) -> anyhow::Result<()> {
     eventually_within(REPAIR_TIMEOUT, async || {
-        let status: Status = ctx.http.resource(&url, "status").await?;
+        let status: Status = ctx.http.resource(url, "status").await?;
         ensure!(holds(&status), "{:?}", status.health);
         Ok(())
     })

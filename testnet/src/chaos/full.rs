@@ -68,8 +68,7 @@ async fn cli_must_be_refused(
 
 /// Waits until the peer holds exactly `blocks` blocks.
 async fn holds(http: &Http, url: &str, blocks: u64) -> anyhow::Result<()> {
-    wait_for_sum(http, &[url], HELD_BLOCKS, blocks..=blocks, TIMEOUT).await?;
-    Ok(())
+    wait_for_sum(http, &[url], HELD_BLOCKS, blocks..=blocks, TIMEOUT).await
 }
 
 async fn by_capacity(ctx: &Ctx) -> anyhow::Result<()> {

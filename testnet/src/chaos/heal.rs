@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::RepairStatus;
 
 use super::context::{Ctx, TestCluster};
@@ -42,14 +41,8 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 async fn permanent_loss(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster =
         ctx.start_cluster(&UpOptions::default().flags(&["--away", OFFLINE_TIMEOUT])).await?;
-    let objects = dataset::store(
-        &ctx.http,
-        &cluster.urls(),
-        0..scaled(OBJECTS.0, OBJECTS.1),
-        &SIZES,
-        CONCURRENCY,
-    )
-    .await?;
+    let seeds = 0..scaled(OBJECTS.0, OBJECTS.1);
+    let objects = dataset::store(&ctx.http, &cluster.urls(), seeds, &SIZES, CONCURRENCY).await?;
     let wanted = REPLICAS * objects.iter().map(|(_, content)| blocks_of(content.size)).sum::<u64>();
     healed(ctx, &mut cluster, wanted).await.context("stored")?;
 

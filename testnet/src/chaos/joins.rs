@@ -1,14 +1,12 @@
 //! Uploads through peers that are still joining are fully replicated, and a wiped peer can rejoin.
 
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use reqwest::Method;
 
 use super::context::{Ctx, TestCluster};
 use super::dataset::{self, HELD_BLOCKS};
 use super::outcome::call;
-use super::wait::{eventually, pause};
+use super::wait::{TIMEOUT, eventually};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -19,12 +17,6 @@ const JOINS: usize = 3;
 const UPLOADS: usize = 20;
 
 const OBJECT_BYTES: u64 = 3000;
-
-/// A new peer rejects uploads until it knows enough of the cluster.
-const TRIES_MAX: usize = 500;
-
-/// Delay between attempts.
-const PAUSE: Duration = Duration::from_millis(10);
 
 const REPLICAS: u64 = 3;
 
@@ -39,32 +31,18 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         for _ in 0..UPLOADS {
             let seed = u32::try_from(stored.len())?;
             let content = Content { seed, size: OBJECT_BYTES };
-            let mut tries = 0;
-            let response = loop {
-                match ctx.http.upload(&url, content).await {
-                    Ok(response) => break response,
-                    Err(error) if tries == TRIES_MAX => {
-                        return Err(error).context(format!("through {name}"));
-                    }
-                    Err(_) => refused += 1,
-                }
-                tries += 1;
-                pause(PAUSE).await;
-            };
+            let upload =
+                async || Ok(ctx.http.upload(&url, content).await.inspect_err(|_| refused += 1)?);
+            let response = eventually(upload).await.with_context(|| format!("through {name}"))?;
             stored.push((response.cid, content));
         }
         cluster.net().finish_add(&name).await?;
     }
     let wanted = before + REPLICAS * stored.len() as u64;
     // Some replicas finish after the acknowledgement.
-    eventually(async || {
-        let held = dataset::sum(&ctx.http, &cluster.urls(), HELD_BLOCKS).await?;
-        // There are more if early blocks were also copied to peers that joined later.
-        ensure!(held >= wanted, "{held} copies instead of {wanted}");
-        Ok(())
-    })
-    .await
-    .context("uploads through peers that joined")?;
+    dataset::wait_for_sum(&ctx.http, &cluster.urls(), HELD_BLOCKS, wanted.., TIMEOUT)
+        .await
+        .context("uploads through peers that joined")?;
     ctx.note(format!(
         "{} uploads through {JOINS} peers while they joined: {REPLICAS} replicas each ({refused} attempts refused)",
         stored.len()

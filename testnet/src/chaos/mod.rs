@@ -69,7 +69,7 @@ mod twenty;
 mod unlisted;
 mod unread;
 mod users;
-mod vectors;
+pub(crate) mod vectors;
 mod views;
 pub(crate) mod wait;
 mod wan;

@@ -13,6 +13,7 @@ use anyhow::{Context, ensure};
 use protocol_api::{Link, Status};
 
 use super::context::{Ctx, TestCluster};
+use super::dataset;
 use super::heal::REPAIR_TIMEOUT;
 use super::requests::{get, put};
 use super::views::leader;
@@ -98,10 +99,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let took = took.await.context("repairing through the relay")?;
     ctx.note(format!("{lost} lost replicas were repaired in {:.1} s", took.as_secs_f64()));
     for name in ["a0", "a1", "a3"] {
-        for (cid, content) in &files {
-            let checked = ctx.http.check(&cluster.url(name)?, cid, *content).await;
-            checked.with_context(|| format!("downloading through {name}"))?;
-        }
+        dataset::read(&ctx.http, &[cluster.url(name)?], &files).await?;
     }
 
     b.set_address(SITE_B_MOVED)?;

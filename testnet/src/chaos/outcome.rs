@@ -114,5 +114,5 @@ pub(super) async fn call(request: RequestBuilder) -> Outcome {
 
 /// Returns the state of a peer's work queue.
 pub(super) async fn queue(http: &Http, url: &str) -> anyhow::Result<Queue> {
-    http.resource(&url, "queue").await
+    http.resource(url, "queue").await
 }

@@ -11,9 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 use tokio::process::{Child, Command};
 
+use super::outcome::call;
 use super::real_disks::disk::Disk;
-use crate::chaos::outcome::call;
-use crate::chaos::wait::{TIMEOUT, eventually, until, within};
+use super::wait::{TIMEOUT, eventually, within};
 use crate::harness::{free_ports, log_tail, program, tokens};
 use crate::http::Http;
 

@@ -82,8 +82,8 @@ async fn several_holders(ctx: &Ctx) -> anyhow::Result<()> {
         (written - damaged..written - damaged / 2).contains(&held),
         "a3 holds {held} of {written} blocks, of which {damaged} were damaged"
     );
-    read_everywhere(ctx, &cluster, &other, OTHER).await.context("its index lost")?;
-    read_everywhere(ctx, &cluster, &cid, OBJECT).await.context("its index lost")
+    let objects = [(other, OTHER), (cid, OBJECT)];
+    dataset::read(&ctx.http, &cluster.urls(), &objects).await.context("its index lost")
 }
 
 /// A peer that lost its index does not know the owners of all its blocks. It can still be drained,
@@ -99,7 +99,7 @@ async fn drained_without_its_index(ctx: &Ctx) -> anyhow::Result<()> {
 
     drain(ctx, &mut cluster, victim).await?;
     cluster.net().stop(victim)?;
-    read_everywhere_but(ctx, &cluster, victim, &there, kept).await?;
+    dataset::read_everywhere(ctx, &cluster, &[(there.clone(), kept)]).await?;
     ctx.http.delete(&url, &there).await?;
     eventually_within(REPAIR_TIMEOUT, async || {
         for name in cluster.names().iter().filter(|name| *name != victim) {
@@ -190,29 +190,6 @@ async fn damage_some(
     Ok(damaged.into_keys().collect())
 }
 
-async fn read_everywhere(
-    ctx: &Ctx,
-    cluster: &TestCluster,
-    cid: &str,
-    object: Content,
-) -> anyhow::Result<()> {
-    read_everywhere_but(ctx, cluster, "", cid, object).await
-}
-
-async fn read_everywhere_but(
-    ctx: &Ctx,
-    cluster: &TestCluster,
-    gone: &str,
-    cid: &str,
-    object: Content,
-) -> anyhow::Result<()> {
-    for name in cluster.names().into_iter().filter(|name| name != gone) {
-        let checked = ctx.http.check(&cluster.url(&name)?, cid, object).await;
-        checked.with_context(|| format!("through {name}"))?;
-    }
-    Ok(())
-}
-
 async fn downloads_find_it(
     ctx: &Ctx,
     cluster: &TestCluster,
@@ -220,7 +197,7 @@ async fn downloads_find_it(
     cid: &str,
     damaged: &BTreeSet<Cid>,
 ) -> anyhow::Result<()> {
-    read_everywhere(ctx, cluster, cid, OBJECT).await?;
+    dataset::read(&ctx.http, &cluster.urls(), &[(cid.to_owned(), OBJECT)]).await?;
     let (url, data_dir) = (cluster.url(victim)?, &cluster.node(victim)?.data_dir);
     eventually_within(REPAIR_TIMEOUT, async || {
         ctx.http.check(&url, cid, OBJECT).await?;

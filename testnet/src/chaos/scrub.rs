@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
-use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::RepairStatus;
 use protocol_base::Cid;
 
@@ -12,7 +11,7 @@ use super::context::{Ctx, TestCluster};
 use super::dataset::{self, StoredObject};
 use super::scale::scaled;
 use super::segments::{Damage, Record, records};
-use super::wait::eventually;
+use super::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
 
@@ -212,7 +211,7 @@ async fn wait_until_repaired(
     damaged: &[Replica],
 ) -> anyhow::Result<std::time::Duration> {
     let names: BTreeSet<&String> = damaged.iter().map(|(name, _)| name).collect();
-    eventually(async || {
+    until(TIMEOUT, async || {
         let (mut rewritten, mut repaired) = (0, 0);
         for name in &names {
             let url = cluster.url(name)?;
@@ -235,5 +234,5 @@ async fn wait_until_repaired(
 }
 
 async fn progress(ctx: &Ctx, url: &str) -> anyhow::Result<RepairStatus> {
-    ctx.http.resource(&url, "repair?own=true").await
+    ctx.http.resource(url, "repair?own=true").await
 }

@@ -10,6 +10,7 @@ use tokio::process::Child;
 use super::client::{end, shoald, start};
 use super::context::Ctx;
 use super::wait::{TIMEOUT, eventually, within};
+use crate::harness::free_ports;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
@@ -76,7 +77,7 @@ fn signal(child: &Child, signal: Signal) -> anyhow::Result<()> {
 
 async fn one_daemon_a_directory(ctx: &Ctx, folder: &Path) -> anyhow::Result<()> {
     // Both daemons can be given the same port, because only one gets past the directory lock.
-    let http = crate::harness::free_ports(1)?[0];
+    let http = free_ports(1)?[0];
     let (address, url) = (format!("127.0.0.1:{http}"), format!("http://127.0.0.1:{http}/readyz"));
     let arguments = ["--data-dir", "data", "--http", &address, "--listen", "/ip4/127.0.0.1/tcp/0"];
     for stop in [Signal::TERM, Signal::INT] {

@@ -11,9 +11,8 @@ use futures::StreamExt as _;
 use protocol_api::Stored;
 
 use super::context::{Ctx, TestCluster};
-use super::dataset::{HELD_BLOCKS, wait_for_sum};
+use super::dataset::{HELD_BLOCKS, read_everywhere, wait_for_sum};
 use super::outcome::queue;
-use super::views::running_names;
 use super::wait::{TIMEOUT, eventually_within, pause, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -129,10 +128,7 @@ async fn thief_killed(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()
     let kill = || cluster.net().kill(victim);
     let (content, uploaded) = act_during_upload(ctx, &url, 100, is_due, kill).await?;
     let cid = uploaded?.cid;
-    for name in running_names(cluster.net()) {
-        let url = cluster.url(&name)?;
-        ctx.http.check(&url, &cid, content).await.with_context(|| format!("through {name}"))?;
-    }
+    read_everywhere(ctx, cluster, &[(cid, content)]).await?;
     empty(ctx, &url).await?;
     cluster.net().restart(victim).await?;
     Ok(())

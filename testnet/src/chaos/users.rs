@@ -22,10 +22,9 @@ use super::dag_sizes;
 use super::edit::stored_bytes;
 use super::outcome::{Response, send};
 use super::requests::object_url;
-use super::settings::free_port;
 use super::views::leader;
 use super::wait::{eventually, pause};
-use crate::harness::UpOptions;
+use crate::harness::{UpOptions, free_ports};
 
 /// Monitoring routes, which need no token by default.
 const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
@@ -537,7 +536,7 @@ fn admin_token_file(cluster: &TestCluster) -> anyhow::Result<()> {
 /// With `--private-metrics`, the monitoring routes need a token too.
 async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
-    let http = format!("127.0.0.1:{}", free_port()?);
+    let http = format!("127.0.0.1:{}", free_ports(1)?[0]);
     let listen = "/ip4/127.0.0.1/tcp/0";
     let flags = [
         "--data-dir",

@@ -100,7 +100,7 @@ async fn directory(cluster: &TestCluster, vector: &Vector) -> anyhow::Result<()>
     Ok(())
 }
 
-pub(super) fn write(path: &Path, content: Content) -> anyhow::Result<()> {
+pub(crate) fn write(path: &Path, content: Content) -> anyhow::Result<()> {
     let mut file = File::create(path)?;
     let mut position = 0;
     while position < content.size {

@@ -77,7 +77,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 async fn status(ctx: &Ctx, url: &str) -> anyhow::Result<DetailedStatus> {
-    ctx.http.resource(&url, "status").await
+    ctx.http.resource(url, "status").await
 }
 
 /// A witness has no index, takes no capacity and founds no cluster.

@@ -15,7 +15,7 @@ use super::figure::{Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis};
 use super::series::{Sample, Sampler, Samples};
 use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::scratch::Scratch;
-use crate::chaos::wait::{eventually, pause};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::harness::{Testnet, UpOptions};
 use crate::http::{Http, metric_in};
 
@@ -92,9 +92,11 @@ async fn run(net: &mut Testnet, flags: &[String]) -> anyhow::Result<(Samples, Ve
     mark("one peer lost".to_owned());
     net.wipe(LOST)?;
     let wanted = u64::from(REPLICAS) * objects;
-    eventually(async || dataset::ensure_replicated(&http, &dataset::urls(net), wanted).await)
-        .await
-        .context("peer loss")?;
+    eventually_within(TIMEOUT, async || {
+        dataset::ensure_replicated(&http, &dataset::urls(net), wanted).await
+    })
+    .await
+    .context("peer loss")?;
     mark("fully replicated".to_owned());
     pause(REST).await;
     Ok((sampler.end().await?, marks))
@@ -135,7 +137,7 @@ impl Targets {
     async fn ask(&self, url: &str) -> anyhow::Result<(u64, u64, RepairStatus)> {
         let text = self.http.get(&format!("{url}/metrics")).await?;
         let (made, blocks) = (metric_in(&text, MADE)?, metric_in(&text, "shoal_store_blocks")?);
-        Ok((made, blocks, self.http.resource(&url, "repair?own=true").await?))
+        Ok((made, blocks, self.http.resource(url, "repair?own=true").await?))
     }
 }
 

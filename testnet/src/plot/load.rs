@@ -4,7 +4,7 @@
 //! peers and do not measure latency.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -105,11 +105,11 @@ impl Load {
     /// Adds a peer to those that clients use.
     pub(super) fn include(&self, name: String, url: String) {
         let endpoint = Endpoint { name, url, answered: AtomicU64::new(0) };
-        self.shared.lock().push(Arc::new(endpoint));
+        lock(&self.shared.endpoints).push(Arc::new(endpoint));
     }
 
     pub(super) fn endpoints(&self) -> Vec<Arc<Endpoint>> {
-        self.shared.lock().clone()
+        lock(&self.shared.endpoints).clone()
     }
 
     /// Stops the clients after their current requests. Fails if any panicked or received wrong
@@ -128,10 +128,6 @@ impl Load {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Endpoint>>> {
-        lock(&self.endpoints)
-    }
-
     async fn run(self: Arc<Self>, number: u64) {
         let mut prng = Prng::new(number);
         // Spread the clients over the peers.
@@ -150,7 +146,7 @@ impl Shared {
         let new = (self.workload.write_each > 0 && prng.chance(1, self.workload.write_each.into()))
             .then(|| self.written.fetch_add(1, Ordering::Relaxed));
         let kept = prng.index(self.kept.len()).and_then(|at| self.kept.get(at));
-        let mut left = self.lock().clone();
+        let mut left = lock(&self.endpoints).clone();
         let mut next = turn.checked_rem(left.len());
         while let Some(at) = next {
             let endpoint = left.swap_remove(at);

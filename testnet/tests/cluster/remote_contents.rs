@@ -77,8 +77,8 @@ impl Overlay {
         let name = object_name(key);
         let bytes = Bytes::from(text.to_owned());
         let stored = self.publishers[0]
-            .call(TIMEOUT, async move |node| put_object(&node, name, bytes, public).await);
-        stored.await.unwrap();
+            .call(TIMEOUT, async move |node| Ok(put_object(&node, name, bytes, public).await));
+        stored.await.unwrap().unwrap();
     }
 
     async fn propose(&self, op: Op) {

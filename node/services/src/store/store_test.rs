@@ -338,7 +338,7 @@ async fn mark_corrupt_verifies_the_block_first() {
 #[tokio::test(start_paused = true)]
 async fn recovery_truncates_a_torn_tail() {
     let blocks = [block(1, 4000), block(2, 3000)];
-    let (fixture, store) = holding(&blocks).await;
+    let (fixture, _store) = holding(&blocks).await;
     fixture.env.kill().await;
     // Append a valid header with an incomplete block, then garbage.
     fixture.disk.corrupt(FIRST, |bytes| {
@@ -356,7 +356,7 @@ async fn recovery_truncates_a_torn_tail() {
 async fn corruption_in_the_tail_loses_only_that_block() {
     for at in [10, 100] {
         let blocks = [block(1, 4000), block(2, 4000), block(3, 4000)];
-        let (fixture, store) = holding(&blocks).await;
+        let (fixture, _store) = holding(&blocks).await;
         fixture.env.kill().await;
         fixture.disk.crash_losing_all();
         fixture.disk.corrupt(FIRST, |bytes| bytes[4080 + at] ^= 1);

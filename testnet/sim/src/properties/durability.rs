@@ -28,14 +28,24 @@ pub fn check(result: &ReadResult, lossy: bool, at_millis: u64) -> Option<Violati
 
 #[cfg(test)]
 mod tests {
-    use super::{ReadResult, check};
+    use super::super::{gc_safety, sync_before_ack};
+    use super::{Property, ReadResult, check};
 
     #[test]
-    fn unreadable_object_is_a_violation_after_disk_loss() {
-        let result =
-            |is_readable| ReadResult { detail: String::new(), is_readable, may_be_unsynced: true };
-        assert!(check(&result(false), true, 0).is_some());
-        assert!(check(&result(true), true, 0).is_none());
-        assert!(check(&result(false), false, 0).is_none(), "property 2 covers this case");
+    fn an_unreadable_object_violates_exactly_one_property() {
+        for (lossy, may_be_unsynced, expected) in [
+            (true, true, Property::Readable),
+            (true, false, Property::Readable),
+            (false, true, Property::Synced),
+            (false, false, Property::Kept),
+        ] {
+            let violated = |is_readable| -> Vec<Property> {
+                let result = ReadResult { detail: String::new(), is_readable, may_be_unsynced };
+                let checks = [check, gc_safety::check, sync_before_ack::check];
+                checks.iter().filter_map(|check| Some(check(&result, lossy, 0)?.property)).collect()
+            };
+            assert_eq!(violated(false), [expected]);
+            assert_eq!(violated(true), []);
+        }
     }
 }

@@ -17,22 +17,3 @@ pub fn check(result: &ReadResult, lossy: bool, at_millis: u64) -> Option<Violati
         detail: result.detail.clone(),
     })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::check;
-    use crate::properties::durability::ReadResult;
-
-    #[test]
-    fn unexplained_loss_is_a_violation() {
-        let result = |is_readable, may_be_unsynced| ReadResult {
-            detail: String::new(),
-            is_readable,
-            may_be_unsynced,
-        };
-        assert!(check(&result(false, false), false, 0).is_some());
-        assert!(check(&result(true, false), false, 0).is_none());
-        assert!(check(&result(false, true), false, 0).is_none(), "property 2 covers this case");
-        assert!(check(&result(false, false), true, 0).is_none(), "property 1 covers this case");
-    }
-}

@@ -17,18 +17,3 @@ pub fn check(result: &ReadResult, lossy: bool, at_millis: u64) -> Option<Violati
         detail: result.detail.clone(),
     })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::check;
-    use crate::properties::durability::ReadResult;
-
-    #[test]
-    fn unreadable_object_is_a_violation_after_a_power_cut() {
-        let result =
-            |is_readable| ReadResult { detail: String::new(), is_readable, may_be_unsynced: true };
-        assert!(check(&result(false), false, 0).is_some());
-        assert!(check(&result(true), false, 0).is_none());
-        assert!(check(&result(false), true, 0).is_none(), "property 1 covers this case");
-    }
-}

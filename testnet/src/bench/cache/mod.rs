@@ -8,5 +8,5 @@ mod policies;
 mod rates;
 mod trace;
 
-pub(super) use rates::{Rates, run};
+pub(super) use rates::run;
 pub(super) use trace::{Popularity, rank};

@@ -27,7 +27,7 @@ use self::searches::SearchLatencies;
 use super::readers::print_messages;
 use super::report::Table;
 use super::scratch::Scratch;
-use crate::chaos::wait::{eventually, pause};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::harness::{Testnet, UpOptions, cables};
 use crate::http::Http;
 
@@ -178,7 +178,7 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
 
 /// Waits until all of these peers find `total` objects.
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
-    eventually(async || {
+    eventually_within(TIMEOUT, async || {
         let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
         ensure!(known.iter().all(|known| *known == total), "peers have {known:?} of {total} names");
         Ok(())

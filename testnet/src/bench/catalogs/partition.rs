@@ -152,7 +152,7 @@ fn part_of(found: &Found, cluster: &str) -> anyhow::Result<SearchState> {
 
 /// Returns a peer's list of known clusters.
 pub(super) async fn known(http: &Http, url: &str) -> anyhow::Result<Clusters> {
-    http.resource(&url, "catalog/clusters").await
+    http.resource(url, "catalog/clusters").await
 }
 
 /// Returns each peer's catalog sync traffic as `(response bytes, request bytes)`.

@@ -11,7 +11,7 @@ use super::Testbed;
 use super::figures::ContentFigures;
 use crate::bench::report::median;
 use crate::chaos::contents::api;
-use crate::chaos::wait::{Stopwatch, eventually};
+use crate::chaos::wait::{Stopwatch, eventually_within};
 
 const SECONDS_MAX: f64 = 5.0;
 
@@ -34,7 +34,7 @@ pub(super) async fn measure(
         let watch = Stopwatch::start();
         api::put(http, testbed.url(number), &name, format.file(&word)).await?;
         for url in &testbed.urls {
-            eventually(async || {
+            eventually_within(TIMEOUT, async || {
                 let is_found = api::search(http, url, &query, &[]).await?.total == 1;
                 ensure!(
                     is_found || api::indexing(http, url, phase).await?.skipped > 0,

@@ -13,7 +13,7 @@ use super::{Clusters, MIB, TIMEOUT, ensure_converted, fill, set_class};
 use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::readers::Readers;
 use crate::bench::report::{Table, progress};
-use crate::chaos::wait::{eventually, pause, until};
+use crate::chaos::wait::{eventually_within, pause};
 use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
@@ -116,7 +116,7 @@ impl<'a> Bench<'a> {
             ensure!(held == self.blocks() && used().await? == before, "{held} blocks are stored");
             Ok(())
         };
-        eventually(is_settled).await
+        eventually_within(TIMEOUT, is_settled).await
     }
 
     async fn convert(&mut self, class: &str, holders: u64) -> anyhow::Result<Activity> {

@@ -7,10 +7,10 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use reqwest::Method;
 use serde::Serialize;
 
-use super::{BUCKETS, CLASS, MIB, create_buckets, ensure_converted, fill};
+use super::{BUCKETS, CLASS, MIB, TIMEOUT, create_buckets, ensure_converted, fill};
 use crate::bench::dataset;
 use crate::bench::report::{Table, median, progress};
-use crate::chaos::wait::{Stopwatch, eventually, pause};
+use crate::chaos::wait::{Stopwatch, eventually_within, pause};
 use crate::content::Content;
 use crate::harness::Testnet;
 use crate::http::Http;
@@ -52,7 +52,8 @@ pub(super) async fn measure(
             fill(&http, &urls, bucket, objects).await?;
         }
     }
-    eventually(async || ensure_converted(&http, &urls[0], BUCKETS[1]).await).await?;
+    eventually_within(TIMEOUT, async || ensure_converted(&http, &urls[0], BUCKETS[1]).await)
+        .await?;
     wait_until_quiet(&http, &urls).await?;
 
     let mut rows = Vec::new();
@@ -91,7 +92,7 @@ async fn wait_until_quiet(http: &Http, urls: &[String]) -> anyhow::Result<()> {
         ensure!(used().await? == before, "the used space is still changing");
         Ok(())
     };
-    eventually(is_quiet).await
+    eventually_within(TIMEOUT, is_quiet).await
 }
 
 /// Reads each object once, and returns the MB/s. Comparing the bytes would take the daemons' CPU.

@@ -6,11 +6,11 @@ use anyhow::{Context, ensure};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
-use super::{BUCKETS, CLASS, MIB, create_buckets, ensure_converted};
+use super::{BUCKETS, CLASS, MIB, TIMEOUT, create_buckets, ensure_converted};
 use crate::bench::dataset;
 use crate::bench::report::{Table, median, progress};
 use crate::bench::s3::{self, Object, Payloads, Request, Target};
-use crate::chaos::wait::{Stopwatch, eventually, pause};
+use crate::chaos::wait::{Stopwatch, eventually_within, pause};
 use crate::harness::Testnet;
 use crate::http::Http;
 use crate::process;
@@ -133,7 +133,7 @@ impl Writer<'_> {
             ensure!(self.disk_bytes()? - before < MIB, "the daemons are still writing");
             Ok(())
         };
-        eventually(is_settled).await
+        eventually_within(TIMEOUT, is_settled).await
     }
 }
 

@@ -8,4 +8,4 @@ mod fts5;
 mod measure;
 
 pub(super) use entries::{KINDS, entry, generate_query};
-pub(super) use measure::{OBJECTS_DEFAULT, Searches, run};
+pub(super) use measure::{OBJECTS_DEFAULT, run};

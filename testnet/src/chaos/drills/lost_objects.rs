@@ -34,12 +34,9 @@ async fn in_each_bucket(site: &Site, lines: &[&str]) -> anyhow::Result<()> {
 /// Waits until every peer stores less than `bytes`.
 async fn wait_for_usage(ctx: &Ctx, site: &Site, bytes: u64) -> anyhow::Result<()> {
     let is_below = async || {
-        let status =
-            ctx.http.request(reqwest::Method::GET, &format!("{}/api/v1/status", site.url(0)));
-        let token = format!("Bearer {}", site.client.token).parse()?;
-        let headers = [(reqwest::header::AUTHORIZATION, token)].into_iter().collect();
-        let status: Value =
-            serde_json::from_str(&status.headers(headers).send().await?.text().await?)?;
+        let url = format!("{}/api/v1/status", site.url(0));
+        let request = ctx.http.request_with(reqwest::Method::GET, &url, Some(&site.client.token));
+        let status: Value = request.send().await?.json().await?;
         for peer in status["peers"].as_array().context("no peers")? {
             let stored = peer["stats"]["logical_bytes"].as_u64().context("no statistics")?;
             ensure!(stored < bytes, "a peer stores {stored} bytes");

@@ -150,7 +150,7 @@ async fn finds_one(ctx: &Ctx, cluster: &TestCluster, word: &str) -> anyhow::Resu
 }
 
 async fn clusters(ctx: &Ctx, url: &str) -> anyhow::Result<Vec<KnownCluster>> {
-    let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
+    let known: Clusters = ctx.http.resource(url, "catalog/clusters").await?;
     Ok(known.clusters)
 }
 

@@ -8,7 +8,7 @@ mod record;
 mod task;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -62,10 +62,6 @@ impl Drop for Outsider {
 /// Returns a handler that never responds.
 pub(super) fn silent() -> Handler {
     Box::new(|_| RawResponse::Nothing)
-}
-
-fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    lock(&seen)
 }
 
 /// Splits an address that ends in `/p2p/ID` into the peer ID and the transport address.

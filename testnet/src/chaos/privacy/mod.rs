@@ -67,7 +67,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let (changes, entries) = work.published();
     eventually(async || {
         for (url, address) in cluster.urls().iter().zip(&addresses) {
-            let known: Clusters = ctx.http.resource(&url, "catalog/clusters").await?;
+            let known: Clusters = ctx.http.resource(url, "catalog/clusters").await?;
             ensure!(known.own.entries == entries, "{:?} instead of {entries} entries", known.own);
             crawler::crawl(&recorder, address, &mut observed).await?;
         }

@@ -1,8 +1,8 @@
 //! A mixed workload of mostly private operations. It records the CIDs that must not leak.
 
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
@@ -74,18 +74,14 @@ impl Work {
         }
     }
 
-    fn roots(&self) -> MutexGuard<'_, Roots> {
-        lock(&self.roots)
-    }
-
     /// Returns the roots and leaves that must not leak.
     pub(super) fn private(&self) -> Vec<Cid> {
-        self.roots().private.iter().copied().collect()
+        lock(&self.roots).private.iter().copied().collect()
     }
 
     /// Returns the roots that are still public.
     pub(super) fn public(&self) -> Vec<Cid> {
-        self.roots().public.clone()
+        lock(&self.roots).public.clone()
     }
 
     /// Returns the number of public changes and of public objects.
@@ -132,12 +128,12 @@ impl Work {
         // Record the leaves first, so that the search covers anything that could leak during the
         // upload.
         if is_private {
-            self.roots().private.extend(leaves.clone());
+            lock(&self.roots).private.extend(leaves.clone());
         }
         let stored = call(self.request(prng, Method::PUT, path).body(bytes)).await.done()?;
         let root = root_of(&stored)?.context("the stored object has no root CID")?;
         if is_private {
-            let mut roots = self.roots();
+            let mut roots = lock(&self.roots);
             roots.private.insert(root);
             roots.stored.extend(leaves.into_iter().chain([root]));
         }
@@ -191,7 +187,7 @@ impl Work {
             }
             88..94 => self.request(prng, Method::DELETE, &path),
             94..97 => {
-                let stored = self.roots().stored.clone();
+                let stored = lock(&self.roots).stored.clone();
                 let Some(cid) = prng.index(stored.len()).map(|at| stored[at]) else {
                     return Ok(());
                 };
@@ -208,7 +204,7 @@ impl Work {
             bail!("{path}: {}", response.problem());
         }
         if let (200..300, Some(root)) = (response.status, root_of(&response).unwrap_or(None)) {
-            self.roots().private.insert(root);
+            lock(&self.roots).private.insert(root);
         }
         Ok(())
     }
@@ -251,7 +247,7 @@ impl Work {
             }
             self.changes.fetch_add(1, Ordering::Relaxed);
         }
-        self.roots().public = there.into_iter().map(|(_, root)| root).collect();
+        lock(&self.roots).public = there.into_iter().map(|(_, root)| root).collect();
         Ok(())
     }
 }

@@ -16,7 +16,6 @@ impl Latencies {
     /// Records a completed request.
     pub(super) fn took(&self, what: RequestKind, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        // The data stays valid even if another thread panicked.
         let mut times = lock(&self.0);
         times.entry(what).or_default().push(micros);
     }

@@ -16,9 +16,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::client::{CommandOutput, end, shoald, start};
 use super::context::{Ctx, TestCluster};
 use super::outcome::send;
-use super::settings::free_port;
 use super::wait::{TIMEOUT, until};
-use crate::harness::UpOptions;
+use crate::harness::{UpOptions, free_ports};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { nodes: vec![3, 1], clusters: 2, ..UpOptions::default() };
@@ -104,7 +103,7 @@ fn mistyped(ticket: &str) -> String {
 
 /// Checks that a daemon with this ticket exits and explains why in one line.
 async fn refused(folder: &Path, bad: &Bad) -> anyhow::Result<()> {
-    let http = format!("127.0.0.1:{}", free_port()?);
+    let http = format!("127.0.0.1:{}", free_ports(1)?[0]);
     let ended = shoald(folder, &arguments(bad.directory, &bad.ticket, &http)).await?;
     let CommandOutput { err, .. } = ended.expect(bad.status)?;
     let mut errors = err.lines().filter(|line| line.starts_with("shoald: "));
@@ -128,7 +127,7 @@ fn arguments<'a>(directory: &'a str, ticket: &'a str, http: &'a str) -> [&'a str
 
 /// Joins with a ticket, stops the peer once it is ready, and returns its name.
 async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow::Result<String> {
-    let http = format!("127.0.0.1:{}", free_port()?);
+    let http = format!("127.0.0.1:{}", free_ports(1)?[0]);
     let mut daemon = start("shoald", folder, &arguments(directory, ticket, &http))?;
     let ready = until(TIMEOUT, async || {
         ensure!(daemon.try_wait()?.is_none(), "the daemon ended");
@@ -146,7 +145,7 @@ async fn join(ctx: &Ctx, folder: &Path, directory: &str, ticket: &str) -> anyhow
 }
 
 async fn remove(ctx: &Ctx, url: &str, name: &str) -> anyhow::Result<()> {
-    let cluster: protocol_api::Cluster = ctx.http.resource(&url, "cluster").await?;
+    let cluster: protocol_api::Cluster = ctx.http.resource(url, "cluster").await?;
     let found = cluster.peers.iter().find(|peer| peer.name == name);
     let peer = &found.with_context(|| format!("{name} is not a member"))?.peer_id;
     let request =

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use node_peer::objects::{Change, Description, s3};
+use node_peer::Node;
+use node_peer::objects::s3;
 use node_peer::search::{ContentResults, ContentScope, ContentSearch, Scope, TextStatus};
-use node_peer::{Node, UploadOptions};
 use node_services::index::{ContentIndex, Index, Page, Visible};
 use node_services::meta::Freshness;
 use node_services::peers::Placements;
@@ -27,7 +27,7 @@ use protocol_metadata::metadata::{
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{self, CrashKind, FakeExtractor, Oracle, SimEnv};
 use testnet_data::ops;
 

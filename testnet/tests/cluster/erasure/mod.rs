@@ -14,16 +14,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use node_peer::objects::{Change, Description};
-use node_peer::{Node, Root, UploadOptions};
+use node_peer::{Node, Root};
 use protocol_base::dag::ByteRange;
 use protocol_base::erasure::StorageClass;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, Codec, Fault};
-use protocol_metadata::metadata::{BucketName, ClassOp, ObjectKey, ObjectName, Op, Precondition};
+use protocol_metadata::metadata::{BucketName, ClassOp, ObjectKey, ObjectName, Op};
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::scenario::requests::{actor, new_request};
+use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::scenario::{garbage, holdings};
 use shoal_testnet::sim::{CrashKind, SimEnv};
 
